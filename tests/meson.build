@@ -11,13 +11,13 @@ test('alert_rules', promtool, args: ['check', 'rules', alert_rules], suite: 'uni
 test(
   'alerts',
   promtool,
-  args: ['test', 'rules', files('prometheus/rules.test.yml', 'prometheus/slow.test.yml')],
+  args: ['test', 'rules', files('interop/prometheus/rules.test.yml', 'interop/prometheus/slow.test.yml')],
   suite: 'unit',
   timeout: 120,
 )
 test(
   'alert_annotations',
-  find_program('prometheus/test_annotations.py'),
+  find_program('interop/prometheus/test_annotations.py'),
   args: [alert_rules, meson.project_source_root()],
   suite: 'unit',
 )

@@ -106,7 +106,7 @@ static void locks_of_directories_cover_what_is_in_them(void **state)
             fail_msg("%s, %s", cases[i].tree, cases[i].lock);
 }
 
-/* PostgreSQL finds the same names: tests/e2e/case_postgresql.py. */
+/* PostgreSQL finds the same names: tests/interop/case_postgresql.py. */
 static void tokens_become_options(void **state)
 {
     char job[] = "job", other[] = "Reports/night_2-é";

@@ -27,7 +27,7 @@ COMMENTS = {
 NOT_RUN = {"text", "json", "yaml", "ini", "c", "xml", "markdown", "mermaid", "promql", "sql"}
 SNIPPETS = {"python", "go", "java", "js"}  # Of languages.md; case_snippets.py runs them.
 
-# Pages whose commands this does not run: they take long, or other tests do (containers: tests/image; fencing:
+# Pages whose commands this does not run: they take long, or other tests do (containers: tests/deploy/image; fencing:
 # case_fencing.py; regions: case_region*.py).
 LOOKED_UP = re.compile("README|HACKING|containers|design|engine|fencing|figures|fuzzing|install|internals-.*|regions|"
                        "releasing|simulator|testing")

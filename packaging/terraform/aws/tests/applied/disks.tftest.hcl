@@ -1,4 +1,4 @@
-# What runs already.  tests/terraform runs this, and expects that Terraform refuses to destroy the disks at the end.
+# What runs already.  tests/deploy/terraform runs this, and expects that Terraform refuses to destroy the disks at the end.
 
 mock_provider "aws" {
   mock_data "aws_region" {

@@ -1,0 +1,72 @@
+#!/usr/bin/python3
+"""Mounts from /etc/fstab under a real systemd, by `mount` and by their unit: when a daemon is killed, another one goes
+on, and systemd neither ends it nor thinks that the mount is gone.  A stop of the unit unmounts and leaves nothing.
+What the end of a keeper leaves, a restart of the unit mends."""
+# seconds: 10
+# sanitized: no
+import os
+import sys
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+from booted import Booted  # noqa: E402
+from cluster import equal, run_case, wait_for  # noqa: E402
+
+UNIT = "locks.mount"
+FIELD = "sed -n 's/^{}=//p' /locks/.holdfast/status"
+
+
+def read(m, field):
+    return m.run(FIELD.format(field)).stdout.strip()
+
+
+def daemons(m):
+    """Those of the mount, keepers among them."""
+    return m.run("pgrep -x mount.holdfast", status=None).stdout.split()
+
+
+def wait_unit(m, state):
+    """systemd hears of what others mount and unmount a moment later."""
+    wait_for(f"the unit to be {state}", 20, lambda: m.show(UNIT, "ActiveState") == state)
+
+
+def goes_on(m):
+    """A program holds a lock while daemons are killed."""
+    wait_unit(m, "active")
+    m.run("systemd-run --unit=holder flock -F /locks/held sleep 1000")
+    wait_for("the lock", 20, lambda: m.run("flock -n /locks/held true", status=None).returncode == 1)
+    pid = read(m, "pid")
+    for i in range(1, 3):
+        m.run(f"kill -9 $(cat /proc/{pid}/task/{pid}/children)")
+        equal(read(m, "restarts"), str(i), "restarts")
+        m.run("flock -n /locks/held true", status=1)
+        equal(m.show(UNIT, "ActiveState"), "active", "the unit")
+    m.run("systemctl daemon-reload")
+    equal(read(m, "pid"), pid, "the keeper")
+    m.run("systemctl stop holder; flock -n /locks/held true")
+
+
+def is_over(m):
+    wait_for("the end of its processes", 20, lambda: not daemons(m))
+    equal(m.run("grep fuse.holdfast /proc/mounts", status=None).stdout, "", "mounts")
+    wait_unit(m, "inactive")
+
+
+def main(t):
+    with Booted(t, before="mkdir /locks; echo 'local /locks holdfast defaults 0 0' >>/etc/fstab") as m:
+        goes_on(m)  # It was mounted as the machine booted.
+        stopped = m.run(f"systemctl stop {UNIT}", status=None)
+        equal(stopped.returncode, 0, f"systemctl stop, of which the journal says:\n{m.journal(UNIT)}")
+        is_over(m)
+        m.run("mount /locks")
+        goes_on(m)
+        m.run(f"kill -9 {read(m, 'pid')}; ! ls /locks")
+        wait_for("the end of its daemon", 20, lambda: not daemons(m))
+        m.run(f"systemctl restart {UNIT}")
+        equal(read(m, "restarts"), "0", "restarts")
+        m.run("umount /locks")
+        is_over(m)
+
+
+if __name__ == "__main__":
+    run_case(main)

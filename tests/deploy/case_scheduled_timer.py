@@ -1,0 +1,60 @@
+#!/usr/bin/python3
+"""docs/scheduled.md: its timer and service under a real systemd."""
+# seconds: 10
+# sanitized: no
+import os
+import re
+import sys
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+import pages  # noqa: E402
+from booted import Booted  # noqa: E402
+from cluster import check, equal, run_case, wait_for  # noqa: E402
+
+PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "scheduled.md")
+REPORT = "#!/bin/sh\necho ran >>/root/ran\n"
+SLOW = "#!/bin/sh\ntrap 'echo told >>/root/ran; exit' TERM\necho begins >>/root/ran\nwhile :; do sleep 0.1; done\n"
+
+
+def main(t):
+    with open(PAGE) as f:
+        files = [b for b in pages.blocks("docs/scheduled.md", f.read()) if b.file.startswith("/etc/systemd/")]
+    equal(len(files), 2, "units on the page")
+    with Booted(t, before="mkdir /locks; echo 'local /locks holdfast defaults 0 0' >>/etc/fstab") as m:
+        for block in files:
+            m.write(block.file, block.text)
+        m.write("/usr/local/bin/report", REPORT, 0o755)
+        equal(m.run("systemd-analyze verify report.timer report.service 2>&1").stdout, "", "what systemd says of them")
+        m.run("systemctl enable --now report.timer")
+        check("report.timer" in m.run("systemctl list-timers").stdout, "the timer waits")
+        m.run("systemctl start report")
+        # As on a host that comes later: no failure, and no second run.
+        m.run("systemctl start report")
+        equal((m.show("report", "Result"), m.show("report", "ExecMainStatus")), ("success", "75"), "the late one")
+        equal(m.read("/root/ran"), "ran\n", "runs")
+        # A service that may write nowhere is told what it needs.
+        line = "systemd-run --wait --pipe -q -p DynamicUser=yes %s holdfast run /locks/dynamic -- echo ran"
+        check("ReadWritePaths=/locks" in m.run(line % "", status=77).stderr, "what run said on a read-only mount")
+        equal(m.run(line % "-p ReadWritePaths=/locks").stdout, "ran\n", "with what it needs")
+        # A daemon, with what docs/run.md says about systemd.
+        with open(os.path.join(os.path.dirname(PAGE), "run.md")) as f:
+            text = next(x for x in f.read().split("\n- ") if x.startswith("**systemd**"))
+        settings = re.findall(r"`([A-Z]\w+=\w+)`", text)
+        equal(len(settings), 4, f"settings on the page: {settings}")
+        m.run(f"systemd-run --unit daemon -p {' -p '.join(settings)} holdfast run /locks/daemon -- "
+              "sh -c 'systemd-notify --ready; exec sleep 1000'")
+        check("note=sh" in m.read("/locks/daemon"), "the daemon's lock when it is ready")
+        m.run("systemctl stop daemon")
+        equal(m.run("systemctl is-failed daemon", status=None).stdout, "inactive\n", "a daemon that was stopped")
+        # A job that is stopped hears of it once.
+        m.write("/usr/local/bin/report", SLOW, 0o755)
+        m.run("holdfast release report --token $(sed -n s/^token=//p /locks/report)")
+        m.run("systemctl start --no-block report")
+        wait_for("the job", 20, lambda: "begins" in m.read("/root/ran"))
+        m.run("systemctl stop report")
+        equal(m.read("/root/ran"), "ran\nbegins\ntold\n", "what the job was told")
+
+
+if __name__ == "__main__":
+    run_case(main)

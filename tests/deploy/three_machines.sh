@@ -1,0 +1,68 @@
+# shellcheck shell=bash disable=SC2154 # Who sources this has $root and $suite, as tests/deploy/fresh.sh sets them.
+# A cluster of three machines, set up by the commands of the packages alone.  Each has the files of $root and what it
+# writes itself, processes and a network of its own; a bridge joins them.  No systemd runs there: what is to be started
+# by hand, the commands say.
+#
+# To be run in name spaces of its own (of processes, mounts and networks), which end with all that is made here.
+
+declare -A first # The first process of each machine.
+
+three_machines() {
+    local all=$root/var/tmp/machines join name
+    if ! { mkdir -p "$all" && mount -t tmpfs tmpfs "$all" && ip link add lan up type bridge &&
+        machine a 10.99.0.1 && machine b 10.99.0.2 && machine c 10.99.0.3; }; then
+        failed "three machines can't be made"
+        return
+    fi
+
+    with_node a "holdfast cluster create" || return
+    join=$(grep -m 1 -o 'holdfast cluster join .*' <<<"$said")
+    on a "holdfast cluster serve >/tmp/serve 2>&1 & until grep -q 'machines can join' /tmp/serve; do sleep 0.1; done"
+    with_node b "$join" && with_node c "$join" || return
+
+    for name in a b c; do
+        on "$name" "(set -C; echo me >/locks/$name) && ! (set -C; echo me >/locks/a) 2>/dev/null" ||
+            { failed "no lock on $name: $(on "$name" 'holdfast status 2>&1')"; return; }
+    done
+    kill -9 "${first[a]}"
+    if on c "until (set -C; echo me >/locks/after) 2>/dev/null; do sleep 0.2; done" &&
+        on b "! (set -C; echo me >/locks/after) 2>/dev/null && holdfast ls" | grep -q '^after '; then
+        passed "three machines by three commands, and two when one is gone"
+    else
+        failed "two of three machines keep no locks: $(on b 'holdfast status 2>&1')"
+    fi
+}
+
+# Make a machine.  What $root keeps of locks and clusters is not there.
+machine() { # NAME ADDRESS
+    local files=$all/$1
+    mkdir -p "$files"/{upper,work,root} &&
+        mount -t overlay overlay -o "lowerdir=$root,upperdir=$files/upper,workdir=$files/work" "$files/root" &&
+        mount --rbind "$root/dev" "$files/root/dev" && rm -rf "$files/root"/{etc,var/lib}/holdfast || return
+    printf '%s\n' '127.0.0.1 localhost' '10.99.0.1 a' '10.99.0.2 b' '10.99.0.3 c' >"$files/root/etc/hosts"
+    # shellcheck disable=SC2016 # It is for that shell.
+    unshare --net --uts --pid --mount --fork --kill-child bash -c 'hostname "$1" && mount -t proc proc "$2/proc" &&
+        exec chroot "$2" bash -c "echo >/tmp/up; while :; do sleep 1000 & wait; done"' bash "$1" "$files/root" </dev/null >/dev/null 2>"$files/log" &
+    until [ -e "$files/root/tmp/up" ]; do
+        kill -0 $! 2>/dev/null || { cat "$files/log"; return 1; }
+        sleep 0.05
+    done
+    first[$1]=$(pgrep -P $!) && ip link add "lan-$1" up master lan type veth peer name eth0 netns "${first[$1]}" &&
+        nsenter --net --target "${first[$1]}" sh -c "ip link set lo up && ip link set eth0 up && ip address add $2/24 dev eth0"
+}
+
+# Type a command as root of a machine.
+on() { # NAME COMMAND
+    timeout 60 nsenter --mount --uts --net --pid --root --wd --target "${first[$1]}" \
+        env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin bash -c "cd; $2" </dev/null
+}
+
+# Type a command that wants a node to be started: start it as it says, and type the same again.  $said: its words.
+with_node() { # NAME COMMAND
+    local node
+    said=$(on "$1" "$2 2>&1")
+    node=$(grep -o "runuser [^']*" <<<"$said") || { failed "$2 on $1: $said"; return 1; }
+    # (In a file that $root does not have: another node's log says "serving", too.)
+    on "$1" "$node >/tmp/own-node 2>&1 & until grep -q serving /tmp/own-node; do sleep 0.1; done"
+    said=$(on "$1" "$2 2>&1") || { failed "$2 on $1, again: $said"; return 1; }
+}

@@ -1,0 +1,271 @@
+#!/usr/bin/python3
+"""Gateways behind nginx and HAProxy as Debian ships them, at their defaults, plain and with TLS to the gateways: every
+route, events, waits, shared connections, time-outs; and gateways that stop or are killed while requests run."""
+# seconds: 25
+# sanitized: no
+import concurrent.futures
+import http.client
+import json
+import os
+import sys
+import threading
+from collections import Counter
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+import balancers  # noqa: E402
+from case_http_tls import make_certificate  # noqa: E402
+from cluster import check, equal, run_case, wait_for  # noqa: E402
+from gateway import Events, Gateway, problem  # noqa: E402
+from signer import Signer  # noqa: E402
+
+
+class Client(Gateway):
+    """Who reaches the gateways at that port, with a token."""
+
+    def __init__(self, port, token):  # pylint: disable=super-init-not-called
+        self.host = "127.0.0.1"
+        self.port = port
+        self.place = self.record = None
+        self.headers = {"Authorization": "Bearer " + token}
+
+    def call(self, method, path, body=None, headers=None, timeout=30, connection=None):
+        return super().call(method, path, body, {**self.headers, **(headers or {})}, timeout, connection)
+
+    def events(self, path):
+        return Events(self, path, self.headers)
+
+
+def routes(front, name):
+    lock = f"{name}/a"
+    token = front.acquire(lock, "me").json["token"]
+    equal(front.renew(lock, "me", token=token).json["token"], token, "renew")
+    equal(front.get(f"/locks/{name}%2Fa").json["version"], token, "an escaped slash")
+    equal([x["lock_id"] for x in front.get(f"/locks?prefix={name}/").json["locks"]], [lock], "list")
+    equal(front.acquire(lock, "you").status, 409, "held")
+    equal(front.release(lock, "me").json, {"released": True}, "release")
+    problem(front.get(f"/locks/{lock}"), 404, "free", "show")
+    for path in ("/healthz", "/readyz", "/metrics", "/openapi.json"):
+        equal(front.get(path).status, 200, path)
+
+
+def events(front, name):
+    """Each event is there before the next thing happens."""
+    stream = front.events(f"/locks/{name}/e/events")
+    equal(stream.until("state")["held"], False, "the state")
+    for _ in range(3):
+        front.acquire(f"{name}/e", "me")
+        stream.until("granted")
+        front.release(f"{name}/e", "me")
+        stream.until("ended")
+    stream.close()
+
+
+def waits(front, direct, name):
+    lock = f"{name}/w"
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        direct.acquire(lock, "holder", ttl=60)
+        waiter = pool.submit(front.acquire, lock, "waiter", wait=30)
+        wait_for("the waiter", 10, lambda: direct.get("/locks/" + lock).json["waiters"] == 1)
+        direct.release(lock, "holder")
+        equal(waiter.result().status, 200, "granted behind a wait")
+    equal(front.release(lock, "waiter").status, 200, "release")
+
+
+def shared(front):
+    """Some ask with HEAD, others with GET: the proxy may send them over the same connections."""
+    def ask(i):
+        found = Counter()
+        c = front.connection()
+        for _ in range(20):
+            method, path = ("HEAD", "/locks/none/events") if i % 3 == 0 else ("GET", "/healthz")
+            found[method, front.call(method, path, connection=c).status] += 1
+        c.close()
+        return found
+
+    with concurrent.futures.ThreadPoolExecutor(6) as pool:
+        found = sum(pool.map(ask, range(6)), Counter())
+    equal(dict(found), {("HEAD", 200): 40, ("GET", 200): 80}, "answers on shared connections")
+
+
+def timeouts(hasty, direct, name):
+    """The proxy gives up on a wait: the request leaves the queue, and no lock is left that nobody knows of."""
+    lock = f"{name}/t"
+    direct.acquire(lock, "holder", ttl=60)
+    equal(hasty.acquire(lock, "waiter", wait=30).status, 504, "the proxy's answer")
+    wait_for("the place in the queue to be given up", 10, lambda: direct.get("/locks/" + lock).json["waiters"] == 0)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        def again():
+            while (a := hasty.acquire(lock, "waiter", wait=0.5)).status in (409, 504):
+                pass
+            return a
+        repeating = pool.submit(again)
+        direct.release(lock, "holder")
+        token = repeating.result().json["token"]
+    equal(direct.get("/locks/" + lock).json["version"], token, "who repeats gets the lock")
+    equal(direct.release(lock, "waiter").status, 200, "release")
+
+
+class Storm:
+    """Acquires through both proxies while one of two gateways ends again and again; nobody repeats a request."""
+
+    def __init__(self, what, fronts, direct):
+        self.what = what
+        self.direct = direct
+        self.stop = threading.Event()
+        self.answers = {}  # By lock: (status, token); (None, None): none came.
+        self.grants = Counter()
+        self.stream = direct.events(f"/locks/{what}/events")
+        self.stream.until("state")
+        self.threads = [threading.Thread(target=self.run, args=(name, front, i))
+                        for name, front in fronts for i in range(3)]
+        for thread in self.threads:
+            thread.start()
+
+    def run(self, name, front, i):
+        c = front.connection()
+        while not self.stop.is_set():
+            lock = f"{self.what}/{name}-{i}-{len(self.answers)}"
+            try:
+                a = front.acquire(lock, "me", ttl=120, connection=c)
+                self.answers[lock] = a.status, a.json["token"] if a.status == 200 else None
+            except (OSError, http.client.HTTPException):
+                self.answers[lock] = None, None
+                c.close()
+                c = front.connection()
+        c.close()
+
+    def end(self):
+        """Each lock was granted once at most, and those that were answered are held; how many got no lock."""
+        self.stop.set()
+        for thread in self.threads:
+            thread.join()
+        last = self.what + "/last"
+        equal(self.direct.acquire(last, "me").status, 200, "the last one")
+        while (lock := self.stream.until("granted")["lock_id"]) != last:
+            self.grants[lock] += 1
+        self.stream.close()
+        equal([x for x in self.grants.items() if x[1] > 1], [], f"{self.what}: acquires that were done twice")
+        for lock, (status, token) in self.answers.items():
+            if status == 200:
+                equal(self.direct.get("/locks/" + lock).json["version"], token, f"{self.what}: {lock}")
+        check(len(self.answers) > 20, f"{self.what}: only {len(self.answers)} acquires")
+        return {lock: status for lock, (status, _) in self.answers.items() if status != 200}
+
+
+def hang_ups(front, direct, name):
+    """Who leaves while it waits has left the queue, too."""
+    lock = f"{name}/h"
+    direct.acquire(lock, "holder", ttl=60)
+    with front.socket() as s:
+        body = json.dumps({"lock_id": lock, "owner_id": "gone", "ttl": 60, "wait": 60}).encode()
+        s.sendall(f"POST /locks/acquire HTTP/1.1\r\nHost: locks.example\r\nContent-Length: {len(body)}\r\n"
+                  f"Authorization: {front.headers['Authorization']}\r\n\r\n".encode() + body)
+        wait_for("the waiter", 10, lambda: direct.get("/locks/" + lock).json["waiters"] == 1)
+    wait_for("the waiter to leave the queue", 10, lambda: direct.get("/locks/" + lock).json["waiters"] == 0)
+    direct.release(lock, "holder")
+
+
+def documented(signer, fronts, tls, direct):
+    """What docs/proxies.md has: long tokens pass, hang-ups too, and behind nginx a wait goes on at the other gateway
+    (HAProxy may choose the one that stops again, until it has no more tries)."""
+    for name, front in fronts:
+        long = Client(front.port, signer.token("somebody", 18000))
+        check(len(long.headers["Authorization"]) > 16384, "a long token")
+        routes(long, name)
+        events(long, name)
+        hang_ups(front, direct, name)
+    locks = [f"{name}/moves-{i}" for name, _ in fronts[:1] for i in range(4)]
+    with concurrent.futures.ThreadPoolExecutor(len(locks)) as pool:
+        for lock in locks:
+            direct.acquire(lock, "holder", ttl=60)
+        waiters = [pool.submit(front.acquire, f"{name}/moves-{i}", "waiter", wait=60, timeout=70)
+                   for name, front in fronts[:1] for i in range(4)]
+
+        def all_wait():
+            return all(direct.get("/locks/" + lock).json["waiters"] == 1 for lock in locks)
+        wait_for("the waiters", 10, all_wait)
+        equal(tls.process.end(), 0, "a clean end")
+        try:
+            wait_for("the waiters at the other gateway", 30, all_wait)
+        finally:
+            ended = [(lock, w.result()) for lock, w in zip(locks, waiters) if w.done()]
+            equal(ended, [], "waits that ended with their gateway")
+        for lock in locks:
+            direct.release(lock, "holder")
+        equal([w.result().status for w in waiters], [200] * len(locks), "waits that went on at the other gateway")
+
+
+def endings(g, fronts, direct):
+    """Clients notice nothing of a gateway that stops; of one that is killed they may."""
+    ways = {"stopped": lambda: equal(g.process.end(), 0, "a clean end"), "killed": lambda: g.process.kill()}
+    for what, end in ways.items():
+        storm = Storm(what, fronts, direct)
+        for _ in range(2):
+            n = len(storm.answers)
+            wait_for("requests", 20, lambda n=n: len(storm.answers) > n + 10)
+            end()
+            n = len(storm.answers)
+            wait_for("requests through the other gateway", 20, lambda n=n: len(storm.answers) > n + 10)
+            g.start().wait_ready()
+        lost = storm.end()
+        if what == "stopped":
+            equal(lost, {}, "requests without a lock when a gateway stops")
+        check(set(lost.values()) <= {None, 502, 503, 504}, f"{what}: {lost}")
+
+
+def main(t):
+    c = t.cluster(1).start()
+    signer = Signer(t)
+    cert, key = make_certificate(t.directory, "gateway", names="DNS:locks.example")
+    plain = [Gateway(c, f"-plain{i}", options=signer.options) for i in range(2)]
+    https = ("--tls-cert", cert, "--tls-key", key)
+    tls = [Gateway(c, f"-tls{i}", options=(*signer.options, *https)) for i in range(2)]
+    for g in plain:
+        g.wait_ready()
+    names = ["nginx", "nginx-tls", "nginx-hasty", "haproxy", "haproxy-tls", "haproxy-hasty"]
+    pages = [t.free_port("127.0.0.1") for _ in range(2)]
+    texts = balancers.documented(cert, [g.port for g in tls], pages)
+    ports = {name: t.free_port("127.0.0.1") for name in names}
+    balancers.nginx(t, "".join(
+        f"upstream {name} {{ " + "".join(f"server 127.0.0.1:{g.port}; " for g in gateways) + "}\n"
+        f"server {{ listen 127.0.0.1:{ports[name]}; {more} location / {{ proxy_pass {scheme}://{name}; }} }}\n"
+        for name, gateways, scheme, more in (
+            ("nginx", plain, "http", ""), ("nginx-tls", tls, "https", ""),
+            ("nginx-hasty", plain, "http", "proxy_read_timeout 1s;"))) + texts[0],
+        [ports[n] for n in names[:3]] + pages[:1])
+    balancers.haproxy(t, "".join(
+        f"listen {name}\n    bind 127.0.0.1:{ports[name]}\n{more}" +
+        "".join(f"    server {i} 127.0.0.1:{g.port}{ssl}\n" for i, g in enumerate(gateways))
+        for name, gateways, ssl, more in (
+            ("haproxy", plain, "", ""), ("haproxy-tls", tls, f" ssl ca-file {cert}", ""),
+            ("haproxy-hasty", plain, "", "    timeout server 1s\n"))) + texts[1],
+        [ports[n] for n in names[3:]] + pages[1:])
+    fronts = {name: Client(port, signer.token("somebody")) for name, port in ports.items()}
+    direct = Client(plain[1].port, signer.token("somebody"))
+    wait_for("TLS to be ready", 20, lambda: fronts["nginx-tls"].get("/readyz").status == 200)
+
+    def one(name):
+        front = fronts[name]
+        if name.endswith("hasty"):
+            timeouts(front, direct, name)
+            return
+        routes(front, name)
+        events(front, name)
+        waits(front, direct, name)
+        shared(front)
+
+    with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+        for name, done in [(name, pool.submit(one, name)) for name in names]:
+            try:
+                done.result()
+            except Exception:
+                print("behind", name)
+                raise
+    documented(signer, [(f"page-{i}", Client(port, signer.token("somebody"))) for i, port in enumerate(pages)],
+               tls[0], direct)
+    endings(plain[0], [(name, fronts[name]) for name in ("nginx", "haproxy")], direct)
+
+
+if __name__ == "__main__":
+    run_case(main)

@@ -1,0 +1,175 @@
+#!/usr/bin/python3
+"""Collectors as they are: hosted ones with a base URL, a key and protobuf alone; those that OpenTelemetry's variables
+name; and what spans of HTTP calls tell."""
+# seconds: 15
+# sanitized: no
+import base64
+import json
+import os
+import re
+import socket
+import subprocess
+import sys
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+import npm  # noqa: E402
+from cluster import Mount, check, equal, run_case, wait_for  # noqa: E402
+from collector import Collector, attributes_of  # noqa: E402
+from gateway import Gateway  # noqa: E402
+
+
+def trace(n):
+    return {"traceparent": f"00-{n:032x}-00f067aa0ba902b7-01"}, f"{n:032x}"
+
+
+def variables(c):
+    """Only the environment names a collector: a hosted one, with a key."""
+    hosted = Collector(path="/otlp/v1/traces")
+    key = "Basic MTIzNDU2Omdsa19hYmM9"
+    env = {"OTEL_EXPORTER_OTLP_ENDPOINT": hosted.url + "/otlp",
+           "OTEL_EXPORTER_OTLP_HEADERS": "Authorization=" + key.replace(" ", "%20"),
+           "OTEL_EXPORTER_OTLP_COMPRESSION": "gzip", "OTEL_SERVICE_NAME": "locks",
+           "OTEL_RESOURCE_ATTRIBUTES": "deployment.environment.name=prod,service.namespace=shop%2C1",
+           "OTEL_TRACES_SAMPLER_ARG": "rubbish"}
+    g = Gateway(c, name="variables", env=env)
+    off = Gateway(c, name="disabled", env={**env, "OTEL_SDK_DISABLED": "true"})
+    bad = Gateway(c, name="bad", env={"OTEL_EXPORTER_OTLP_ENDPOINT": "rubbish"})
+    for gateway in (g, off, bad):
+        gateway.wait_ready()
+        equal(gateway.get("/locks/a").status, 404, "a read")
+    span = wait_for("spans that nobody asked for by an option", 30, lambda: [s for s in hosted.spans if s.kind == 2])[0]
+    equal({path for path, _ in hosted.requests}, {"/otlp/v1/traces"}, "a base URL")
+    equal({(h["Authorization"], h["Content-Encoding"]) for _, h in hosted.requests}, {(key, "gzip")}, "headers")
+    equal([span.resource.get(k) for k in ("service.name", "deployment.environment.name", "service.namespace")],
+          ["locks", "prod", "shop,1"], "who it is")
+    equal(off.metric("holdfast_gateway_spans_total"), 0, "spans of a gateway whose environment wants none")
+    check("OTEL_EXPORTER_OTLP_ENDPOINT: not a URL" in bad.process.text(), "no warning about a variable")
+    hosted.close()
+
+
+def options(t, c):
+    """A base URL as an option, and a file of headers that changes."""
+    hosted, custom = Collector(path="/otlp/v1/traces", message="the quota is used up"), Collector(path="/custom")
+    file = os.path.join(t.directory, "headers")
+    with open(file, "w") as f:
+        f.write("# the key\nx-api-key: one\n")
+    g = Gateway(c, name="options", options=("--no-auth", "--otlp", hosted.url + "/otlp", "--otlp-headers", file))
+    old = Gateway(c, name="custom", options=("--no-auth", "--otlp", custom.url + "/custom")).wait_ready()
+    g.wait_ready()
+    for gateway, collector, n in ((g, hosted, 0x51), (old, custom, 0x52)):
+        header, name = trace(n)
+        equal(gateway.get("/locks/a", headers=header).status, 404, "a read")
+        collector.wait(name, 2)
+    equal([path for path, _ in hosted.requests][:2], ["/otlp", "/otlp/v1/traces"], "as it stands, then as a base")
+    equal({path for path, _ in custom.requests}, {"/custom"}, "a path that takes spans is left alone")
+    wait_for("the collector's remark", 20, lambda: 'why="the quota is used up" rejected=1' in g.process.text())
+    with open(file + ".new", "w") as f:
+        f.write("X-API-Key: another\r\n")
+    os.rename(file + ".new", file)
+    header, name = trace(0x53)
+    g.get("/locks/a", headers=header)
+    hosted.wait(name, 2)
+    equal([h["X-Api-Key"] for _, h in hosted.requests][::len(hosted.requests) - 1], ["one", "another"], "the key")
+    hosted.close()
+    custom.close()
+
+
+def binary(t, c):
+    """Some take protobuf's own encoding alone, and say so with 415."""
+    hosted = Collector(binary=True, message="well done")
+    g = Gateway(c, name="binary", options=("--no-auth", "--otlp", hosted.url)).wait_ready()
+    header, name = trace(0x61)
+    equal(g.acquire("b\u00e9", "me", headers=header).status, 200, "acquire")
+    wait_for("spans in protobuf", 30, lambda: g.metric("holdfast_gateway_spans_exported_total") >= 2)
+    wait_for("the collector's remark", 20, lambda: 'why="well done"' in g.process.text())
+    directory, bodies = npm.install(t, "otlp"), os.path.join(t.directory, "binaries.json")
+    with open(bodies, "w") as f:
+        json.dump([base64.b64encode(b).decode() for b in hosted.binaries], f)
+    done = subprocess.run(["node", os.path.join(directory, "validate.mjs"), bodies, "show"], capture_output=True,
+                          stdin=subprocess.DEVNULL, text=True, timeout=60, check=False)
+    check(done.returncode == 0, f"{done.stdout[-2000:]}{done.stderr[-2000:]}")
+    spans = [s for line in done.stdout.splitlines() for r in json.loads(line)["resourceSpans"]
+             for scope in r["scopeSpans"] for s in scope["spans"]]
+    equal(sorted((s["name"], s["kind"], s["traceId"]) for s in spans),
+          [("POST /locks/acquire", 2, name), ("acquire", 3, name)], "what OpenTelemetry reads")
+    equal({attributes_of(s["attributes"])["holdfast.lock"] for s in spans if s["kind"] == 3}, {"b\u00e9"}, "a lock")
+    hosted.close()
+
+
+def server_span(collector, name):
+    return wait_for(f"the gateway's span in {name}", 30, lambda: [
+        s for s in collector.of(name) if s.service == "holdfast-gateway" and s.kind == 2])[0]
+
+
+def http_spans(c, collector):
+    """The conventions for HTTP servers."""
+    g = Gateway(c, name="http", options=("--no-auth", "--otlp", collector.url)).wait_ready()
+    document = g.get("/openapi.json").json
+    wanted = {}
+    for n, (method, path, name, more) in enumerate([
+            *(("POST" if "post" in calls else "GET", path, "{} " + path, {"http.route": path})
+              for path, calls in document["paths"].items()
+              if path.startswith("/locks") and not path.endswith("/events")),
+            ("HEAD", "/locks/a", "{} /locks/{{lock_id}}", {"http.response.status_code": 404}),
+            ("FROBNICATE", "/locks/a", "HTTP /locks/{{lock_id}}", {
+                "http.request.method": "_OTHER", "http.request.method_original": "FROBNICATE"}),
+            ("PUT", "/locks/a", "{} /locks/{{lock_id}}", {"http.response.status_code": 405}),
+            ("GET", "/locks/%zz", "{} /locks/{{lock_id}}", {"url.path": "/locks/%zz"}),
+            ("GET", "/locksmith", "{}", {"http.response.status_code": 404}),
+            ("GET", "/locks?prefix=a&access_token=x%20y&z", "{} /locks", {
+                "url.path": "/locks", "url.query": "prefix=a&access_token=REDACTED&REDACTED"})]):
+        header, name_of_trace = trace(0x7000 + n)
+        g.call(method, path, b"{}" if method == "POST" else None, headers={**header, "User-Agent": "test/1"})
+        span_name = name.replace("{}", method, 1).replace("{{", "{").replace("}}", "}")
+        wanted[name_of_trace] = (method, path, span_name, more)
+    for name, (method, path, span_name, more) in wanted.items():
+        span = server_span(collector, name)
+        equal(span.name, span_name, f"{method} {path}")
+        for key, value in {"url.scheme": "http", "server.address": "127.0.0.1", "server.port": g.port,
+                           "client.address": "127.0.0.1", "user_agent.original": "test/1", **more}.items():
+            equal(span.attributes.get(key), value, f"{method} {path}: {key}")
+    header, name = trace(0x7fff)
+    for node in c.nodes.values():
+        node.kill()
+    equal(g.get("/locks/a", headers=header, timeout=60).status, 503, "without nodes")
+    span = server_span(collector, name)
+    check(span.error and span.attributes["error.type"] == "503", f"{span}")
+    below = [s for s in collector.of(name) if s.kind == 3]
+    check(below and all(s.error and s.attributes["error.type"].startswith("E") for s in below), f"{below}")
+
+
+def who(c, collector):
+    """Node and mount find the collector in the environment, too, and no two of them are one instance."""
+    mount = Mount(c, "m", c.nodes.values(), "ttl=5s,timeout=3s", env={
+        "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": collector.url + "/v1/traces"})
+    os.close(mount.acquire("by-mount"))
+
+    def seen():
+        with collector.mutex:
+            found = {s.service: s.resource for s in collector.spans if s.attributes.get("holdfast.lock") == "by-mount"}
+        return len(found) == 2 and found
+    found = wait_for("spans of mount and node", 30, seen)
+    host = socket.gethostname()
+    equal(found["mount.holdfast"]["service.instance.id"], f"{host}/{mount.dir}", "a mount")
+    check(re.fullmatch("1-[0-9a-f]{16}", found["holdfastd"]["service.instance.id"]), f"a node: {found}")
+    equal(found["holdfastd"]["host.name"], host, "its host")
+    equal(mount.unmount(), 0, "unmounted")
+
+
+def main(t):
+    t.need_fuse()
+    everything = Collector()
+    c = t.cluster(1)
+    c.nodes[1].start(env={"OTEL_EXPORTER_OTLP_ENDPOINT": everything.url})
+    c.wait_leader()
+    who(c, everything)
+    variables(c)
+    options(t, c)
+    binary(t, c)
+    http_spans(c, everything)
+    everything.close()
+
+
+if __name__ == "__main__":
+    run_case(main)

@@ -1,0 +1,188 @@
+#!/usr/bin/python3
+"""The examples of docs/fencing.md, taken from there: what a lock protects refuses its former holder."""
+# seconds: 10
+# sanitized: no
+import os
+import re
+import sqlite3
+import subprocess
+import sys
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+import pages  # noqa: E402
+from cluster import check, equal, run_case, wait_for  # noqa: E402
+from postgres import FENCING, PATIENCE_S, Server, refused  # noqa: E402
+from programs import ROOT  # noqa: E402
+
+TOKEN = "1797637602779192"  # On the page.
+OLDER = str(int(TOKEN) - 1)
+NEWER = str(int(TOKEN) + 1)
+WORK = "#!/bin/sh\nexec psql -v ON_ERROR_STOP=1 -c \"INSERT INTO report (text) VALUES ('work')\"\n"
+OPTIONS = """#!/usr/bin/python3
+import os
+import psycopg2 as psycopg
+{connect}
+cursor = connection.cursor()
+cursor.execute("SELECT current_setting('search_path'), holdfast.enter('reports/nightly')")
+print(*cursor.fetchone())
+connection.commit()
+"""
+
+
+class Page:
+    def __init__(self):
+        with open(os.path.join(ROOT, "docs", "fencing.md")) as f:
+            parts = re.split(r"^##+ (.*)\n", f.read(), flags=re.M)
+        self.texts = dict(zip(parts[1::2], parts[2::2]))
+
+    def blocks(self, heading, kind):
+        found = [block.text for block in pages.blocks("docs/fencing.md", self.texts[heading]) if block.kind == kind]
+        check(found, f"docs/fencing.md has no {kind} below '{heading}'")
+        return found
+
+
+def put(path, text):
+    with open(path, "w") as f:
+        f.write(text)
+    os.chmod(path, 0o755)
+
+
+class Shell:
+    """Runs what stands on the page, where /locks is a mount and /srv a directory."""
+
+    def __init__(self, t, mount, env):
+        self.directory = os.path.join(t.directory, "home")
+        os.makedirs(os.path.join(self.directory, "srv"))
+        self.places = {"/locks/": mount.dir + "/", "/srv/": self.directory + "/srv/",
+                       "/usr/share/doc/holdfast/examples/": os.path.dirname(FENCING) + "/"}
+        self.env = dict(env, PATH=f"{os.path.dirname(t.program('holdfast'))}:{os.environ['PATH']}")
+
+    def __call__(self, text, stdin="", **env):
+        for place, here in self.places.items():
+            text = text.replace(place, here)
+        done = subprocess.run(["bash", "-ec", text], cwd=self.directory, env={**self.env, **env}, input=stdin,
+                              text=True, capture_output=True, timeout=PATIENCE_S, check=False)
+        equal(done.returncode, 0, f"exit status of {text}{done.stdout}{done.stderr}")
+        return done.stdout
+
+
+def postgresql(page, server, shell):
+    server.psql("CREATE TABLE report (id serial, text text)")
+    install, run = page.blocks("PostgreSQL", "sh")
+    shell(install)
+    put(os.path.join(shell.directory, "work"), WORK)
+    shell(run)
+    refused(server.try_psql("DELETE FROM report").stderr, "LK002")
+    [run_tree], [fence_tree] = (page.blocks("Whole directories, and pools", kind) for kind in ("sh", "sql"))
+    shell(run_tree)
+    server.psql(fence_tree)
+    shell(run_tree)
+    server.psql("SELECT holdfast.fence('report', 'reports/nightly')", 'DROP SEQUENCE holdfast."reports/.holdfast"')
+    [by_hand], [read] = page.blocks("Connections without a token", "sh"), page.blocks("Read, then write", "sql")
+    highest = re.search(r"\d{16}", shell(by_hand, stdin=read))[0]
+    [connect] = page.blocks("Other drivers", "python")
+    put(os.path.join(shell.directory, "work"), OPTIONS.format(connect=connect))
+    path, highest = shell(run).split()
+    equal(path, "app", "the option of the program itself")
+    [by_itself] = page.blocks("Poolers", "sql")
+    refused(server.try_psql(by_itself.replace(TOKEN, str(int(highest) - 1))).stderr, "LK001")
+    server.psql(by_itself.replace(TOKEN, highest))
+    server.psql(*page.blocks("Connections without a token", "sql"), "UPDATE report SET text = 'by hand'")
+    # The statements in the sentences at the end, in their order.
+    for statement in re.findall("`((?:SELECT|DROP) .*?)`", page.texts["Good to know"]):
+        if "last_value" in statement:
+            equal(server.psql(statement), f"reports/nightly|{highest}", statement)
+        else:
+            server.psql(statement)
+    equal(server.psql("SELECT (SELECT count(*) FROM pg_trigger), to_regnamespace('holdfast')"), "0|",
+          "triggers and the schema, when they are removed")
+    server.psql("DROP TABLE report")
+
+
+def any_database(page, execute, same=1):
+    """execute: run one statement; how many rows it changed.  same: what it says of a row that had these values."""
+    update, tables, transaction = page.blocks("Any SQL database", "sql")
+
+    def run(text, token):
+        text = re.sub("--.*", "", text).replace(TOKEN, token)
+        return [execute(statement) for statement in text.split(";") if statement.strip()]
+
+    execute("CREATE TABLE report (id integer, text text, token bigint)")
+    execute("INSERT INTO report VALUES (1, 'old', 0)")
+    run(tables, TOKEN)
+    for token, first, changed in ((TOKEN, 1, 1), (TOKEN, same, 1), (OLDER, 0, 0), (NEWER, 1, 1), (TOKEN, 0, 0)):
+        equal(run(update, token), [first], f"rows that {update} changes")
+        equal(run(transaction, token)[1], changed, f"rows that the UPDATE of {transaction} changes")
+
+
+def sqlite_execute():
+    connection = sqlite3.connect(":memory:", isolation_level=None)
+    return lambda statement: connection.execute(statement).rowcount
+
+
+def mysql_execute():
+    """SQLite, but it counts as MySQL and MariaDB do: only rows that are not as they were."""
+    connection = sqlite3.connect(":memory:", isolation_level=None)
+
+    def rows():
+        names = [name for name, in connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'")]
+        return {(name, *row) for name in names for row in connection.execute(f"SELECT rowid, * FROM {name}")}
+
+    def execute(statement):
+        before = rows()
+        connection.execute(statement)
+        return len(rows() - before)
+    return execute
+
+
+def postgresql_execute(server):
+    def execute(statement):
+        """Here each statement is a transaction of its own; psql tells the count behind the command's name."""
+        if statement.strip() in ("BEGIN", "COMMIT"):
+            return 0
+        done = subprocess.run(["psql", "-XAt", "-v", "ON_ERROR_STOP=1", "-c", statement], env=server.env(), check=True,
+                              timeout=PATIENCE_S, stdout=subprocess.PIPE, text=True)
+        return int(re.search(r"(\d*)\n$", done.stdout)[1] or 0)
+    return execute
+
+
+def files(page, shell):
+    write, read = page.blocks("Files", "sh")
+    put(os.path.join(shell.directory, "work"), "#!/bin/sh\necho $HOLDFAST_TOKEN\n")
+    for token, newest in ((TOKEN, TOKEN), (OLDER, TOKEN), (NEWER, NEWER)):
+        shell(write, HOLDFAST_TOKEN=token)
+        equal(shell(read), newest + "\n", "what a reader sees")
+
+
+def service(page):
+    names = {}
+    exec(page.blocks("Programs of your own", "python")[0], names)  # pylint: disable=exec-used
+    fence = names["Fence"]()
+    for token, allowed in ((3, True), (3, True), (2, False), (4, True), (3, False)):
+        try:
+            done = fence.write("job", token, lambda: True)
+        except PermissionError:
+            done = False
+        equal(done, allowed, f"a write with token {token}")
+
+
+def main(t):
+    t.need_fuse()
+    page = Page()
+    cluster = t.cluster(1).start()
+    mount = cluster.mount("a")
+    wait_for("the level of tree locks", PATIENCE_S, lambda: cluster.cli_json("status")["level"] >= 3, 0.1)
+    os.mkdir(mount.path("reports"))
+    with Server(t) as server:
+        shell = Shell(t, mount, server.env())
+        postgresql(page, server, shell)
+        for execute in (sqlite_execute(), postgresql_execute(server)):
+            any_database(page, execute)
+        any_database(page, mysql_execute(), same=0)
+        files(page, shell)
+    service(page)
+
+
+if __name__ == "__main__":
+    run_case(main)

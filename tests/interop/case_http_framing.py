@@ -1,0 +1,245 @@
+#!/usr/bin/python3
+"""What libmicrohttpd makes of the gateway's answers, on Debian 12 and on 13: for every method on every path, with
+and without a body, the answer ends where its head says, and the next request on the connection gets its own.  Heads
+that two may read differently are refused, and nothing is done that can't be answered."""
+# seconds: 15
+# sanitized: no
+import itertools
+import json
+import os
+import sys
+import threading
+import time
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+import other_debian  # noqa: E402
+from cluster import Failed, check, equal, run_case  # noqa: E402
+from gateway import Gateway, problem, read_answer, request  # noqa: E402
+from strict import Connection  # noqa: E402
+
+METHODS = ("GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH", "TRACE", "BREW")
+PATHS = ("/healthz", "/readyz", "/metrics", "/openapi.json", "/locks", "/locks?limit=1", "/locks/acquire",
+         "/locks/renew", "/locks/release", "/locks/free", "/locks/held", "/locks/held/events", "/locks/%", "/", "*",
+         "http://localhost/locks/held", "http://localhost")
+LINES = {"1.1": ("", "Connection: keep-alive\r\n", "Connection: close\r\n"),
+         "1.0": ("", "Connection: keep-alive\r\n")}
+ACQUIRE = {"lock_id": "t/x", "owner_id": "me", "ttl": 30}
+BODY = json.dumps({**ACQUIRE, "lock_id": "table"}).encode()
+NEXT = b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
+
+
+def bodies(version):
+    """[(headers, what follows the head)]"""
+    size = f"Content-Length: {len(BODY)}\r\n"
+    yield "", b""
+    yield size, BODY
+    if version == "1.1":
+        yield size + "Expect: 100-continue\r\n", BODY
+        yield "Transfer-Encoding: chunked\r\n", b"%x\r\n%s\r\n0\r\n\r\n" % (len(BODY), BODY)
+
+
+def ask(c, method, path, version, head, body):
+    """Send a request as a careful client does, and read its answer."""
+    c.send(f"{method} {path} HTTP/{version}\r\nHost: localhost\r\n{head}\r\n".encode())
+    stream = method == "GET" and path.endswith("/events")
+    if "Expect:" in head:
+        r = c.reply(method, version, stream)
+        if r.status != 100:
+            return r  # It did not want the body, and must end the connection, for it may come all the same.
+    c.send(body)
+    return c.reply(method, version, stream)
+
+
+def follow(c, r, method, path):
+    """What comes behind the answer?  True: the connection lasts, and the next request got its own answer."""
+    if r.body is None:
+        check(b"event: state" in (c.chunk() if "transfer-encoding" in r.headers else c.take(100)), "the first event")
+        return False
+    if not r.lasts:
+        c.ended()
+        return False
+    c.send(NEXT)
+    following = c.reply("GET")
+    equal((following.status, following.headers["content-type"]), (200, "application/json"),
+          f"GET /healthz behind {method} {path}")
+    return following.lasts
+
+
+def table(g):
+    """Every row on the connection of the one before, as long as that lasts."""
+    c, n, shared = None, 0, 0
+    for version, lines in LINES.items():
+        for method, path, line, (size, body) in itertools.product(METHODS, PATHS, lines, list(bodies(version))):
+            c = c or Connection((g.host, g.port))
+            try:
+                r = ask(c, method, path, version, line + size, body)
+                check(200 <= r.status < 600 and r.status != 500, f"{r}")
+                check("close" not in line or not r.lasts, f"it was to be the last: {r}")
+                lasts = follow(c, r, method, path)
+            except Failed as e:
+                raise Failed(f"{method} {path} HTTP/{version} with {line + size!r}: {e}") from None
+            n, shared = n + 1, shared + lasts
+            if not lasts:
+                c.close()
+                c = None
+    check(shared > n / 2, f"only {shared} of {n} answers left their connection to the next request")
+    return n
+
+
+# libmicrohttpd 0.9.75 lets all of framing() through to the gateway, which refuses it with a problem document.
+# Since 1.0 it refuses these itself, with a web page, and a space with a way to the path that has %20 for it.
+REFUSED_BY_LIBRARY = {"another coding": 400, "identity": 400, "a space before the colon": 400,
+                      "a line that ends with CR": 400, "no host": 400, "a space": 301}
+# 0.9.75 adds a line that begins with a space to the name before, and makes a length that nobody else sees:
+# refused.  1.0 adds it to the value, as RFC 9112 has it: no length, no body, and "0" is no request.
+JOINED_BY_LIBRARY = ("a length in two lines", "chunks in two lines")
+
+
+def framing(g):
+    """Heads that two may read differently: refused, and nothing behind them is taken for a request."""
+    new = g.library_version() >= (1, 0, 0)
+    body = json.dumps(ACQUIRE).encode()
+    behind = request("GET", "/healthz")
+    post = b"POST /locks/acquire HTTP/1.1\r\n"
+    size = b"Content-Length: %d\r\n" % len(body)
+    for what, head in {
+            "two sizes": post + b"Host: localhost\r\n" + size + b"Content-Length: 0\r\n",
+            "size and chunks": post + b"Host: localhost\r\n" + size + b"Transfer-Encoding: chunked\r\n",
+            "another coding": post + b"Host: localhost\r\nTransfer-Encoding: gzip, chunked\r\n",
+            "identity": post + b"Host: localhost\r\nTransfer-Encoding: identity\r\n",
+            "two codings": post + b"Host: localhost\r\n" + 2 * b"Transfer-Encoding: chunked\r\n",
+            "a space before the colon": post + b"Host: localhost\r\nTransfer-Encoding : chunked\r\n",
+            "chunks by HTTP/1.0": b"POST /locks/acquire HTTP/1.0\r\nTransfer-Encoding: chunked\r\n",
+            "a length in two lines": post + b"Host: localhost\r\nContent-: 5\r\n Length\r\n",
+            "chunks in two lines": post + b"Host: localhost\r\nTransfer-: chunked\r\n Encoding\r\n",
+            "a line that ends with CR": post + b"Host: localhost\rTransfer-Encoding: chunked\r\n" + size,
+            "no host": post + size,
+            "two hosts": post + b"Host: localhost\r\nHost: 127.0.0.1\r\n" + size,
+            "two tokens": post + b"Host: localhost\r\n" + 2 * b"Authorization: Bearer x\r\n" + size,
+            "a space": b"GET /locks/a b HTTP/1.1\r\nHost: localhost\r\n"}.items():
+        with g.socket() as s:
+            s.sendall(head + b"\r\n0\r\n\r\n" + body + behind)
+            a = read_answer(s)
+            if new and what in REFUSED_BY_LIBRARY:
+                equal(a.status, REFUSED_BY_LIBRARY[what], f"{what}: libmicrohttpd's answer: {a}")
+            else:
+                problem(a, 400, "bad-request", what)
+            if new and what in JOINED_BY_LIBRARY:
+                check("there is no body" in a.json["detail"], f"{what}: read as a length: {a}")
+            else:
+                equal(a.headers.get("connection"), "close", what)
+            try:
+                equal(s.recv(65536), b"", f"{what}: what comes behind the answer")
+            except ConnectionError:
+                pass
+    equal(g.get("/locks/t/x").status, 404, "none of them took the lock")
+    for method in ("PUT", "DELETE"):
+        a = g.call(method, "/locks/acquire")
+        equal(a.headers["allow"], "GET, HEAD, POST", f"{method} instead of POST")
+
+
+def targets(g):
+    """In each form that RFC 9112 has for them."""
+    a = g.call("OPTIONS", "*")
+    equal((a.status, a.headers["allow"]), (204, "GET, HEAD, POST, OPTIONS"), "OPTIONS *")
+    for target, status in (("http://localhost/healthz", 200), ("HTTPS://else.where:1/healthz?a=/b", 200),
+                           ("http://localhost", 404), ("http://localhost?a=/healthz", 404), ("*", 404)):
+        equal(g.get(target).status, status, target)
+
+
+def heads(g):
+    """A token of 16 KiB has room for company; beyond the limit nothing is done that can't be answered."""
+    token = b"Authorization: Bearer " + b"x" * 16384 + b"\r\n"
+    size = None
+    for n in range(0, 200, 4):
+        head = b"POST /locks/acquire HTTP/1.1\r\nHost: localhost\r\n" + token + b"".join(
+            b"X-%03d: %s\r\n" % (i, b"v" * 91) for i in range(n))
+        body = json.dumps({**ACQUIRE, "lock_id": f"heads/{n}"}).encode()
+        with g.socket() as s:
+            s.sendall(head + b"Content-Length: %d\r\n\r\n" % len(body) + body)
+            a = read_answer(s)
+        done = a is not None and a.status == 200
+        equal(g.get(f"/locks/heads/{n}").status, 200 if done else 404, f"a head of {len(head)} bytes: {a}")
+        if done:
+            size = len(head)
+            g.release(f"heads/{n}", "me")
+    check(size is not None and 16384 + 6000 < size < 32768, f"heads of up to {size} bytes were accepted")
+
+
+def in_turn(g):
+    """On one connection: what comes with a request, or behind it in pieces and after a while, gets its own answer."""
+    held = b"GET /locks/held HTTP/1.1\r\nHost: localhost\r\n\r\n"
+    c = Connection((g.host, g.port))
+
+    def answered(n, what):
+        for i in range(n):
+            equal(c.reply("GET").status, 200, f"{what}: answer {i + 1}")
+
+    for what, first, *pieces in (("together", 50 * (held + NEXT)), ("cut", held + NEXT[:20], NEXT[20:]),
+                                 ("cut, to wait", NEXT + held[:20], held[20:]),
+                                 ("by the byte", held, *(held[i:i + 1] for i in range(len(held))))):
+        c.send(first)
+        answered(first.count(b"\r\n\r\n"), what)
+        for piece in pieces:
+            c.send(piece)
+        answered(len(pieces) > 0, what)
+    for pause in (0.1, 1.2):  # libmicrohttpd looks after it again when it has been idle for a second.
+        time.sleep(pause)
+        c.send(held)
+        answered(1, f"after {pause} s")
+    c.send(held + b"GET / HTTP/9.9\r\n\r\n")
+    answered(1, "before garbage")
+    equal(c.take(9), b"HTTP/1.1 ", "garbage is answered as well")
+    c.close()
+
+
+def last_moments(c):
+    """Requests at about the time when their idle connection ends: answered, or not done."""
+    g = Gateway(c, "brief", options=("--no-auth", "--idle-timeout", "500ms")).wait_ready()
+    answered = {}
+
+    def late(i):
+        with g.socket() as s:
+            s.sendall(request("GET", "/healthz"))
+            equal(read_answer(s).status, 200, "the first request")
+            time.sleep(0.3 + i * 0.01)
+            try:
+                s.sendall(request("POST", "/locks/acquire", {**ACQUIRE, "lock_id": f"idle/{i}"}))
+                answered[i] = read_answer(s) is not None
+            except ConnectionError:
+                answered[i] = False
+
+    threads = [threading.Thread(target=late, args=(i,)) for i in range(100)]
+    for x in threads:
+        x.start()
+    for x in threads:
+        x.join()
+    for i in range(100):
+        equal(g.get(f"/locks/idle/{i}").status, 200 if answered[i] else 404, f"request {i}, answered: {answered[i]}")
+    check(not all(answered.values()), "idle connections were ended")
+    equal(g.process.end(), 0, "a clean end")
+
+
+def on(c, name, env):
+    """The whole table with one library; its version."""
+    g = Gateway(c, name, env=env).wait_ready()
+    equal(g.acquire("held", "me", ttl=300).status, 200, "a lock that is held")
+    framing(g)
+    targets(g)
+    in_turn(g)
+    heads(g)
+    n = table(g)
+    version = ".".join(map(str, g.library_version()))
+    equal(g.process.end(), 0, "a clean end")
+    return f"{n} requests on {version}"
+
+
+def main(t):
+    c = t.cluster(1).start()
+    last_moments(c)
+    print("; ".join(on(c, name, env) for name, env in (("own", {}), ("other", other_debian.if_possible(t)))))
+
+
+if __name__ == "__main__":
+    run_case(main)

@@ -1,0 +1,46 @@
+#!/usr/bin/python3
+"""docs/scheduled.md: cron itself on two hosts, with the lines that stand there."""
+# seconds: 10
+# sanitized: no
+import os
+import sys
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+import pages  # noqa: E402
+from cluster import check, equal, run_case  # noqa: E402
+from works_with import two_hosts  # noqa: E402
+
+PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "scheduled.md")
+REPORT = "#!/bin/sh\necho the report\n"
+SENDMAIL = "#!/bin/sh\ncat >>/run/mail\n"
+# What is due each minute is due at cron's start.
+CRON = r"""
+rm -f /etc/cron.d/* /run/crond.reboot /run/mail /run/status
+sed 's/^\* \* \* \* \*\(.*\)/@reboot\1; echo $? >\/run\/status/' /root/crontab >/etc/cron.d/report
+cron -f &
+until [ -s /run/status ]; do sleep 0.02; done
+while pgrep -P $! >/dev/null; do sleep 0.02; done  # It mails when the job has ended.
+kill $!
+cat /run/status
+cat /run/mail 2>/dev/null || true
+"""
+
+
+def main(t):
+    with open(PAGE) as f:
+        crontab = next(b.text for b in pages.blocks("docs/scheduled.md", f.read()) if b.file == "/etc/cron.d/report")
+    check("@reboot" not in crontab and "\n* * * * * root " in crontab, f"the page's lines: {crontab}")
+    with two_hosts(t) as hosts:
+        said = []
+        for host in hosts:
+            host.machine.write("/root/crontab", crontab)
+            host.machine.write("/usr/local/bin/report", REPORT, 0o755)
+            host.machine.write("/usr/sbin/sendmail", SENDMAIL, 0o755)
+            said.append(host.run(CRON))
+        check(said[0].startswith("0\n") and "\nthe report\n" in said[0], f"the first host mails the report: {said[0]}")
+        equal(said[1], "75\n", "the second one runs nothing, and mails nothing")
+
+
+if __name__ == "__main__":
+    run_case(main)

@@ -1,0 +1,247 @@
+#!/usr/bin/python3
+"""/ui in a real browser: a lock taken in a shell appears, expires and is broken; names and notes that would pass for
+something else; the keyboard alone, and what a screen reader is told; both colour schemes."""
+# seconds: 30
+import os
+import subprocess
+import sys
+import time
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+from cluster import check, equal, run_case, wait_for  # noqa: E402
+from gateway import Gateway, problem  # noqa: E402
+from page import NAMES, open_page, shows, visit  # noqa: E402
+
+
+def served(g):
+    """The page's files, their headers, and who does not get them."""
+    page = g.get("/ui")
+    equal((page.status, page.headers["content-type"]), (200, "text/html; charset=utf-8"), "the page")
+    policy = page.headers["content-security-policy"]
+    for rule in ("default-src 'none'", "script-src 'self'", "style-src 'self'", "frame-ancestors 'none'"):
+        check(rule in policy, f"{rule}: {policy}")
+    for markup in (b"<script>", b"style=", b"http://"):
+        check(markup not in page.body, f"{markup} in the page")
+    equal(g.get("/ui/main.js").headers["content-type"], "text/javascript; charset=utf-8", "a script")
+    for path in ("/ui/index.html", "/ui/openapi.json", "/ui/nothing.js", "/ui/../openapi.json", "/uix"):
+        problem(g.get(path), 404, "not-found", path)
+    equal((g.get("/ui/").status, g.get("/ui/").headers["location"]), (308, "../ui"), "with a slash")
+    problem(g.call("POST", "/ui", {}), 405, "method", "POST")
+    # Another name that leads here is a page's trick, or a proxy: without tokens it gets nothing.
+    problem(g.get("/ui", headers={"Host": "evil.example"}), 403, "forbidden", "another name")
+    own = {"Host": "localhost:1234", "Origin": "http://localhost:1234", "Sec-Fetch-Site": "same-origin"}
+    body = {"lock_id": "web/x", "owner_id": "me", "ttl": 5}
+    equal(g.post("acquire", body, headers=own).status, 200, "the gateway's own page")
+    g.release("web/x", "me")
+    for change in ({"Origin": "http://localhost:3000"}, {"Origin": "https://localhost:1234"}, {"Origin": "null"},
+                   {"Sec-Fetch-Site": "same-site"}, {"Host": "evil.example", "Origin": "http://evil.example"}):
+        problem(g.post("acquire", body, headers={**own, **change}), 403, "forbidden", f"another page: {change}")
+
+
+def from_a_shell(c, b):
+    """What a program in a shell does is seen within a second."""
+    m = c.mount("shell")
+    os.mkdir(m.path("jobs"))
+    taken = subprocess.Popen(["flock", "--no-fork", m.path("jobs/nightly"), "sleep", "60"])
+    began = time.monotonic()
+    b.wait("the lock", shows("jobs/nightly"))
+    print(f"a lock is seen {time.monotonic() - began:.2f} s after its program was started")
+    b.wait_text("#changes-list", "taken")
+    taken.terminate()
+    taken.wait(10)
+    b.wait("its end", "return !" + shows("jobs/nightly")[7:])
+    b.wait_text("#changes-list", "released")
+    equal(m.unmount(), 0, "unmounted")
+
+
+def expires(g, b):
+    equal(g.acquire("jobs/brief", "worker-7", ttl=2, note="back at noon").status, 200, "acquire")
+    b.wait("the lock", shows("jobs/brief"))
+    b.wait_text(".row:not([hidden]) .note", "back at noon")
+    b.wait_text("#changes-list", "ran out")
+    b.wait_text("#nothing", "No lock is held")
+
+
+def is_broken(g, b, audit):
+    """With the keyboard alone: find it, look at it, take it away, and say why."""
+    token = g.acquire("jobs/stuck", "worker-7", ttl=300).json["token"]
+    g.acquire("jobs/other", "worker-8", ttl=300)
+    waiter = g.send_acquire("jobs/stuck", "worker-9", ttl=300, wait=60)
+    b.wait_text("#waiting", "1 request waits")
+    b.run("document.activeElement.blur()")
+    for _ in range(8):
+        b.press("Tab")
+        if b.run("return document.activeElement.id") == "find":
+            break
+    b.press("stuck")
+    b.wait("the search", "return " + NAMES[7:] + ".join() === 'jobs/stuck'")
+    check("find=stuck" in b.run("return location.hash"), "the address tells of the search")
+    for _ in range(20):
+        b.press("Tab")
+        if b.run("return document.activeElement.matches('.row a')"):
+            break
+    b.press("Enter")
+    b.wait_text("#lock", "worker-7")
+    equal(b.run("return document.activeElement.id"), "lock-name", "the keyboard is where the lock is")
+    equal(b.run("return decodeURIComponent(location.hash)"), "#/jobs/stuck", "the address")
+    b.wait_text("#lock-queue", "worker-9")
+    b.picture("lock")
+    for _ in range(20):
+        b.press("Tab")
+        if b.run("return document.activeElement.matches('.danger')"):
+            break
+    b.press("Enter")
+    b.wait_text("#break", "worker-7")
+    told = b.spoken()
+    check(("dialog", "Break this hold?") in told and ("textbox", "Why? The audit keeps this.") in told, f"{told}")
+    for _ in range(6):
+        if b.run("return document.activeElement.id") == "break-yes":
+            break
+        b.press("Tab")
+    b.press("Enter")
+    b.wait_text("#break-wrong", "Say why")
+    check(("alert", "") in b.spoken(), "what is wrong is read aloud")
+    b.press("its host burnt down")
+    b.picture("break")
+    b.press("Tab", "Tab", "Enter")
+    b.wait_text("#lock-holds", "worker-9")
+    b.wait_text("#lock-events", "broken, lost by")
+    shown = g.get("/locks/jobs/stuck").json
+    check(shown["owner_id"] == "worker-9" and shown["version"] > token, f"it went to the next one: {shown}")
+    line = wait_for("the audit", 10, lambda: [x for x in open(audit) if "event=break" in x])[0]
+    check(f"token={token}" in line and 'reason="its host burnt down"' in line, line)
+    waiter.close()
+    for lock, owner in (("jobs/stuck", "worker-9"), ("jobs/other", "worker-8")):
+        g.release(lock, owner)
+    visit(b, g)
+
+
+def whole_directory(g, b):
+    """What a lock of a directory means is said there, and at a lock in it."""
+    equal(g.acquire("deploy/.holdfast", "ops", ttl=100).status, 200, "the directory")
+    b.wait("the lock", shows("deploy/.holdfast"))
+    b.run("location.hash = '#/deploy/web'")
+    b.wait_text("#lock-holds", "deploy/.holdfast is held, and in its way")
+    b.picture("blocked")
+    b.click("#lock-holds a")
+    b.wait_text("#lock-holds", "ops")
+    b.wait_text("#lock-tree", "Whoever holds it has every lock in deploy.")
+    b.run("location.hash = '#/deploy/web'")
+    b.wait_text("#lock-holds", "Nobody holds it")
+    equal(b.text("#lock-tree"), "", "no lock of a directory")
+    g.release("deploy/.holdfast", "ops")
+    b.wait_text("#lock-holds", "Whoever asks for it next gets it")
+    visit(b, g)
+
+
+def hostile(g, b):
+    """Texts of others stay texts, and can't pass for others."""
+    markup = "<img src=x onerror=\"document.title='caught'\"><b>bold</b>"
+    evil = "pay/\u202egnp.exe\u202c\u200b"
+    g.acquire(evil, "admin\u2066\u00a0(verified)", ttl=100, note=markup)
+    g.acquire("pay/exe.png", "worker", ttl=100)
+    g.acquire("pay/<script>alert(1)<", "worker", ttl=100)
+    g.acquire("pay/\u05d0\u05d1\u05d2/\u05d3\u05d4\u05d5", "\u0639\u0627\u0645\u0644", ttl=100,
+              note="\u65e5\u672c\u8a9e \U0001f469\u200d\U0001f680")
+    b.wait("the names", "return " + NAMES[7:] + ".length === 4")
+    b.wait("the note", "return document.querySelector('#scroller').innerText.includes(arguments[0])", markup)
+    check("U+200D" not in b.text("#scroller"), "a joiner that makes one picture of two is no trick")
+    names = b.run(NAMES)
+    check("pay/U+202Egnp.exeU+202CU+200B" in names, f"what turns the order round is shown by its number: {names}")
+    equal(b.run("return document.querySelectorAll('#scroller :is(img, script, b)').length"), 0, "markup")
+    check("caught" not in b.run("return document.title"), "a script of others has run")
+    order = b.run("const parts = [...document.querySelectorAll('.row:not([hidden]) bdi')].filter((e) => e.innerText);"
+                  "return parts.map((e) => e.getBoundingClientRect().left)")
+    check(len(order) == 3 and order == sorted(order), f"the parts of a name keep their order: {order}")
+    b.picture("hostile")
+    b.run("[...document.querySelectorAll('.row:not([hidden]) a')].find((a) => a.innerText.includes('202E')).click()")
+    b.wait_text("#lock-name", "U+202E")
+    b.wait_text("#lock-holds", markup)
+    check("\u202e" not in b.run("return document.title"), "the title")
+    for lock in g.get("/locks?prefix=pay/").json["locks"]:
+        g.release(lock["lock_id"], lock["owner_id"])
+
+
+def looks(g, b):
+    """Both schemes, and a telephone: nothing is cut off, every text can be read, and all that can be used has a name.
+    For pictures to show (HOLDFAST_PICTURES), the locks are taken one after the other."""
+    visit(b, g)
+    b.wait_text("#nothing", "No lock is held")
+    for i, (name, owner, note) in enumerate((
+            ("backup/db1", "backup-7", "full, since the log is damaged"), ("backup/db2", "backup-7", ""),
+            ("deploy/web", "ci-4211", "release 2026.12"), ("jobs/nightly/report", "worker-12", ""),
+            ("jobs/nightly/invoices-of-all-countries-and-currencies", "worker-3", ""),
+            ("jobs/\u043e\u0442\u0447\u0451\u0442", "worker-5", ""), ("migrations", "alembic", "do not interrupt"))):
+        g.acquire(name, owner, ttl=300 + 400 * i, note=note)
+        time.sleep(7 if "HOLDFAST_PICTURES" in os.environ else 0)
+    for i in range(3):
+        g.acquire("pool/licence", f"designer-{i + 1}", ttl=4000, limit=5)
+    waiters = [g.send_acquire("deploy/web", f"ci-{4212 + i}", ttl=60, wait=100) for i in range(2)]
+    b.wait_text("#waiting", "2 requests wait")
+    b.resize(1360, 640)
+    for scheme in ("light", "dark"):
+        b.scheme(scheme)
+        b.wait("the note", "return document.querySelector('#scroller').innerText.includes('do not interrupt')")
+        equal(b.run(CONTRAST), [], f"texts that can hardly be read, {scheme}")
+        b.picture(scheme)
+    told = b.spoken()
+    nameless = {role for role, name in told if not name} & {"button", "combobox", "grid", "link", "searchbox", "region"}
+    equal(nameless, set(), "roles of what has no name")
+    for wanted in (("heading", "8 locks held"), ("link", "deploy/web"), ("columnheader", "Held by"), ("status", "")):
+        check(wanted in told, f"{wanted} is not in {told}")
+    b.resize(390, 780, mobile=True)
+    b.picture("telephone")
+    equal(b.run("return document.documentElement.scrollWidth <= innerWidth"), True, "nothing leaves the screen")
+    small = b.run("return [...document.querySelectorAll('button, a, select, input')].filter((e) => e.checkVisibility())"
+                  ".filter((e) => e.getBoundingClientRect().height < 24).map((e) => e.id || e.innerText)")
+    equal(small, [], "too small for a finger")
+    b.resize(1360, 860)
+    b.scheme("light")
+    for w in waiters:
+        w.close()
+    for lock in g.get("/locks").json["locks"]:
+        g.release(lock["lock_id"], lock["owner_id"])
+    for i in range(3):
+        g.release("pool/licence", f"designer-{i + 1}")
+
+
+# WCAG 2.2, 1.4.3: the texts whose contrast is below 4.5.
+CONTRAST = """
+const light = (c) => { const v = c / 255; return v <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4; };
+const parse = (text) => text.match(/[\\d.]+/g).map(Number);
+const luminance = ([r, g, b]) => 0.2126 * light(r) + 0.7152 * light(g) + 0.0722 * light(b);
+const behind = (e) => { for (; e; e = e.parentElement) { const c = parse(getComputedStyle(e).backgroundColor);
+  if (c.length < 4 || c[3] > 0) return c; } return [255, 255, 255]; };
+const low = [];
+for (const e of document.querySelectorAll('body *')) {
+  if (!e.checkVisibility() || ![...e.childNodes].some((n) => n.nodeType === 3 && n.data.trim())) continue;
+  if (e.closest('#toast, .hidden')) continue;
+  const [a, b] = [parse(getComputedStyle(e).color), behind(e)].map(luminance).sort((x, y) => y - x);
+  if ((a + 0.05) / (b + 0.05) < 4.5) low.push(`${e.className || e.tagName}: ${e.innerText}`);
+}
+return low;
+"""
+
+
+def main(t):
+    c = t.cluster(3).start()
+    audit = os.path.join(t.directory, "audit.log")
+    g = Gateway(c, options=("--no-auth", "--audit", audit)).wait_ready()
+    served(g)
+    b = open_page(t, g)
+    b.wait_text("#nothing", "No lock is held")
+    b.picture("nothing")
+    from_a_shell(c, b)
+    expires(g, b)
+    is_broken(g, b, audit)
+    whole_directory(g, b)
+    hostile(g, b)
+    looks(g, b)
+    equal(b.complaints(), [], "the browser's console")
+    b.close()
+    equal(g.process.end(), 0, "a clean end")
+
+
+if __name__ == "__main__":
+    run_case(main)

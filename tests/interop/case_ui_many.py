@@ -1,0 +1,102 @@
+#!/usr/bin/python3
+"""/ui with 100 000 locks: one list and one stream, rows for those in view only, and no pause while it scrolls.
+Of a queue that is too long to be told in full, it says how many more wait."""
+# seconds: 45
+# sanitized: no
+import json
+import os
+import resource
+import subprocess
+import sys
+import time
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+from cluster import check, equal, run_case, wait_for  # noqa: E402
+from gateway import Gateway  # noqa: E402
+from page import open_page, visit  # noqa: E402
+
+N = 100000  # Locks.
+
+
+def many(c, g, b):
+    """100 000 locks: one list, one stream, and rows for those in view only."""
+    argv = [c.test.program("holdfast-bench"), "--cluster", c.addresses(), "--locks", str(N), "--directories", "64",
+            "--ttl", "3600", "--json", "--no-baseline", "fill"]
+    done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=100)
+    equal(done.returncode, 0, f"fill: {done.stdout[-500:]}{done.stderr[-500:]}")
+    b.open("about:blank")
+    wait_for("its end", 20, lambda: g.metric("holdfast_gateway_event_streams") == 0)
+    before = requests(g, "list"), requests(g, "show")
+    b.spent()
+    began = time.monotonic()
+    visit(b, g, seconds=100)
+    b.wait_text("#count", f"{N:,} locks held")
+    print(f"{N} locks were read in {time.monotonic() - began:.1f} s")
+    n_pages = requests(g, "list") - before[0]
+    check(N / 1000 <= n_pages <= N / 1000 + 1, f"one list has {n_pages} pages")  # The last one may be empty.
+    equal(g.metric("holdfast_gateway_event_streams"), 1, "streams")
+    n_rows = b.run("return document.querySelectorAll('.row').length")
+    check(n_rows < 60, f"{n_rows} rows exist")
+    read_s, n_bytes = b.spent()
+    b.run(SCROLL)
+    print(f"the browser took {read_s:.1f} s of CPU and {n_bytes / 1e6:.0f} MB for them, and "
+          f"{10 * (b.spent()[0] - read_s):.1f} ms of CPU for a jump through the list")
+    b.run("document.querySelector('.row a[tabindex=\"0\"]').focus()")
+    b.press("End")
+    equal(b.run("return document.activeElement.closest('.row').ariaRowIndex"), str(N + 1), "the last one")
+    b.press("Home", "Down", "PageDown")
+    check(b.run("return document.activeElement.matches('.row a')"), "the keyboard is on a row")
+    b.picture("many")
+    n_asked = requests(g, "show") - before[1]
+    check(n_asked <= n_rows, f"{n_asked} locks were asked for by themselves")  # Late events may cause some.
+
+
+def queue(c, g, b):
+    """1030 wait for one lock, and a cluster tells of 1024."""
+    equal(g.acquire("hot", "holder", ttl=600).status, 200, "acquire")
+    sockets = []
+    for i in range(1030):
+        body = json.dumps({"lock_id": "hot", "owner_id": f"w{i}", "ttl": 5, "wait": 600})
+        sockets.append(g.socket())
+        sockets[-1].sendall(f"POST /locks/acquire HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n"
+                            f"{body}".encode())
+    wait_for("the queue", 30, lambda: g.get("/locks/hot").json["waiters"] == len(sockets))
+    b.run("location.hash = '#/hot'")
+    b.wait_text("#lock-queue-more", "and 6 more")
+    equal(c.cli("show", "hot").stdout.splitlines()[-1], "and 6 more", "the end of what the command says")
+    for s in sockets:
+        s.close()
+
+
+def requests(g, call):
+    """Answered calls of a kind."""
+    return sum(float(line.rsplit(" ", 1)[1]) for line in g.get("/metrics").body.decode().splitlines()
+               if line.startswith(f'holdfast_gateway_requests_total{{call="{call}"'))
+
+
+SCROLL = """
+const scroller = document.getElementById('scroller');
+for (let i = 0; i < 100; i++) {
+  scroller.scrollTop = (i * 7919 % 100) * scroller.scrollHeight / 100;
+  scroller.dispatchEvent(new Event('scroll'));
+  scroller.offsetHeight;
+}
+"""
+
+
+def main(t):
+    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # For us and the gateway.
+    c = t.cluster(3).start()
+    g = Gateway(c).wait_ready()
+    b = open_page(t, g)
+    many(c, g, b)
+    queue(c, g, b)
+    equal(b.complaints(), [], "the browser's console")
+    b.close()
+    equal(g.process.end(), 0, "a clean end")
+
+
+if __name__ == "__main__":
+    run_case(main)

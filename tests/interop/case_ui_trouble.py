@@ -1,0 +1,140 @@
+#!/usr/bin/python3
+"""/ui when something is wrong: slow answers, nodes away, no majority, no gateway, no token, no right.  It says what to
+do, and does not pass off the past as the present."""
+# seconds: 40
+# sanitized: no
+import os
+import sys
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+import balancers  # noqa: E402
+from case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
+from cluster import check, equal, run_case  # noqa: E402
+from gateway import Gateway  # noqa: E402
+from page import open_page, shows, visit  # noqa: E402
+from signer import Signer  # noqa: E402
+
+
+def trouble(c, g, b):
+    """What goes wrong is said, with what to do, and passes by itself."""
+    equal(g.acquire("jobs/held", "worker", ttl=600).status, 200, "acquire")
+    visit(b, g)
+    b.devtools("Network.enable")
+    link = {"offline": False, "downloadThroughput": -1, "uploadThroughput": -1}
+    b.devtools("Network.emulateNetworkConditions", latency=3500, **link)
+    b.run("location.hash = '#/jobs/any'")
+    b.wait_text("#health-title", "Answers are slow")
+    b.wait_text("#lock", "Nobody holds it")
+    b.wait_text("#health-title", "All is well")
+    b.devtools("Network.emulateNetworkConditions", latency=0, **link)
+    b.run("location.hash = '#/'")
+    c.nodes[3].kill()
+    b.wait_text("#health-title", "Node 3 is away")
+    b.picture("away")
+    c.nodes[2].kill()
+    b.wait_text("#health-title", "No majority")
+    b.wait_text("#health-advice", "node 2")
+    is_of_the_past(b)
+    b.picture("no-majority")
+    for n in (2, 3):
+        c.nodes[n].start()
+    b.wait_text("#health-title", "All is well", seconds=40)
+    g.process.kill()
+    b.wait_text("#health-title", "can't be reached")
+    is_of_the_past(b)
+    b.picture("lost")
+    g.start()
+    b.wait_text("#health-title", "All is well", seconds=40)
+    b.wait("the present", "return document.querySelector('#count').innerText === '1 lock held'")
+
+
+def hasty_proxy(t, g, b):
+    """Behind a proxy that ends each answer soon, the gateway is not said to be away."""
+    port = t.free_port("127.0.0.1")
+    balancers.nginx(t, f"server {{ listen 127.0.0.1:{port}; location / {{ proxy_pass http://127.0.0.1:{g.port}; "
+                       "proxy_set_header Host localhost; proxy_read_timeout 1s; } }", [port])
+    b.open(f"http://127.0.0.1:{port}/ui")
+    b.wait_text("#health-title", "The connection was cut")
+    b.wait_text("#health-advice", "a proxy limits the time")
+    b.wait("since when", "return / at [0-9:]+$/.test(document.querySelector('#count').innerText)")
+
+
+def is_of_the_past(b):
+    """What was known is still shown, and for when that was true."""
+    b.wait("since when", "return /^1 lock held at [0-9:]+$/.test(document.querySelector('#count').innerText)")
+    check(b.run(shows("jobs/held")), "the lock")
+    equal(b.text("#nothing"), "", "nobody is told that a lock is free")
+
+
+def tokens(c, b):
+    """With access tokens it asks for one, and keeps it in memory alone."""
+    signer = Signer(c.test)
+    policy = signer.write(c.test, "readers.json", {
+        "version": 1, "roles": {"reader": {"allow": [{"verbs": ["read", "acquire"], "paths": ["/"]}]}},
+        "bindings": [{"subject": "reader", "roles": ["reader"]}]})
+    g = Gateway(c, "tokens", options=(*signer.options[:-1], policy, "--leeway", "1s")).wait_ready()
+    token = signer.token("reader")
+    headers = {"Authorization": f"Bearer {token}"}
+    equal(g.acquire("secret/lock", "worker", ttl=100, headers=headers).status, 200, "acquire")
+    b.open(f"http://127.0.0.1:{g.port}/ui#/")
+    b.wait_text("#sign-in", "Access token needed")
+    b.press("not a token", "Enter")
+    b.wait_text("#sign-in-why", "does not take this")
+    b.paste(token)
+    b.press("Enter")
+    b.wait("the lock", shows("secret/lock"))
+    b.click(".row a")
+    b.wait_text("#lock", "worker")
+    equal(b.run("return document.querySelectorAll('.danger').length"), 1, "who lacks the verb is not offered to break")
+    kept = b.run("return [location.href, document.cookie, JSON.stringify(localStorage), JSON.stringify(sessionStorage),"
+                 "document.documentElement.outerHTML, document.getElementById('token').value].join()")
+    check(token not in kept, "the token is in memory alone")
+    b.click("#sign-out")
+    b.wait_text("#sign-in", "Access token needed")
+    b.paste(signer.token("reader", life_s=3))
+    b.press("Enter")
+    b.wait_text("#sign-in-why", "expired", seconds=30)
+    b.picture("token")
+    b.paste(signer.token("stranger"))
+    b.press("Enter")
+    b.wait_text("#lock", "You may not see this lock")
+    b.run("location.hash = '#/'")
+    b.wait_text("#health-title", "You may read none of the locks")
+    headers = {"Authorization": f"Bearer {signer.token('reader')}"}
+    equal(g.release("secret/lock", "worker", headers=headers).status, 200, "release")
+    equal(g.process.end(), 0, "a clean end")
+    check(token.encode() not in open(g.process.log, "rb").read(), "the log has no token")
+
+
+def password(c, b):
+    """A name and its password do as well."""
+    g = Gateway(c, "passwords", options=let_in(c.test, {"ann": "/"})).wait_ready()
+    equal(g.acquire("secret/lock", "worker", ttl=100, headers=basic("ann")).status, 200, "acquire")
+    b.open(f"http://127.0.0.1:{g.port}/ui#/")
+    b.wait_text("#sign-in", "NAME:PASSWORD")
+    b.paste("ann:" + PASSWORD + "x")
+    b.press("Enter")
+    b.wait_text("#sign-in-why", "does not take this")
+    b.paste("ann:" + PASSWORD)
+    b.press("Enter")
+    b.wait("the lock", shows("secret/lock"))
+    equal(g.release("secret/lock", "worker", headers=basic("ann")).status, 200, "release")
+    equal(g.process.end(), 0, "a clean end")
+
+
+def main(t):
+    c = t.cluster(3).start()
+    g = Gateway(c).wait_ready()
+    b = open_page(t, g)
+    tokens(c, b)
+    password(c, b)
+    hasty_proxy(t, g, b)
+    trouble(c, g, b)
+    equal(b.complaints(), [], "the browser's console")
+    b.close()
+    equal(g.process.end(), 0, "a clean end")
+
+
+if __name__ == "__main__":
+    run_case(main)

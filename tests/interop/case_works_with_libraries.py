@@ -1,0 +1,114 @@
+#!/usr/bin/python3
+"""docs/works-with.md: libraries that lock with files."""
+# seconds: 30
+# sanitized: no
+import os
+import shutil
+import sys
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+import npm  # noqa: E402
+from cluster import run_case  # noqa: E402
+from works_with import Program, run  # noqa: E402
+
+REFUSED = 75
+SYMFONY = """<?php
+require '/usr/share/php/Symfony/Component/Lock/autoload.php';
+[, $dsn] = explode('=', 'LINE', 2);
+$store = Symfony\\Component\\Lock\\Store\\StoreFactory::createStore($dsn);
+$lock = (new Symfony\\Component\\Lock\\LockFactory($store))->createLock('report');
+if (!$lock->acquire()) exit(75);
+passthru('work');
+$lock->release();
+if (!$lock->acquire()) exit(1); // Once more: it was free.
+"""
+# createNewFile() first, as message brokers do it; the state in the file is read by the others.
+JAVA = """
+import java.io.*;
+import java.nio.channels.*;
+
+class Report {
+    public static void main(String[] arguments) throws Exception {
+        new File("/locks/report").createNewFile();
+        FileLock lock = LINE;
+        if (lock == null)
+            System.exit(75);
+        new ProcessBuilder("work").inheritIO().start().waitFor();
+        lock.release();
+    }
+}
+"""
+PYTHON = """
+import subprocess, sys
+import MODULE
+
+try:
+    with LINE:
+        subprocess.run(["work"])
+except REFUSED:
+    sys.exit(75)
+"""
+ZC = """
+import subprocess, sys
+import zc.lockfile
+
+try:
+    lock = LINE
+except zc.lockfile.LockError:
+    sys.exit(75)
+subprocess.run(["work"])
+lock.close()
+"""
+PERL = """
+use Fcntl qw(LOCK_EX LOCK_NB);
+use File::NFSLock;
+my $lock = LINE or exit 75;
+system 'work';
+$lock->unlock or die;
+"""
+NODE = """
+const { spawnSync } = require('child_process')
+const lockfile = require('MODULE')
+const callback = e => {
+  if (e) process.exit(e.code === 'REFUSED' ? 75 : 1)
+  spawnSync('work')
+  RELEASE
+}
+"""
+
+
+def python(name, module, refused, **more):
+    return Program(name, "python3 report.py", refused=REFUSED,
+                   files={"/root/report.py": PYTHON.replace("MODULE", module).replace("REFUSED", refused)}, **more)
+
+
+def node(name, refused, call, release):
+    text = NODE.replace("MODULE", name).replace("REFUSED", refused).replace("RELEASE", release) + call
+    return Program(name, "NODE_PATH=/root/node_modules node report.js", refused=REFUSED,
+                   files={"/root/report.js": text})
+
+
+PROGRAMS = [
+    Program("Symfony Lock", "php lock.php", refused=REFUSED, files={"/root/lock.php": SYMFONY},
+            before="mkdir -p /locks/app"),
+    Program("FileLock", "java -XX:TieredStopAtLevel=1 Report", refused=REFUSED,
+            files={"/root/Report.java": JAVA}, before="javac Report.java"),
+    python("filelock", "filelock", "filelock.Timeout"),
+    python("filelock's SoftFileLock", "filelock", "filelock.Timeout"),
+    python("fasteners", "fasteners", "()", waits=True),
+    python("portalocker", "portalocker", "portalocker.AlreadyLocked"),
+    Program("zc.lockfile", "python3 report.py", refused=REFUSED, files={"/root/report.py": ZC}),
+    Program("File::NFSLock", "perl report.pl", refused=REFUSED, files={"/root/report.pl": PERL}),
+    node("proper-lockfile", "ELOCKED", "LINE.then(release => { callback(); return release() }, callback)\n", ""),
+    node("lockfile", "EEXIST", "LINE\n", "lockfile.unlockSync('/locks/report.lock')"),
+]
+
+
+def main(t):
+    packages = os.path.join(npm.install(t, "npm"), "node_modules")
+    run(t, PROGRAMS, lambda machine: shutil.copytree(packages, machine.root + "/root/node_modules"))
+
+
+if __name__ == "__main__":
+    run_case(main)

@@ -1,0 +1,378 @@
+# promtool test rules: the alerts fire when they should, and not before.
+rule_files:
+  - ../../../packaging/prometheus/holdfast.rules.yml
+
+evaluation_interval: 15s
+
+tests:
+  - name: a leader, then none
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_node_state{cluster="main",instance="a",state="leader"}', values: "1x8 0x20"}
+      - {series: 'holdfast_node_state{cluster="main",instance="b",state="leader"}', values: "0x28"}
+      - {series: 'holdfast_node_state{cluster="other",instance="x",state="leader"}', values: "1x28"}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: HoldfastNoLeader}
+      - {eval_time: 2m30s, alertname: HoldfastNoLeader} # Not yet for 30 s.
+      - eval_time: 3m
+        alertname: HoldfastNoLeader
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: main}
+            exp_annotations:
+              summary: "main: no node leads"
+              description: No lock can be taken or renewed. Are a majority of the nodes up, and do they reach one another?
+              runbook_url: docs/alerts.md#holdfastnoleader
+
+  - name: an election between two scrapes is no outage
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_node_state{cluster="main",instance="a",state="leader"}', values: "1 1 0 0x10"}
+      - {series: 'holdfast_node_state{cluster="main",instance="b",state="leader"}', values: "0 0 0 1x10"}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: HoldfastNoLeader}
+      - {eval_time: 1m15s, alertname: HoldfastNoLeader}
+
+  - name: one node after the other goes, until none answers
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_node_state{cluster="main",instance="a",job="holdfast-node",state="leader"}', values: "1x4 stale"}
+      - {series: 'holdfast_node_state{cluster="main",instance="b",job="holdfast-node",state="leader"}', values: "0x12 stale"}
+      - {series: 'up{cluster="main",instance="a",job="holdfast-node"}', values: "1x4 0x35"}
+      - {series: 'up{cluster="main",instance="b",job="holdfast-node"}', values: "1x12 0x27"}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: HoldfastNoLeader}
+      - eval_time: 9m # It does not end with the last node.
+        alertname: HoldfastNoLeader
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: main}
+            exp_annotations:
+              summary: "main: no node leads"
+              description: No lock can be taken or renewed. Are a majority of the nodes up, and do they reach one another?
+              runbook_url: docs/alerts.md#holdfastnoleader
+
+  - name: a node down; the majority is at its edge
+    interval: 15s
+    input_series:
+      - {series: 'up{cluster="main",instance="c",job="holdfast-node"}', values: "1x4 0x10"}
+      - {series: 'up{cluster="main",instance="c",job="something-else"}', values: "0x14"}
+      - {series: 'holdfast_node_voters{cluster="main",instance="a"}', values: "3x14"}
+      - {series: 'holdfast_node_voters_in_touch{cluster="main",instance="a"}', values: "3x4 2x10"}
+      # Five voters bear one that is away; a sole voter is always at its edge.
+      - {series: 'holdfast_node_voters{cluster="five",instance="f"}', values: "5x14"}
+      - {series: 'holdfast_node_voters_in_touch{cluster="five",instance="f"}', values: "4x14"}
+      - {series: 'holdfast_node_voters{cluster="one",instance="o"}', values: "1x14"}
+      - {series: 'holdfast_node_voters_in_touch{cluster="one",instance="o"}', values: "1x14"}
+    alert_rule_test:
+      - {eval_time: 1m45s, alertname: HoldfastNodeDown}
+      - {eval_time: 1m, alertname: HoldfastNoMajoritySoon}
+      - eval_time: 2m30s
+        alertname: HoldfastNodeDown
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: main, instance: c, job: holdfast-node}
+            exp_annotations:
+              summary: "c: the node does not answer"
+              description: It is down, or its event loop stands still. See its log; docs/operate.md#replace-a-damaged-node tells how to replace a damaged one.
+              runbook_url: docs/alerts.md#holdfastnodedown
+      - eval_time: 2m30s
+        alertname: HoldfastNoMajoritySoon
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: main, instance: a}
+            exp_annotations:
+              summary: "main: one more failure and there is no majority"
+              description: A voter is down or cut off. Repair it, or replace it.
+              runbook_url: docs/alerts.md#holdfastnomajoritysoon
+
+  - name: slow commits
+    interval: 15s
+    input_series:
+      # 100 a scrape below 8 ms; after 10 minutes 5 of a 100 take up to a second.
+      - {series: 'holdfast_node_commit_duration_seconds_bucket{cluster="main",instance="a",le="0.008192"}', values: "0+100x40 4000+95x40"}
+      - {series: 'holdfast_node_commit_duration_seconds_bucket{cluster="main",instance="a",le="1.048576"}', values: "0+100x80"}
+      - {series: 'holdfast_node_commit_duration_seconds_bucket{cluster="main",instance="a",le="+Inf"}', values: "0+100x80"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: HoldfastCommitSlow}
+      - eval_time: 20m
+        alertname: HoldfastCommitSlow
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main}
+            exp_annotations:
+              summary: "main: 1 % of the commits take 840.5ms and more"
+              description: Compare store writes (disk) and read rounds (network) on the dashboard.
+              runbook_url: docs/alerts.md#holdfastcommitslow
+
+  - name: the loop stalls, once
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_node_loop_turn_duration_seconds_count{cluster="main",instance="a"}', values: "0+1000x20 21001+1000x60"}
+      - {series: 'holdfast_node_loop_turn_duration_seconds_bucket{cluster="main",instance="a",le="0.131072"}', values: "0+1000x80"}
+      - {series: 'holdfast_node_loop_turn_duration_seconds_count{cluster="main",instance="b"}', values: "0+1000x80"}
+      - {series: 'holdfast_node_loop_turn_duration_seconds_bucket{cluster="main",instance="b",le="0.131072"}', values: "0+1000x80"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: HoldfastLoopStalls}
+      - eval_time: 10m
+        alertname: HoldfastLoopStalls
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, instance: a}
+            exp_annotations:
+              summary: "a: the event loop was busy for more than 131 ms at a stretch"
+              description: Such a node misses heartbeats and may lose leadership. Too little CPU, or very many leases that ended at once.
+              runbook_url: docs/alerts.md#holdfastloopstalls
+      - {eval_time: 18m, alertname: HoldfastLoopStalls} # It is over.
+
+  - name: a snapshot fails
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_node_snapshots_total{cluster="main",instance="a",result="failed"}', values: "0x20 1x20"}
+      - {series: 'holdfast_node_snapshots_total{cluster="main",instance="a",result="ok"}', values: "0+1x40"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: HoldfastSnapshotsFail}
+      - eval_time: 7m
+        alertname: HoldfastSnapshotsFail
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, instance: a, result: failed}
+            exp_annotations:
+              summary: "a: a snapshot failed"
+              description: The log grows until one succeeds. The node's log says why; often the disk is full.
+              runbook_url: docs/alerts.md#holdfastsnapshotsfail
+
+  - name: a mount in jeopardy loses two locks
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_mount_session_state{cluster="main",instance="w",state="open"}', values: "1x8 0 0 1x20"}
+      - {series: 'holdfast_mount_session_state{cluster="main",instance="w",state="jeopardy"}', values: "0x8 1 0 0x20"}
+      - {series: 'holdfast_mount_session_state{cluster="main",instance="w",state="lost"}', values: "0x8 0 1 0x20"}
+      - {series: 'holdfast_mount_lost_holds_total{cluster="main",instance="w",kind="flock"}', values: "0x9 2x20"}
+      - {series: 'holdfast_mount_lost_holds_total{cluster="main",instance="w",kind="lease"}', values: "0x30"}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: HoldfastJeopardy}
+      - eval_time: 2m15s
+        alertname: HoldfastJeopardy
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: main, instance: w, state: jeopardy}
+            exp_annotations:
+              summary: "w: its session is in jeopardy"
+              description: The mount does not reach the cluster, and loses, or has lost, the locks that hang on its session.
+              runbook_url: docs/alerts.md#holdfastjeopardy
+      - eval_time: 3m30s
+        alertname: HoldfastJeopardy
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: main, instance: w, state: lost}
+            exp_annotations:
+              summary: "w: its session is lost"
+              description: The mount does not reach the cluster, and loses, or has lost, the locks that hang on its session.
+              runbook_url: docs/alerts.md#holdfastjeopardy
+      - {eval_time: 4m, alertname: HoldfastJeopardy}
+      - {eval_time: 2m15s, alertname: HoldfastLostHolds}
+      - eval_time: 3m
+        alertname: HoldfastLostHolds
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: main, instance: w, kind: flock}
+            exp_annotations:
+              summary: "w: lost 2 locks (flock) that its processes held"
+              description: They were told (ESTALE, lost=). Not renewed in time, cut off from the cluster, or broken by an operator.
+              runbook_url: docs/alerts.md#holdfastlostholds
+
+  - name: what Prometheus extrapolates is told in whole numbers
+    interval: 17s
+    input_series:
+      - {series: 'holdfast_mount_lost_holds_total{cluster="main",instance="w",kind="flock"}', values: "0x50 2x20"}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: HoldfastLostHolds
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: main, instance: w, kind: flock}
+            exp_annotations:
+              summary: "w: lost 2 locks (flock) that its processes held"
+              description: They were told (ESTALE, lost=). Not renewed in time, cut off from the cluster, or broken by an operator.
+              runbook_url: docs/alerts.md#holdfastlostholds
+
+  - name: certificates end (the clock begins at 0)
+    interval: 5m
+    input_series:
+      # In 14 days and an hour; in 2 days and an hour.
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{certificate="cluster",cluster="main",instance="a"}', values: "1213200x30"}
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{certificate="https",cluster="main",instance="g"}', values: "176400x30"}
+    alert_rule_test:
+      - eval_time: 50m
+        alertname: HoldfastCertificateEnds
+        exp_alerts:
+          - exp_labels: {severity: warning, certificate: https, cluster: main, instance: g}
+            exp_annotations:
+              summary: "g: its certificate (https) ends in 2d 0h 10m 0s"
+              description: Put a new one in its place and send SIGHUP. With a certificate that has ended nobody lets it in.
+              runbook_url: docs/alerts.md#holdfastcertificateends
+      - {eval_time: 50m, alertname: HoldfastCertificateEndsNow}
+      - eval_time: 2h
+        alertname: HoldfastCertificateEnds
+        exp_alerts:
+          - exp_labels: {severity: warning, certificate: cluster, cluster: main, instance: a}
+            exp_annotations:
+              summary: "a: its certificate (cluster) ends in 13d 23h 0m 0s"
+              description: Put a new one in its place and send SIGHUP. With a certificate that has ended nobody lets it in.
+              runbook_url: docs/alerts.md#holdfastcertificateends
+          - exp_labels: {severity: warning, certificate: https, cluster: main, instance: g}
+            exp_annotations:
+              summary: "g: its certificate (https) ends in 1d 23h 0m 0s"
+              description: Put a new one in its place and send SIGHUP. With a certificate that has ended nobody lets it in.
+              runbook_url: docs/alerts.md#holdfastcertificateends
+      - eval_time: 2h
+        alertname: HoldfastCertificateEndsNow
+        exp_alerts:
+          - exp_labels: {severity: page, certificate: https, cluster: main, instance: g}
+            exp_annotations:
+              summary: "g: its certificate (https) ends in 1d 23h 0m 0s"
+              description: Put a new one in its place and send SIGHUP. With a certificate that has ended nobody lets it in.
+              runbook_url: docs/alerts.md#holdfastcertificateends
+
+  - name: a certificate has ended
+    interval: 5m
+    input_series:
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{certificate="cluster",cluster="main",instance="a"}', values: "3600x30"}
+    alert_rule_test:
+      - eval_time: 2h
+        alertname: HoldfastCertificateEndsNow
+        exp_alerts:
+          - exp_labels: {severity: page, certificate: cluster, cluster: main, instance: a}
+            exp_annotations:
+              summary: "a: its certificate (cluster) has ended"
+              description: Put a new one in its place and send SIGHUP. With a certificate that has ended nobody lets it in.
+              runbook_url: docs/alerts.md#holdfastcertificateends
+
+  - name: disks and the lock table fill up
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_disk_free_bytes{cluster="main",instance="a"}', values: "5e10x9 5e9x20"}
+      - {series: 'holdfast_disk_size_bytes{cluster="main",instance="a"}', values: "1e11x30"}
+      - {series: 'holdfast_disk_free_bytes{cluster="main",instance="b"}', values: "5e8x30"} # Half of it, and yet too little.
+      - {series: 'holdfast_disk_size_bytes{cluster="main",instance="b"}', values: "1e9x30"}
+      - {series: 'holdfast_node_holds{cluster="main",instance="a"}', values: "700x9 900x20"}
+      - {series: 'holdfast_node_limit{cluster="main",instance="a",of="holds"}', values: "1000x30"}
+      - {series: 'holdfast_node_limit{cluster="main",instance="a",of="waiters"}', values: "10x30"}
+      - {series: 'holdfast_node_files{cluster="main",instance="a"}', values: "700x30"}
+      - {series: 'holdfast_node_limit{cluster="main",instance="a",of="files"}', values: "1000x30"}
+      - {series: 'holdfast_node_file_bytes{cluster="main",instance="a"}', values: "700x9 950x20"}
+      - {series: 'holdfast_node_limit{cluster="main",instance="a",of="file_bytes"}', values: "1000x30"}
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: HoldfastDiskFull
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: main, instance: b}
+            exp_annotations: {summary: "b: little room is left for its data", description: A node whose disk is full stops., runbook_url: docs/alerts.md#holdfastdiskfull}
+      - eval_time: 16m
+        alertname: HoldfastDiskFull
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: main, instance: a}
+            exp_annotations: {summary: "a: little room is left for its data", description: A node whose disk is full stops., runbook_url: docs/alerts.md#holdfastdiskfull}
+          - exp_labels: {severity: page, cluster: main, instance: b}
+            exp_annotations: {summary: "b: little room is left for its data", description: A node whose disk is full stops., runbook_url: docs/alerts.md#holdfastdiskfull}
+      - {eval_time: 8m, alertname: HoldfastLockTableFull}
+      - eval_time: 12m
+        alertname: HoldfastLockTableFull
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, instance: a}
+            exp_annotations:
+              summary: "main: a bound of the lock table is used to 90%"
+              description: Beyond the bound requests are refused (ENOSPC, "limit"). Are locks left behind that nobody releases?
+              runbook_url: docs/alerts.md#holdfastlocktablefull
+      - {eval_time: 8m, alertname: HoldfastFilesFull}
+      - eval_time: 12m
+        alertname: HoldfastFilesFull
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, instance: a}
+            exp_annotations:
+              summary: "main: the room for small files is used to 95%"
+              description: Beyond it no file can be made or get longer (ENOSPC). "holdfast ls" lists those that nobody holds; remove what nobody needs.
+              runbook_url: docs/alerts.md#holdfastfilesfull
+
+  - name: refused, denied, limited
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_node_request_failures_total{cluster="main",instance="a",reason="busy"}', values: "0+150x80"}
+      - {series: 'holdfast_node_request_failures_total{cluster="main",instance="b",reason="busy"}', values: "0+1x80"}
+      - {series: 'holdfast_node_request_failures_total{cluster="main",instance="a",reason="denied"}', values: "0x40 0+10x40"}
+      - {series: 'holdfast_gateway_denied_total{cluster="main",instance="g"}', values: "0+1x80"}
+      - {series: 'holdfast_gateway_rate_limited_total{cluster="main",instance="g"}', values: "0+30x80"}
+      - {series: 'holdfast_mount_rate_limited_total{cluster="main",instance="w"}', values: "0x80"}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: HoldfastBusy
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, instance: a}
+            exp_annotations:
+              summary: "a: refuses 10 requests a second as too many"
+              description: Queues are full; more load comes than the cluster can do.
+              runbook_url: docs/alerts.md#holdfastbusy
+      - {eval_time: 10m, alertname: HoldfastDenied}
+      - eval_time: 16m
+        alertname: HoldfastDenied
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, instance: a}
+            exp_annotations:
+              summary: "a: 200 requests in 5 minutes were not allowed"
+              description: A wrong policy or expired tokens, or somebody tries what he may not do. The log names him.
+              runbook_url: docs/alerts.md#holdfastdenied
+      - eval_time: 10m
+        alertname: HoldfastRateLimited
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, instance: g}
+            exp_annotations:
+              summary: "g: refuses 2 requests a second for their rate"
+              description: Somebody asks more often than the limits allow (rate=, --rate-subject, --rate-owner). The log names him.
+              runbook_url: docs/alerts.md#holdfastratelimited
+
+  - name: lines of the audit are lost
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_node_audit_dropped_total{cluster="main",instance="a",job="holdfast-node"}', values: "0x20 0+2x20 40x80"}
+      - {series: 'holdfast_node_audit_dropped_total{cluster="main",instance="b",job="holdfast-node"}', values: "7x120"} # Lost long ago.
+      - {series: 'holdfast_gateway_audit_dropped_total{cluster="main",instance="g",job="holdfast-gateway"}', values: "0x40 0+1x10 10x70"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: HoldfastAuditLost}
+      - eval_time: 15m
+        alertname: HoldfastAuditLost
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, instance: a, job: holdfast-node}
+            exp_annotations:
+              summary: "a: 40 lines of the audit are lost"
+              description: The file can't be written (is its disk full?), or lines come faster than it takes them. What was granted, ended or denied meanwhile is not told.
+              runbook_url: docs/alerts.md#holdfastauditlost
+          - exp_labels: {severity: warning, cluster: main, instance: g, job: holdfast-gateway}
+            exp_annotations:
+              summary: "g: 10 lines of the audit are lost"
+              description: The file can't be written (is its disk full?), or lines come faster than it takes them. What was granted, ended or denied meanwhile is not told.
+              runbook_url: docs/alerts.md#holdfastauditlost
+      - {eval_time: 29m, alertname: HoldfastAuditLost}
+
+  - name: a node has a different lock table
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_node_tables_differ_total{cluster="main",instance="a",job="holdfast-node"}', values: "0x20 2x120"}
+      - {series: 'holdfast_node_tables_differ_total{cluster="main",instance="b",job="holdfast-node"}', values: "0x140"}
+      - {series: 'holdfast_node_tables_differ_total{cluster="main",instance="c",job="holdfast-node"}', values: "1x140"} # Long ago.
+    alert_rule_test:
+      - {eval_time: 5m, alertname: HoldfastTablesDiffer}
+      - eval_time: 10m
+        alertname: HoldfastTablesDiffer
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: main, instance: a, job: holdfast-node}
+            exp_annotations:
+              summary: "a: another node has a different lock table"
+              description: A node that a majority contradicts stops, and its log says so. docs/operate.md#replace-a-damaged-node tells how to replace it.
+              runbook_url: docs/alerts.md#holdfasttablesdiffer
+      - {eval_time: 25m, alertname: HoldfastTablesDiffer}
+
+  - name: keys for access tokens that can't be refreshed
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_gateway_token_keys_age_seconds{instance="g"}', values: "0+60x130"}
+      - {series: 'holdfast_gateway_token_keys_age_seconds{instance="h"}', values: "0 60 120 180 240 0+60x125"}
+    alert_rule_test:
+      - {eval_time: 120m, alertname: HoldfastGatewayKeysOld}
+      - eval_time: 122m
+        alertname: HoldfastGatewayKeysOld
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: g}
+            exp_annotations:
+              summary: "g: the keys for access tokens can't be refreshed"
+              description: After 24 hours without a refresh it accepts no token any more. Its log says why the key server (--jwks) gives none.
+              runbook_url: docs/alerts.md#holdfastgatewaykeysold

@@ -1,0 +1,26 @@
+# promtool test rules: those that wait for days, evaluated less often.
+rule_files:
+  - ../../../packaging/prometheus/holdfast.rules.yml
+
+evaluation_interval: 5m
+
+tests:
+  - name: an upgrade that nobody finishes
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_build_info{cluster="main",instance="a",component="node",version="0.1.0"}', values: "1x1600"}
+      - {series: 'holdfast_build_info{cluster="main",instance="b",component="node",version="0.1.0"}', values: "1x60 _x1540"}
+      - {series: 'holdfast_build_info{cluster="main",instance="b",component="node",version="0.2.0"}', values: "_x60 1x1540"}
+      - {series: 'holdfast_build_info{cluster="done",instance="x",component="node",version="0.1.0"}', values: "1x60 _x1540"}
+      - {series: 'holdfast_build_info{cluster="done",instance="x",component="node",version="0.2.0"}', values: "_x60 1x1540"}
+      - {series: 'holdfast_build_info{cluster="done",instance="w",component="mount",version="0.1.0"}', values: "1x1600"} # Mounts may be older.
+    alert_rule_test:
+      - {eval_time: 24h, alertname: HoldfastVersionsDiffer}
+      - eval_time: 26h
+        alertname: HoldfastVersionsDiffer
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main}
+            exp_annotations:
+              summary: "main: its nodes run 2 versions for a day"
+              description: An upgrade was not finished. Until it is, the cluster does not use what is new; docs/upgrading.md tells how to go on, or back.
+              runbook_url: docs/alerts.md#holdfastversionsdiffer

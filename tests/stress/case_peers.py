@@ -1,0 +1,84 @@
+#!/usr/bin/python3
+"""peers-load, the load of tools/bench/peers, on Holdfast itself: every way in works, and so does the disk alone."""
+# seconds: 25
+# sanitized: no
+import json
+import os
+import subprocess
+import sys
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+from cluster import check, equal, run_case, wait_for  # noqa: E402
+from figures import measured  # noqa: E402
+from gateway import Gateway  # noqa: E402
+
+
+def run(t, *arguments):
+    return subprocess.run([t.program("peers-load"), *arguments], capture_output=True, text=True, timeout=60,
+                          check=False)
+
+
+def load(t, figure, *arguments):
+    """What a run found, in which the figure is not 0."""
+    def measure(seconds):
+        done = run(t, "--seconds", str(seconds), *arguments)
+        equal(done.returncode, 0, f"{arguments}: {done.stdout}{done.stderr}")
+        return json.loads(done.stdout)
+
+    found = measured(measure, lambda found: found[figure] > 0)
+    check(found[figure] > 0, f"{arguments}: no {figure} in {found}")
+    return found
+
+
+def verify(t, figure, service, mode, targets, clients=4):
+    found = load(t, figure, "--clients", str(clients), service, mode, *targets)
+    equal((found["errors"], found["overlaps"]), (0, 0), f"errors and double holders of {service} {mode}: {found}")
+    return found
+
+
+def a_killed_leader_is_seen(t, c, nodes):
+    """The gap begins with the kill and ends by itself."""
+    def measure(seconds):
+        argv = [t.program("peers-load"), "--clients", "3", "--seconds", str(seconds + 2), "native", "gap", *nodes]
+        leader = c.wait_leader()
+        with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as p:
+            check(json.loads(p.stdout.readline()) == {"begun": True}, "no word that the window is open")
+            leader.kill()
+            found = json.loads(p.stdout.read())
+        leader.start()
+        return found
+
+    found = measured(measure, lambda found: found["gap_over"] and found["cycles_per_s"] > 0)
+    check(found["gap_over"] and found["gap_ms"] > 0 and found["cycles_per_s"] > 0, found)
+
+
+def main(t):
+    c = t.cluster(3).start()
+    nodes = [n.client_address for n in c.nodes.values()]
+    g = Gateway(c).wait_ready()
+    pid = str(c.wait_leader().process.pid)
+    found = load(t, "acquire_p50_us", "--clients", "4", "--pids", pid, "native", "cycle", *nodes)
+    check(found["cycles_per_s"] > 0 and found["cpu_us_per_cycle"] > 0, found)
+    verify(t, "handovers_per_s", "native", "handoff", nodes)
+    verify(t, "reads_per_s", "native", "read", nodes)
+    verify(t, "handovers_per_s", "http", "handoff", [f"{g.host}:{g.port}"])
+    verify(t, "reads_per_s", "http", "read", [f"{g.host}:{g.port}"])
+    if os.path.exists("/dev/fuse"):
+        mounts = [c.mount(name, options="ttl=30s").dir for name in "ab"]
+        verify(t, "cycles_per_s", "excl", "cycle", mounts)
+        verify(t, "handovers_per_s", "flock", "handoff", mounts)
+    load(t, "entry_p50_us", "disk", "sync", t.directory)
+    # What it took is given back.
+    wait_for("the locks to be released", 10, lambda: c.wait_leader().status()["locks"] == 0)
+    a_killed_leader_is_seen(t, c, nodes)
+
+    for wrong in ([], ["native", "cycle"], ["nonsense", "cycle", "x"], ["native", "nonsense", "x"],
+                  ["--clients", "0", "native", "cycle", "x"], ["--seconds", "61", "native", "cycle", "x"]):
+        equal(run(t, *wrong).returncode, 2, f"exit status of {wrong}")
+    done = run(t, "excl", "cycle", os.path.join(t.directory, "missing"))
+    check(done.returncode == 0 and json.loads(done.stdout)["errors"] > 0, f"errors are not counted: {done}")
+
+
+if __name__ == "__main__":
+    run_case(main)
