@@ -649,7 +649,7 @@ def web_pages(g):
 
 def main(t):
     c = t.cluster(3).start()
-    one, two = Gateway(c, "1"), Gateway(c, "2", env=other_debian.if_possible(t))
+    one, two = Gateway(c, "1"), Gateway(c, "2", env=other_debian.in_interop(t))
     for g in (one, two):
         g.wait_ready()
     full, sockets = full_house(c)

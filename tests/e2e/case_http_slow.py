@@ -231,7 +231,7 @@ def drain(g, c):
 
 def main(t):
     c = t.cluster(3).start()
-    one, two = Gateway(c, "1").wait_ready(), Gateway(c, "2", env=other_debian.if_possible(t)).wait_ready()
+    one, two = Gateway(c, "1").wait_ready(), Gateway(c, "2", env=other_debian.in_interop(t)).wait_ready()
     slow_clients(one)
     slow_reader(one)
     full_house(c)

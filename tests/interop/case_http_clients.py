@@ -206,7 +206,7 @@ def pages(t, c):
     problem(g.call("OPTIONS", "/locks/acquire"), 405, "method", "OPTIONS that is no preflight")
     equal(g.get("/locks/jobs/x", headers=bearer).headers["vary"], "Origin", "for caches")
     equal(g.process.end(), 0, "a clean end")
-    g = Gateway(c, "any", (*tokens, "--allow-origin", "*"), env=other_debian.if_possible(t)).wait_ready()
+    g = Gateway(c, "any", (*tokens, "--allow-origin", "*"), env=other_debian.environment(t)).wait_ready()
     preflight(g, asked)
     seen = page(t, g, other, token)
     equal({what for what, x in seen.items() if "error" in x}, {"health", "metrics"}, "closed to '*'")

@@ -238,7 +238,7 @@ def on(c, name, env):
 def main(t):
     c = t.cluster(1).start()
     last_moments(c)
-    print("; ".join(on(c, name, env) for name, env in (("own", {}), ("other", other_debian.if_possible(t)))))
+    print("; ".join(on(c, name, env) for name, env in (("own", {}), ("other", other_debian.environment(t)))))
 
 
 if __name__ == "__main__":

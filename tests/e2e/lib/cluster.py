@@ -9,6 +9,7 @@ import ctypes
 import errno
 import json
 import os
+import random
 import re
 import shlex
 import shutil
@@ -22,6 +23,7 @@ import traceback
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import wire  # noqa: E402
 from ports import free_port  # noqa: E402
+from seed import SEED  # noqa: E402
 
 PROGRAMS = {
     "holdfastd": ["raftstore/node/holdfastd"],
@@ -47,6 +49,13 @@ class Skip(Exception):
 
 class Failed(Exception):
     pass
+
+
+class Missing(Failed):
+    """A Debian package is missing.  This is a failure, because tools/deps can install it."""
+
+    def __init__(self, package, tier):
+        super().__init__(f"{package} is not installed; run: tools/deps {tier}")
 
 
 def boot_ns():
@@ -536,6 +545,7 @@ def run_case(main):
               f"{sys.modules['__main__'].__doc__ or ''}")
         sys.exit(0 if len(sys.argv) > 1 else 2)
     os.umask(0o022)
+    random.seed(SEED)
     directory = tempfile.mkdtemp(prefix="hf-", dir=os.environ.get("HOLDFAST_TEST_DIR"))
     test = Test(sys.argv[1], directory, sys.argv[2:])
     status = 0

@@ -21,8 +21,8 @@ from network import Network  # noqa: E402
 
 CLONE_NEWNS = 0x20000
 # Of this machine's own Holdfast, if it has one, nothing is seen.
-HIDDEN = ["/locks", "/etc/holdfast", "/var/lib/holdfast", "/etc/fstab", *glob.glob("/etc/default/holdfast*"),
-          *glob.glob("/var/log/holdfast*")]
+# An overlay on / shows the files that tests/isolate has hidden, so they are hidden again.
+HIDDEN = ["/locks", "/etc/fstab", *filter(None, os.environ.get("HOLDFAST_TEST_HIDDEN", "").split(":"))]
 
 FIRST_PROCESS = """
 set -e
@@ -58,7 +58,7 @@ def install(t, directory):
     os.mkdir(directory + "/root", 0o700)
     os.setxattr(directory + "/root", "trusted.overlay.opaque", b"y")
     for path in HIDDEN:
-        if os.path.lexists(path):
+        if not os.path.lexists(directory + path):
             os.makedirs(os.path.dirname(directory + path), exist_ok=True)
             os.mknod(directory + path, 0o020000, 0)  # Overlayfs takes it for "there is nothing".
 

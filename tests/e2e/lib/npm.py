@@ -5,7 +5,8 @@ import os
 import shutil
 import subprocess
 
-from cluster import Failed, Skip
+from cluster import Failed, Missing
+from download import online
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
 
@@ -14,7 +15,7 @@ def install(test, name):
     """The folder tests/e2e/NAME with its node_modules, below the build directory, where it stays.  Returns
     its path."""
     if not shutil.which("npm"):
-        raise Skip("npm is needed")
+        raise Missing("npm", "interop")
     source, directory = os.path.join(E2E, name), os.path.join(test.build, "tests", "e2e", name)
     os.makedirs(os.path.dirname(directory), exist_ok=True)
     with open(directory + ".lock", "w") as mutex:
@@ -25,8 +26,8 @@ def install(test, name):
         if not os.path.exists(done) or open(done, "rb").read() != wanted:
             shutil.rmtree(directory, ignore_errors=True)
             shutil.copytree(source, directory)
-            npm = subprocess.run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], cwd=directory,
-                                 stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=100, check=False)
+            npm = subprocess.run(online(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"]), cwd=directory,
+                                 stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=400, check=False)
             if npm.returncode != 0:
                 raise Failed(f"npm ci: {npm.stdout[-500:]}{npm.stderr[-1500:]}")
             with open(done, "wb") as f:

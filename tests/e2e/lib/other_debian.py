@@ -5,11 +5,12 @@ import glob
 import os
 import subprocess
 
-from cluster import Skip
+from cluster import Failed, Skip
+from download import online
 
 PACKAGES = {"bookworm": "libmicrohttpd12", "trixie": "libmicrohttpd12t64"}
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
-LIMIT_S = 60
+LIMIT_S = 200
 
 
 def codename():
@@ -41,10 +42,10 @@ def download(directory, suite, uri):
                "APT::Sandbox::User": "root"}
     apt = ["apt-get", "-q", *(x for k, v in options.items() for x in ("-o", f"{k}={v}"))]
     for command in ([*apt, "update"], [*apt, "download", PACKAGES[suite]]):
-        done = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=LIMIT_S, check=False,
-                              stdin=subprocess.DEVNULL)
+        done = subprocess.run(online(command), cwd=directory, capture_output=True, text=True, timeout=LIMIT_S,
+                              check=False, stdin=subprocess.DEVNULL)
         if done.returncode != 0:
-            raise Skip(f"Debian {suite}'s libmicrohttpd can't be had: {done.stderr.strip()[-300:]}")
+            raise Failed(f"cannot download the libmicrohttpd of Debian {suite}: {done.stderr.strip()[-300:]}")
     package = glob.glob(os.path.join(directory, PACKAGES[suite] + "_*.deb"))[0]
     subprocess.run(["dpkg-deb", "-x", package, os.path.join(directory, "root")], timeout=LIMIT_S, check=True)
 
@@ -64,10 +65,6 @@ def environment(test):
     return {"LD_LIBRARY_PATH": os.path.dirname(glob.glob(pattern)[0])}
 
 
-def if_possible(test):
-    """The same; without the other library the test goes on with this machine's, and says so."""
-    try:
-        return environment(test)
-    except Skip as why:
-        print(f"not tested with the other Debian's libmicrohttpd: {why}")
-        return {}
+def in_interop(test):
+    """Return that environment in the interop tier.  Other tiers download nothing and use this machine's library."""
+    return environment(test) if "interop" in os.environ.get("HOLDFAST_TEST_TIERS", "").split(",") else {}

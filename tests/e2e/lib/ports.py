@@ -1,16 +1,19 @@
 """Free TCP ports for daemons.  As a program, with a number: prints as many of the loopback interface."""
+import itertools
 import os
 import socket
 import sys
+
+COUNTER = itertools.count()
 
 
 def free_port(host="127.0.0.1", taken=()):
     """A port that is free now, below the range that the kernel gives to outgoing connections:
     a daemon that is down must find its port free again."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    seed = int.from_bytes(os.urandom(2), "little")
-    for i in range(20000):
-        port = 10000 + (seed + i * 7) % 20000
+    for _ in range(20000):
+        # A process never gets a port twice, and each process of a test starts at a different one.
+        port = 10000 + (os.getpid() * 997 + next(COUNTER)) % 20000
         with socket.socket(family, socket.SOCK_STREAM) as s:
             try:
                 s.bind((host, port))

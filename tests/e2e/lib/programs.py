@@ -1,45 +1,50 @@
-"""Programs that tests need and Debian does not have: those on PATH, or conda-forge's where there is micromamba."""
+"""Programs that tests need and Debian does not package.  They come from PATH, or from conda-forge by micromamba."""
 import fcntl
 import os
 import shutil
 import subprocess
+import sys
 
-PATIENCE_S = 100  # For a download.
+from download import online
+
+DOWNLOAD_LIMIT_S = 400
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 
 
-def install(package, prefix):
-    """Return: why that failed, or nothing."""
+def install(package: str) -> str:
+    """Install a package of conda-forge into build-programs/, unless it is there, and return its prefix."""
+    prefix = os.path.join(ROOT, "build-programs", package.partition("=")[0])
     os.makedirs(os.path.dirname(prefix), exist_ok=True)
     with open(f"{prefix}.lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)  # Another test may want the same.
-        if os.path.exists(f"{prefix}/complete"):
-            return ""
-        shutil.rmtree(prefix, ignore_errors=True)  # What was not completed.
-        argv = ["micromamba", "create", "--yes", "--quiet", "--prefix", prefix, "--override-channels", "--channel",
-                "conda-forge", package]
-        try:
-            done = subprocess.run(argv, text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                  stderr=subprocess.STDOUT, timeout=PATIENCE_S, check=False)
-        except subprocess.TimeoutExpired:
-            return f"it takes more than {PATIENCE_S} s"
-        if done.returncode != 0:
-            return done.stdout.strip().rpartition("\n")[2] or f"exit status {done.returncode}"
-        with open(f"{prefix}/complete", "w"):
-            return ""
+        fcntl.flock(lock, fcntl.LOCK_EX)  # Another test may be installing the same package.
+        if not os.path.exists(f"{prefix}/complete"):
+            shutil.rmtree(prefix, ignore_errors=True)
+            argv = ["micromamba", "create", "--yes", "--quiet", "--prefix", prefix, "--override-channels",
+                    "--channel", "conda-forge", package]
+            done = subprocess.run(online(argv), text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                                  stderr=subprocess.STDOUT, timeout=DOWNLOAD_LIMIT_S, check=False)
+            assert done.returncode == 0, f"cannot install {package} from conda-forge: {done.stdout.strip()[-500:]}"
+            open(f"{prefix}/complete", "w").close()
+    return prefix
 
 
-def why_without(*names, package):
-    """Put these programs of a package of conda-forge on PATH, if they are not there.
+def why_without(*names: str, package: str) -> str:
+    """Put the named programs on PATH, installing the package if necessary.
 
-    Return: why there is none ("there is no NAME ..."), or nothing.  build-programs/ keeps what was downloaded."""
-    if all(shutil.which(name) for name in names):
+    Return "" on success, or the reason to skip the test if there is no micromamba to install with.  An installation
+    that fails raises AssertionError: a tool that could have been installed is no reason to skip."""
+    missing = [name for name in names if not shutil.which(name)]
+    if not missing:
         return ""
-    missing = f"there is no {' and no '.join(name for name in names if not shutil.which(name))}"
     if not shutil.which("micromamba"):
-        return missing
-    prefix = os.path.join(ROOT, "build-programs", package)
-    if why := install(package, prefix):
-        return f"{missing}, and micromamba can't install it: {why}"
-    os.environ["PATH"] += f":{prefix}/bin"
-    return "" if all(shutil.which(name) for name in names) else f"{missing}, nor in conda-forge's {package}"
+        return f"{', '.join(missing)} not found, and there is no micromamba to install {package} with"
+    os.environ["PATH"] += f":{install(package)}/bin"
+    assert all(shutil.which(name) for name in names), f"conda-forge's {package} lacks {', '.join(missing)}"
+    return ""
+
+
+if __name__ == "__main__":
+    # For shell scripts: `programs.py NAME PACKAGE` prints the new PATH, or the reason to skip and exits with 77.
+    reason = why_without(sys.argv[1], package=sys.argv[2])
+    print(reason or os.environ["PATH"])
+    sys.exit(77 if reason else 0)

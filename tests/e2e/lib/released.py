@@ -6,6 +6,7 @@ import subprocess
 from cluster import Failed, Skip
 
 BUILD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "released", "build")
+RELEASES = {"0.1.0": "c93f7a8", "0.2.0": "b36d88d"}
 RELEASED = "c93f7a8"
 
 
