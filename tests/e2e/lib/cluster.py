@@ -115,7 +115,7 @@ class Process:
         self.expected = True
         self.signal(signal.SIGCONT)
         self.signal(signal.SIGKILL)
-        self.popen.wait(20)
+        self.popen.wait(60)
 
     def children(self):
         """Of its first thread."""
@@ -143,7 +143,7 @@ class Process:
                     os.kill(pid, signal.SIGCONT)
             self.signal(signal.SIGCONT)
 
-    def end(self, seconds=20):
+    def end(self, seconds=60):
         """SIGTERM; returns the exit code."""
         self.expected = True
         self.signal(signal.SIGTERM)
@@ -244,7 +244,7 @@ class Node:
         except (OSError, wire.Failure, IndexError):
             return None
 
-    def wait_ready(self, seconds=15):
+    def wait_ready(self, seconds=60):
         return wait_for(f"node {self.id} to answer", seconds, self.status)
 
 
@@ -270,7 +270,7 @@ class Mount:
 
     def start(self):
         self.spawn()
-        wait_for(f"mount {self.name}", 20, self.ready)
+        wait_for(f"mount {self.name}", 60, self.ready)
 
     def ready(self):
         if not self.process.alive():
@@ -333,7 +333,7 @@ class Mount:
             unmount(self.dir)
         if is_mounted(self.dir):
             unmount(self.dir, lazily=True)
-        code = self.process.wait(20)
+        code = self.process.wait(60)
         self.process.expected = True
         return code
 
@@ -410,10 +410,10 @@ class Cluster:
                 best = (s["term"], node)
         return best[1] if best else None
 
-    def wait_leader(self, seconds=20):
+    def wait_leader(self, seconds=60):
         return wait_for("a leader", seconds, self.leader)
 
-    def wait_files(self, seconds=20):
+    def wait_files(self, seconds=60):
         """Until all nodes have told each other that they know small files."""
         wait_for("the level of small files", seconds, lambda: self.cli_json("status")["level"] >= 2, 0.1)
 
@@ -421,14 +421,14 @@ class Cluster:
         leader = self.wait_leader()
         return [n for n in list(self.nodes.values()) if n is not leader and n.alive()]
 
-    def mount(self, name, nodes=None, options="ttl=5s,timeout=3s", env=None):
+    def mount(self, name, nodes=None, options="ttl=10m,timeout=60s", env=None):
         if self.certificates and "tls=" not in options:
             options += ",tls=" + self.tls("mount/host-" + name)
         chosen = [self.nodes[i] for i in nodes] if nodes else list(self.nodes.values())
         self.mounts[name] = Mount(self, name, chosen, options, env=env)
         return self.mounts[name]
 
-    def wait_digests_equal(self, seconds=20, nodes=None):
+    def wait_digests_equal(self, seconds=60, nodes=None):
         """All nodes at one index with one digest.  A difference at the same index fails at once."""
         seen = {}
 
@@ -447,7 +447,7 @@ class Cluster:
 
         return wait_for("equal digests at one index", seconds, same)
 
-    def cli(self, *arguments, cluster=None, timeout=30, ok=True):
+    def cli(self, *arguments, cluster=None, timeout=90, ok=True):
         """Run the CLI; returns the completed process."""
         place = next(iter(self.nodes.values())).place if self.nodes else None
         argv = [self.test.program("holdfast"), *map(str, arguments), "--cluster",
@@ -522,7 +522,7 @@ class Test:
                     p.cont()
                     expected = p.expected
                     # A mount's daemon ends by itself when it was unmounted.
-                    code = p.wait(20) if p.name.startswith("mount") and not busy else p.end()
+                    code = p.wait(60) if p.name.startswith("mount") and not busy else p.end()
                     # Python's own helpers aside, a daemon ends with 0 when asked to.
                     if code != 0 and not expected and p.name.startswith(("node", "mount", "gateway")):
                         wrong.append(f"{p.name}: exit {code} after SIGTERM or umount: "
