@@ -1,0 +1,35 @@
+#!/usr/bin/python3
+"""Holders and waiters survive kill -9 of the leader, and the killed node catches up after a restart."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+from cluster import check, equal, run_case  # noqa: E402
+from smokelib import LIMIT_S, assert_held, flock, start_waiter, two_mounts  # noqa: E402
+
+
+def main(t):
+    c, a, b = two_mounts(t)
+    lease, held = a.acquire("lease"), flock(a, "flock")
+    tokens = {name: a.token(name) for name in ("lease", "flock")}
+    waiter = start_waiter(b, "flock")
+
+    leader = c.wait_leader()
+    leader.kill()
+    for name, token in tokens.items():
+        assert_held(b, name)
+        equal(b.token(name), token, f"the token of {name} under the next leader")
+    os.write(lease, b"renew\n")
+    check(not waiter.done(), "the waiter returned while the lock was held")
+    os.close(held)
+    granted = waiter.result(LIMIT_S)
+    check(a.token("flock") > max(tokens.values()), "the next leader's token is not higher")
+
+    leader.start()
+    c.wait_digests_equal(LIMIT_S)
+    os.close(granted)
+    os.close(lease)
+
+
+if __name__ == "__main__":
+    run_case(main)
