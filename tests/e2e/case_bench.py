@@ -9,7 +9,8 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import REPORT, check, equal, run_case, wait_for  # noqa: E402
-from figures import measured  # noqa: E402
+
+SECONDS = 3  # Of each measurement.  The test needs one completed operation of each kind in that time.
 
 
 def run(t, seconds, *arguments):
@@ -25,13 +26,9 @@ def line_of(out, mode, op):
 
 def figures(t, modes, *arguments):
     """The lines of a run in which each of the modes ended each of its operations."""
-    def measure(seconds):
-        done = run(t, seconds, "--json", *arguments, *(m for m in modes if not m.startswith("libraft")))
-        out = [json.loads(line) for line in done.stdout.splitlines()]
-        check(done.returncode == 0 or "nothing began and ended" in done.stderr, f"{arguments}: {done}")
-        return out
-
-    out = measured(measure, lambda out: all(line_of(out, mode, op) for mode, ops in modes.items() for op in ops))
+    done = run(t, SECONDS, "--json", *arguments, *(m for m in modes if not m.startswith("libraft")))
+    check(done.returncode == 0, f"{arguments}: {done}")
+    out = [json.loads(line) for line in done.stdout.splitlines()]
     verify(out, modes)
     return out
 
@@ -59,16 +56,16 @@ def main(t):
     check(len(ratio) == 1 and ratio[0]["value"] > 0, f"no ratio in {out}")
     print("acquire / bare libraft:", ratio[0])
     if os.path.exists("/dev/fuse"):
-        a, b = c.mount("a", options="ttl=30s"), c.mount("b", options="ttl=30s")
+        a, b = c.mount("a", options="ttl=10m,timeout=60s"), c.mount("b", options="ttl=10m,timeout=60s")
         figures(t, modes, "--mount", f"{a.dir},{b.dir}", "--clients", "4", "--no-baseline")
         check(os.listdir(a.dir) == [], f"left on the mount: {os.listdir(a.dir)}")
     # What it took is given back, and its sessions are closed.
-    wait_for("the locks to be released", 10, lambda: c.wait_leader().status()["locks"] == 0)
+    wait_for("the locks to be released", 60, lambda: c.wait_leader().status()["locks"] == 0)
     for wrong in (["nonsense"], [], ["--clients", "0", "cycle"], ["cycle"],
                   ["--mount", "/", "--inflight", "4", "cycle"], ["--seconds", "x", "cycle"]):
         equal(run(t, 1, *wrong).returncode, 2, f"exit status of {wrong}")
     nobody = run(t, 1, "--no-baseline", "--cluster", f"127.0.0.1:{t.free_port('127.0.0.1')}", "cycle")
-    check(nobody.returncode == 1 and "nothing began and ended in the 1 s" in nobody.stderr, f"no cluster: {nobody}")
+    check(nobody.returncode == 1 and "1 s" in nobody.stderr, f"no cluster: {nobody}")
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 """tests/chaos notices a system that breaks its promise: clocks that drift by far more than the allowance
 of a lease, of the nodes (leases end early) and of a mount (it believes too long); and two mounts
 of clusters that know nothing of each other."""
-# seconds: 30
+# seconds: 45
 # sanitized: no
 import argparse
 import fcntl
@@ -53,11 +53,7 @@ def run(t, name, seconds, sabotage):
 
 def noticed_in_time(t):
     """On a busy machine few locks may be taken in the first seconds, and no two at once."""
-    for seconds in (5, 10, 20):
-        wrong = run(t, f"fast{seconds}", seconds, fast_nodes)
-        if any("two holders" in line for line in wrong):
-            break
-    return wrong
+    return run(t, "fast", 20, fast_nodes)
 
 
 def notices(what, wrong, *sentences):
@@ -134,7 +130,8 @@ def two_clusters(t):
             workers.append(rig.Process(t, f"w{uid}", [
                 t.program("linear_worker"), mount.dir, "oexcl", "2", "900", str(uid), str(uid),
                 os.path.join(directory, f"w{uid}.hist")]))
-    time.sleep(2)
+    wait_for("500 lines in each worker's history", 120, lambda: all(
+        os.path.exists(w.popen.args[-1]) and len(open(w.popen.args[-1]).readlines()) >= 500 for w in workers), 0.2)
     for w in workers:
         w.signal(signal.SIGTERM)
     for w in workers:

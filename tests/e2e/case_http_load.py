@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The table of HTTP beside the native protocol: it can be made, and no request of its load fails."""
-# seconds: 8
+# seconds: 20
 # sanitized: no
 import os
 import shutil
@@ -9,19 +9,15 @@ import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "lib"))
-from cluster import Skip, check, equal, run_case  # noqa: E402
-from figures import measured  # noqa: E402
+from cluster import Missing, check, equal, run_case  # noqa: E402
 
 
 def main(t):
     if not shutil.which("wrk"):
-        raise Skip("wrk is needed")
-    def measure(seconds):
-        argv = [os.path.join(HERE, "..", "..", "tools", "bench", "http_load.py"), t.build, "--seconds", str(seconds),
-                "--dir", t.directory]
-        return subprocess.run(argv, capture_output=True, text=True, timeout=200, check=False)
-
-    done = measured(measure, lambda done: done.returncode == 0)
+        raise Missing("wrk", "interop")
+    argv = [os.path.join(HERE, "..", "..", "tools", "bench", "http_load.py"), t.build, "--seconds", "3",
+            "--dir", t.directory]
+    done = subprocess.run(argv, capture_output=True, text=True, timeout=200, check=False)
     equal(done.returncode, 0, f"{done.stdout}{done.stderr}")
     rows = [line.split("|")[1:-1] for line in done.stdout.splitlines() if line.startswith("| ")][1:]
     equal(len(rows), 5, f"rows: {rows}")

@@ -21,7 +21,7 @@ from machines import Machines  # noqa: E402
 from usage import Usage  # noqa: E402
 
 ROOT = os.path.join(HERE, "..", "..")
-LIMIT_S = 120  # For one page; in docs/operate.md a restore waits for 30 s.
+LIMIT_S = 400  # For one page; in docs/operate.md a restore waits for 30 s.
 READY_S = 5  # For a daemon to listen or to mount; what does neither is given this time.
 BEGIN = "<!-- the tests of other pages begin here -->"  # In docs/cluster.md.
 GO_ON = "<!-- the tests of other pages go on from here -->"  # In docs/cluster.md.

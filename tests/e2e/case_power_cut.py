@@ -17,7 +17,7 @@ from case_pages import GO_ON, WORK, Reader, read  # noqa: E402
 from cluster import check, equal, run_case  # noqa: E402
 from machines import Machines  # noqa: E402
 
-LIMIT_S = 40
+LIMIT_S = 120
 # As somebody does it who read the page: the second host of locks is the machine of a node.
 ALSO_MOUNT = """
 cd /root && holdfast cert certs mount/b

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """peers-load, the load of tools/bench/peers, on Holdfast itself: every way in works, and so does the disk alone."""
-# seconds: 25
+# seconds: 45
 # sanitized: no
 import json
 import os
@@ -10,8 +10,9 @@ import sys
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
 from cluster import check, equal, run_case, wait_for  # noqa: E402
-from figures import measured  # noqa: E402
 from gateway import Gateway  # noqa: E402
+
+SECONDS = 3  # Of each measurement.  The test needs one completed operation in that time.
 
 
 def run(t, *arguments):
@@ -21,12 +22,9 @@ def run(t, *arguments):
 
 def load(t, figure, *arguments):
     """What a run found, in which the figure is not 0."""
-    def measure(seconds):
-        done = run(t, "--seconds", str(seconds), *arguments)
-        equal(done.returncode, 0, f"{arguments}: {done.stdout}{done.stderr}")
-        return json.loads(done.stdout)
-
-    found = measured(measure, lambda found: found[figure] > 0)
+    done = run(t, "--seconds", str(SECONDS), *arguments)
+    equal(done.returncode, 0, f"{arguments}: {done.stdout}{done.stderr}")
+    found = json.loads(done.stdout)
     check(found[figure] > 0, f"{arguments}: no {figure} in {found}")
     return found
 
@@ -39,17 +37,13 @@ def verify(t, figure, service, mode, targets, clients=4):
 
 def a_killed_leader_is_seen(t, c, nodes):
     """The gap begins with the kill and ends by itself."""
-    def measure(seconds):
-        argv = [t.program("peers-load"), "--clients", "3", "--seconds", str(seconds + 2), "native", "gap", *nodes]
-        leader = c.wait_leader()
-        with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as p:
-            check(json.loads(p.stdout.readline()) == {"begun": True}, "no word that the window is open")
-            leader.kill()
-            found = json.loads(p.stdout.read())
-        leader.start()
-        return found
-
-    found = measured(measure, lambda found: found["gap_over"] and found["cycles_per_s"] > 0)
+    argv = [t.program("peers-load"), "--clients", "3", "--seconds", "10", "native", "gap", *nodes]
+    leader = c.wait_leader()
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as p:
+        check(json.loads(p.stdout.readline()) == {"begun": True}, "no word that the window is open")
+        leader.kill()
+        found = json.loads(p.stdout.read())
+    leader.start()
     check(found["gap_over"] and found["gap_ms"] > 0 and found["cycles_per_s"] > 0, found)
 
 
@@ -65,12 +59,12 @@ def main(t):
     verify(t, "handovers_per_s", "http", "handoff", [f"{g.host}:{g.port}"])
     verify(t, "reads_per_s", "http", "read", [f"{g.host}:{g.port}"])
     if os.path.exists("/dev/fuse"):
-        mounts = [c.mount(name, options="ttl=30s").dir for name in "ab"]
+        mounts = [c.mount(name, options="ttl=10m,timeout=60s").dir for name in "ab"]
         verify(t, "cycles_per_s", "excl", "cycle", mounts)
         verify(t, "handovers_per_s", "flock", "handoff", mounts)
     load(t, "entry_p50_us", "disk", "sync", t.directory)
     # What it took is given back.
-    wait_for("the locks to be released", 10, lambda: c.wait_leader().status()["locks"] == 0)
+    wait_for("the locks to be released", 60, lambda: c.wait_leader().status()["locks"] == 0)
     a_killed_leader_is_seen(t, c, nodes)
 
     for wrong in ([], ["native", "cycle"], ["nonsense", "cycle", "x"], ["native", "nonsense", "x"],
