@@ -1,9 +1,11 @@
 #!/usr/bin/python3
-"""Three machines boot from what the Terraform module for AWS tells them, and are a cluster; tests/deploy/terraform runs it.
+"""Three machines boot from what the Terraform module for AWS tells them, and are a cluster.
 
     aws_machines.py BUILDDIR SYSTEM TOLD
 
-SYSTEM: a Debian with cloud-init and what tests/deploy/terraform puts in place of AWS: the command `aws` gives what lies in
+tests/deploy/terraform runs this script.
+
+SYSTEM: a Debian with cloud-init and a stand-in for AWS: the command `aws` gives what lies in
 /srv/aws.  TOLD: for each machine its user data, and the certificates.  The real cloud-init reads the user data.
 """
 import contextlib

@@ -82,6 +82,7 @@ END
 fresh_one() { # SUITE [ARGUMENT...]
     local suite=$1 root=$rootfs_cache/$1.$$ uri why began=$SECONDS
     shift
+    command -v mmdebstrap >/dev/null || { failed "mmdebstrap not found; run: tools/deps deploy"; return 1; }
     why=$(rootfs_why_not)
     [ -n "$why" ] || why=$(why_not)
     [ -n "$why" ] || uri=$(rootfs_mirror "$suite") || why=$uri

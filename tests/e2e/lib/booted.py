@@ -9,7 +9,7 @@ import ctypes
 import os
 import subprocess
 
-from cluster import Failed, Skip, wait_for
+from cluster import Failed, Missing, Skip, wait_for
 from machines import CLONE_NEWNS, forget_mounts, install, write
 
 SYSTEMD = "/lib/systemd/systemd"
@@ -79,7 +79,7 @@ class Booted:
         t.need_root()
         t.need_fuse()
         if not os.path.exists(system + SYSTEMD):
-            raise Skip("there is no systemd; tools/deps test installs it")
+            raise Missing("systemd", "deploy")
         self.t = t
         self.name = name
         self.directory = os.path.join(t.directory, name)

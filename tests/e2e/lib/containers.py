@@ -3,9 +3,10 @@ import json
 import os
 import platform
 import resource
-import shutil
 import subprocess
 import time
+
+from programs import require
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 # A network, mounts and processes of their own.
@@ -65,8 +66,7 @@ def why_not(work):
     """Why containers can't run here, or nothing: one of this machine's own system is tried."""
     if os.geteuid() != 0:
         return "only root may mount"
-    if not shutil.which("podman"):
-        return "there is no podman"
+    require("deploy", "podman")
     if not os.path.exists("/dev/fuse"):
         return "there is no /dev/fuse"
     os.mkdir(f"{work}/root")

@@ -90,9 +90,7 @@ def why_not():
     """Why there can be no cluster here, or nothing."""
     if os.geteuid() != 0:
         return "only root may make name spaces"
-    for name in ("kubectl", "openssl", "runc", "containerd", "ctr", "iptables"):
-        if not shutil.which(name):
-            return f"there is no {name}"
+    programs.require("deploy", "openssl", "runc", "containerd", "ctr", "iptables")
     return (programs.why_without("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet",
                                  package="kubernetes-server")
             or programs.why_without("etcd", package="etcd") or programs.why_without("coredns", package="coredns")

@@ -8,6 +8,7 @@ import sys
 from download import online
 
 DOWNLOAD_LIMIT_S = 400
+TERRAFORM = "terraform=1.11"  # The oldest version that the modules in packaging/terraform accept.
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 
 
@@ -43,8 +44,12 @@ def why_without(*names: str, package: str) -> str:
     return ""
 
 
+def require(tier: str, *names: str) -> None:
+    """Fail unless these programs of Debian's packages are installed."""
+    missing = [name for name in names if not shutil.which(name)]
+    assert not missing, f"{', '.join(missing)} not found; run: tools/deps {tier}"
+
+
 if __name__ == "__main__":
-    # For shell scripts: `programs.py NAME PACKAGE` prints the new PATH, or the reason to skip and exits with 77.
-    reason = why_without(sys.argv[1], package=sys.argv[2])
-    print(reason or os.environ["PATH"])
-    sys.exit(77 if reason else 0)
+    # For shell scripts: `programs.py PACKAGE` installs the package and prints its prefix.
+    print(install(sys.argv[1]))
