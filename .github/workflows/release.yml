@@ -38,6 +38,12 @@ jobs:
       contents: read
     uses: ./.github/workflows/tests.yml
 
+  slow-tests:
+    needs: tag
+    permissions:
+      contents: read
+    uses: ./.github/workflows/tiers.yml
+
   source:
     name: Source tarball
     needs: tag
@@ -81,7 +87,7 @@ jobs:
         with:
           persist-credentials: false
       - run: .ci/container
-      - run: tools/deps test
+      - run: tools/deps deploy
       - run: packaging/release/packages built
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
@@ -91,7 +97,7 @@ jobs:
 
   image:
     name: Push the image
-    needs: [tag, tests, source, packages]
+    needs: [tag, tests, slow-tests, source, packages]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:

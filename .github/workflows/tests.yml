@@ -1,5 +1,5 @@
-# All tests and linters, as .ci/run has them.  On Debian 12, where the linters are those that the code is written for; some
-# of the tests make a Debian 13 for themselves.
+# .ci/run, or one suite of tests/run if another workflow names one.  It runs on Debian 12, because the code is formatted
+# for that release's linters.  The deploy tier creates its own Debian 13.
 name: Tests
 
 on:
@@ -7,13 +7,18 @@ on:
     branches: [main]
   pull_request:
   workflow_dispatch: # Any other branch.
-  workflow_call: # A release.
+  workflow_call:
+    inputs:
+      suite:
+        description: A tier or suite of tests/run to run instead of .ci/run
+        type: string
+        default: ''
 
 permissions:
   contents: read
 
 concurrency: # A pull request is tested as it is now; all else to its end.
-  group: tests-${{ github.event_name == 'pull_request' && github.ref || github.run_id }}
+  group: tests-${{ github.event_name == 'pull_request' && github.ref || github.run_id }}-${{ inputs.suite }}
   cancel-in-progress: true
 
 defaults:
@@ -22,7 +27,7 @@ defaults:
 
 jobs:
   run:
-    name: .ci/run
+    name: ${{ inputs.suite || '.ci/run' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 100
     container:
@@ -45,9 +50,16 @@ jobs:
           fetch-depth: 0 # Tests build what was released from the history.
           persist-credentials: false
       - run: .ci/container
-      - run: .ci/run
+      - name: Install micromamba # Tests install Terraform, Kubernetes and MinIO with it.
+        if: inputs.suite
+        uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          init-shell: none
+      - name: Run the tests
+        run: if [ -n "$SUITE" ]; then tests/run "$SUITE"; else .ci/run; fi
         timeout-minutes: 85
         env:
+          SUITE: ${{ inputs.suite }}
           HOLDFAST_TEST_KEEP: cases # That failed; "1" would keep whole systems.
       - name: Gather what may tell why
         if: failure()
@@ -55,6 +67,6 @@ jobs:
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: failure()
         with:
-          name: remains
+          name: remains-${{ inputs.suite || 'ci' }}
           path: remains
           retention-days: 14

@@ -1,0 +1,23 @@
+# The tiers that .ci/run leaves out, every night and before a release.  docs/testing.md describes them.
+name: Slow tests
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+  workflow_call: # A release.
+
+permissions:
+  contents: read
+
+jobs:
+  tier:
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: [interop, deploy, stress, old-tests]
+    permissions:
+      contents: read
+    uses: ./.github/workflows/tests.yml
+    with:
+      suite: ${{ matrix.suite }}
