@@ -1,0 +1,29 @@
+#!/usr/bin/python3
+"""promtool accepts the alert rules, each rule fires when it should, and each links to a section of the manual."""
+# seconds: 10
+# sanitized: no
+import os
+import shutil
+import subprocess
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
+from cluster import Missing, equal, run_case  # noqa: E402
+
+ROOT = os.path.join(HERE, "..", "..")
+RULES = os.path.join(ROOT, "packaging", "prometheus", "holdfast.rules.yml")
+
+
+def main(_):
+    if not shutil.which("promtool"):
+        raise Missing("prometheus", "interop")
+    for argv in (["promtool", "check", "rules", RULES],
+                 ["promtool", "test", "rules", "rules.test.yml", "slow.test.yml"],
+                 ["./test_annotations.py", RULES, ROOT]):
+        done = subprocess.run(argv, cwd=os.path.join(HERE, "prometheus"), capture_output=True, text=True, check=False)
+        equal(done.returncode, 0, f"exit status of {' '.join(argv)}\n{done.stdout}{done.stderr}")
+
+
+if __name__ == "__main__":
+    run_case(main)
