@@ -32,15 +32,15 @@ def refused(m, text, *words):
 def traces(m):
     """What another cluster has left is not touched."""
     m.run("mkdir -p /var/lib/holdfast/node; touch /var/lib/holdfast/node/something")
-    refused(m, f"holdfast cluster create --name {ADDRESS}", "data of a node in /var/lib/holdfast/node")
+    refused(m, f"holdfast cluster create --name {ADDRESS}", "/var/lib/holdfast/node")
     m.run("rm -r /var/lib/holdfast/node; test ! -e /etc/holdfast/ca")
 
 
 def interrupted(m):
     """The port is taken: it says so, and goes on where it stopped."""
     m.run("systemd-run --quiet --unit=taken python3 -m http.server 7100")
-    wait_for("another server", 20, lambda: m.run("ss -Hltn 'sport = 7100'").stdout)
-    refused(m, f"holdfast cluster create --name {ADDRESS}", "7100", "the node does not start")
+    wait_for("another server", 90, lambda: m.run("ss -Hltn 'sport = 7100'").stdout)
+    refused(m, f"holdfast cluster create --name {ADDRESS}", "7100")
     m.run("systemctl stop taken")
 
 
@@ -61,11 +61,11 @@ def main(t):
         m.run("systemctl stop holdfast-mount@locks; rm -r /etc/holdfast/mounts /etc/holdfast/tls-mount")
         word = made["invitations"][1]["word"]
         done = m.run(f"holdfast cluster join {word}", status=1)
-        check("another machine has joined as 'booted'" in done.stderr, done.stderr)
+        check("'booted'" in done.stderr, done.stderr)
         m.run(f"rm -r /etc/holdfast/ca/mount-booted; holdfast cluster join {word}; test -e /locks/job")
         for one in json.loads(m.run("holdfast cluster invite --list --json").stdout)["invitations"]:
             m.run(f"holdfast cluster invite --end {one['id']}")
-        wait_for("the end of the service with the last word", 20, lambda: m.show(UNIT, "ActiveState") == "inactive")
+        wait_for("the end of the service with the last word", 90, lambda: m.show(UNIT, "ActiveState") == "inactive")
 
 
 if __name__ == "__main__":

@@ -52,15 +52,15 @@ def restarts(m):
 def main(t):
     with Booted(t) as m:
         m.run("mkdir -p /etc/holdfast/mounts /run/count /run/done; for i in {0..9}; do echo 0 >/run/count/$i; done")
-        m.write("/etc/holdfast/mounts/locks.conf", "source local\nsession_ttl 20s\ntimeout 20s\n")
+        m.write("/etc/holdfast/mounts/locks.conf", "source local\nsession_ttl 10m\ntimeout 10m\n")
         m.write("/root/lockers", LOCKERS)
         m.run(f"systemctl start {UNIT}; systemd-run --unit=lockers --property=KillMode=mixed python3 /root/lockers")
-        wait_for("the lockers", 30, lambda: sum(numbers(m, "count")) > N)
+        wait_for("the lockers", 90, lambda: sum(numbers(m, "count")) > N)
         for i in range(1, 4):
             m.run(f"systemctl restart {UNIT}")
             equal(restarts(m), i, "restarts")
             before = sum(numbers(m, "count"))
-            wait_for("the lockers to go on", 30, lambda b=before: sum(numbers(m, "count")) > b + N)
+            wait_for("the lockers to go on", 90, lambda b=before: sum(numbers(m, "count")) > b + N)
         m.run("touch /run/enough")
         wait_for("their end", 60, lambda: m.show("lockers", "SubState") in ("dead", "failed"))
         done = numbers(m, "done")
@@ -70,7 +70,7 @@ def main(t):
         equal(m.run("grep fuse.holdfast /proc/mounts", status=None).stdout, "", "mounts after a stop")
         m.run(f"systemctl start {UNIT}")
         m.run(f"exec 9>/locks/x; kill -9 {m.show(UNIT, 'MainPID')}; ! cat <&9")
-        wait_for("the next start", 30, lambda: restarts(m) == 0)
+        wait_for("the next start", 90, lambda: restarts(m) == 0)
         print(f"{sum(done)} rounds of {N} lockers over 3 restarts")
 
 

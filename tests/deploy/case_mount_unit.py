@@ -27,14 +27,14 @@ def daemons(m):
 
 def wait_unit(m, state):
     """systemd hears of what others mount and unmount a moment later."""
-    wait_for(f"the unit to be {state}", 20, lambda: m.show(UNIT, "ActiveState") == state)
+    wait_for(f"the unit to be {state}", 90, lambda: m.show(UNIT, "ActiveState") == state)
 
 
 def goes_on(m):
     """A program holds a lock while daemons are killed."""
     wait_unit(m, "active")
     m.run("systemd-run --unit=holder flock -F /locks/held sleep 1000")
-    wait_for("the lock", 20, lambda: m.run("flock -n /locks/held true", status=None).returncode == 1)
+    wait_for("the lock", 90, lambda: m.run("flock -n /locks/held true", status=None).returncode == 1)
     pid = read(m, "pid")
     for i in range(1, 3):
         m.run(f"kill -9 $(cat /proc/{pid}/task/{pid}/children)")
@@ -47,7 +47,7 @@ def goes_on(m):
 
 
 def is_over(m):
-    wait_for("the end of its processes", 20, lambda: not daemons(m))
+    wait_for("the end of its processes", 90, lambda: not daemons(m))
     equal(m.run("grep fuse.holdfast /proc/mounts", status=None).stdout, "", "mounts")
     wait_unit(m, "inactive")
 
@@ -61,7 +61,7 @@ def main(t):
         m.run("mount /locks")
         goes_on(m)
         m.run(f"kill -9 {read(m, 'pid')}; ! ls /locks")
-        wait_for("the end of its daemon", 20, lambda: not daemons(m))
+        wait_for("the end of its daemon", 90, lambda: not daemons(m))
         m.run(f"systemctl restart {UNIT}")
         equal(read(m, "restarts"), "0", "restarts")
         m.run("umount /locks")

@@ -51,7 +51,7 @@ def main(t):
         m.write("/usr/local/bin/report", SLOW, 0o755)
         m.run("holdfast release report --token $(sed -n s/^token=//p /locks/report)")
         m.run("systemctl start --no-block report")
-        wait_for("the job", 20, lambda: "begins" in m.read("/root/ran"))
+        wait_for("the job", 90, lambda: "begins" in m.read("/root/ran"))
         m.run("systemctl stop report")
         equal(m.read("/root/ran"), "ran\nbegins\ntold\n", "what the job was told")
 

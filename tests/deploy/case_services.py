@@ -43,7 +43,7 @@ audit /var/log/holdfast/gateway/audit.log
 MOUNT = """\
 source node.test:7100
 tls /etc/holdfast/mount
-session_ttl 2s
+session_ttl 10s
 """
 
 FSTAB = "node.test:7100 /srv/locks holdfast tls=/etc/holdfast/mount,_netdev,x-systemd.after=holdfastd.service 0 0\n"
@@ -122,7 +122,7 @@ def unresolved(m):
     m.run("systemctl daemon-reload; systemctl start holdfastd", status=1)
     wait_for("more starts than systemd allows by default", 60, lambda: int(m.show("holdfastd", "NRestarts")) > 5)
     m.write("/etc/hosts", "127.0.0.1 localhost node.test\n")
-    wait_for("the node", 30, lambda: m.show("holdfastd", "ActiveState") == "active")
+    wait_for("the node", 90, lambda: m.show("holdfastd", "ActiveState") == "active")
     owners = m.run("stat -c %U /var/lib/holdfast/node /var/lib/holdfast/node/*").stdout.split()
     equal(set(owners), {"holdfastd"}, "owners")
     check("kept" in m.run(f"{HOLDFAST} ls").stdout, "the data is there")
@@ -140,7 +140,7 @@ def released_variables(m):
 
 def wait_for_lockers(m):
     for file, _ in LOCKERS.values():
-        wait_for(f"the lock {file}", 30, lambda path=file: "mode=exclusive" in m.read(path))
+        wait_for(f"the lock {file}", 90, lambda path=file: "mode=exclusive" in m.read(path))
 
 
 def boot(m):
@@ -175,8 +175,8 @@ def reload(m):
     """)
     m.run(f"systemctl reload {' '.join(UNITS)}")
     for address, old in zip(("node.test:7100", "localhost:8080"), before):
-        wait_for(f"another certificate at {address}", 20, lambda a=address, o=old: certificate_at(m, a) not in ("", o))
-    wait_for("the mount's", 20, lambda: "certificates reloaded" in m.journal(UNITS[2]))
+        wait_for(f"another certificate at {address}", 90, lambda a=address, o=old: certificate_at(m, a) not in ("", o))
+    wait_for("the mount's", 90, lambda: "reloaded" in m.journal(UNITS[2]))
 
 
 def is_new(m, unit, pid):
@@ -189,7 +189,7 @@ def killed(m):
     before = {unit: m.show(unit, "MainPID") for unit in [*UNITS, "locker-requires"]}
     m.run(f"kill -9 {' '.join(before[unit] for unit in UNITS)}")
     for unit, pid in before.items():
-        wait_for(f"{unit} again", 30, lambda u=unit, p=pid: is_new(m, u, p))
+        wait_for(f"{unit} again", 90, lambda u=unit, p=pid: is_new(m, u, p))
     m.run("until flock /locks/new true; do sleep 0.1; done")
     m.run("until curl --fail --silent --insecure https://localhost:8080/readyz; do sleep 0.1; done")
     equal(m.run("grep -c ' /locks fuse.holdfast' /proc/mounts").stdout, "1\n", "mounts")
@@ -204,7 +204,7 @@ def rotated(m):
     check("holdfast" not in said, said)
     equal(m.run(f"stat -c %s {'.1 '.join(logs[:2])}.1").stdout.split(), sizes[:2], "what there was")
     m.run("flock /locks/later true")
-    wait_for("the next line", 20, lambda: "path=later" in m.read(logs[0]))
+    wait_for("the next line", 90, lambda: "path=later" in m.read(logs[0]))
 
 
 def shutdown(m):

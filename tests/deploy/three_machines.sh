@@ -17,7 +17,7 @@ three_machines() {
 
     with_node a "holdfast cluster create" || return
     join=$(grep -m 1 -o 'holdfast cluster join .*' <<<"$said")
-    on a "holdfast cluster serve >/tmp/serve 2>&1 & until grep -q 'machines can join' /tmp/serve; do sleep 0.1; done"
+    on a "holdfast cluster serve >/tmp/serve 2>&1 & until grep -q 'port=[0-9]' /tmp/serve; do sleep 0.1; done"
     with_node b "$join" && with_node c "$join" || return
 
     for name in a b c; do

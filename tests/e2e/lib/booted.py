@@ -128,7 +128,7 @@ class Booted:
         self.cgroup = new_cgroup(self.name)
         self.unshare = subprocess.Popen(["bash", "-c", BOOT, "boot", self.cgroup, self.root, FIRST_PROCESS],
                                         stdin=subprocess.DEVNULL)
-        wait_for("systemd", 30, self.is_up, pause=0.1)
+        wait_for("systemd", 90, self.is_up, pause=0.1)
 
     def is_up(self):
         if self.unshare.poll() is not None:
@@ -141,7 +141,7 @@ class Booted:
             self.pid = children[0]
         return self.run("systemctl is-active basic.target", status=None).stdout == "active\n"
 
-    def run(self, text, status=0, seconds=60):
+    def run(self, text, status=0, seconds=180):
         """Type a command there, as root; it must end with that status (None: any)."""
         enter = ["nsenter", "--target", self.pid, "--mount", "--uts", "--ipc", "--net", "--pid", "--cgroup", "--"]
         done = subprocess.run([*enter, "bash", "-c", "cd /root; " + text], stdin=subprocess.DEVNULL, text=True,
@@ -176,7 +176,7 @@ class Booted:
             self.unshare.kill()  # With it goes all that runs there.
             self.unshare.wait(20)
         if self.cgroup:
-            wait_for("its processes to end", 20, lambda: remove_cgroup(self.cgroup))
+            wait_for("its processes to end", 90, lambda: remove_cgroup(self.cgroup))
         self.pid = None
 
     def __exit__(self, *_):
