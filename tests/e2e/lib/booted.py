@@ -6,8 +6,10 @@ root, overlayfs, and a cgroup2 hierarchy in which groups may be made.
 """
 import contextlib
 import ctypes
+import errno
 import os
 import subprocess
+import tempfile
 
 from cluster import Failed, Missing, Skip, wait_for
 from machines import CLONE_NEWNS, forget_mounts, install, write
@@ -61,11 +63,13 @@ def new_cgroup(name):
         own = [line.strip()[3:] for line in f if line.startswith("0::")]
     if not roots or not own:
         raise Skip("needs cgroup2")
-    path = os.path.join(roots[0] + own[0], f"holdfast-test-{os.getpid()}-{name}")
-    try:
-        os.mkdir(path)
+    try:  # Not named after the process: every case has its own PID namespace, so PIDs repeat.
+        path = tempfile.mkdtemp(prefix=f"holdfast-test-{name}-", dir=roots[0] + own[0])
     except OSError as e:
-        raise Skip(f"needs a cgroup that it may make: {e}") from e
+        if e.errno not in (errno.EACCES, errno.EPERM, errno.EROFS):
+            raise
+        raise Skip(f"cannot create a cgroup: {e}") from e
+    os.chmod(path, 0o755)
     return path
 
 
