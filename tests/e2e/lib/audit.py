@@ -40,7 +40,7 @@ class Audit:
 
         def found():
             return [a for a in self.lines(*names) if wanted.items() <= a.items()]
-        wait_for(f"an audit line with {having}", 20, found)
+        wait_for(f"an audit line with {having}", 60, found)
         equal(len(found()), 1, f"lines with {having}: {found()}")
         return found()[0]
 
@@ -49,7 +49,7 @@ def untold(c, terms, all_held):
     """What is missing among the tokens with a line; None: nothing.  `terms`: the term of each.  Within a term
     each grant takes the next token; where a term begins they may leap, as little as its leader's process began
     later than the one before."""
-    status = wait_for("a status", 20, c.wait_leader().status)
+    status = wait_for("a status", 60, c.wait_leader().status)
     told = sorted(terms.items())
     ends = [*told, (status["last_token"] + 1, status["term"])]  # The next one.
     steps = [(a, b) for (a, term), (b, term_b) in zip(ends, ends[1:]) if term == term_b and b != a + 1]

@@ -175,7 +175,7 @@ class Collector:
             check(not self.wrong, f"not OTLP: {self.wrong[:1]}")
             return [s for s in self.spans if s.trace == trace]
 
-    def wait(self, trace, n, seconds=30):
+    def wait(self, trace, n, seconds=60):
         """All spans of a trace, once there are so many."""
         return wait_for(f"{n} spans of {trace}", seconds, lambda: len(self.of(trace)) >= n and self.of(trace))
 

@@ -37,3 +37,18 @@ def lines(data):
     if data and not data.endswith(b"\n"):
         raise ValueError(f"a line is cut off: {data[-80:]!r}")
     return [fields(line) for line in data.split(b"\n")[:-1]]
+
+
+def logged(text, *keys, **values):
+    """Return the log records in `text` that have all of these keys and values, as dicts of strings.
+
+    Tests select records by level and keys because the wording of `msg` may change.  Other lines are ignored."""
+    found = []
+    for line in text.split("\n")[:-1]:
+        try:
+            record = {key: value.decode(errors="replace") for key, value in fields(line.encode()).items()}
+        except ValueError:
+            continue
+        if record.keys() >= {"msg", *keys} and values.items() <= record.items():
+            found.append(record)
+    return found

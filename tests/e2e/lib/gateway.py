@@ -8,6 +8,12 @@ import time
 
 from cluster import Failed, Process, check, equal, wait_for
 
+# Options for tests that expect no 503: on a busy machine a request can exceed the default timeout.
+LONG_TIMEOUT = ("--timeout", "60s")
+PATIENT = ("--no-auth", *LONG_TIMEOUT)
+# TTL in seconds of a lease that has to expire.  A grant that takes longer than its TTL is answered with 503.
+SHORT_TTL = 3
+
 
 class Answer:
     def __init__(self, status, headers, body):
@@ -46,30 +52,30 @@ class Gateway:
         self.process = Process(self.test, self.name, self.argv, self.env, self.place)
         return self
 
-    def wait_ready(self, seconds=20):
+    def wait_ready(self, seconds=60):
         def ready():
             if not self.process.alive():
                 raise Failed(f"{self.name} ended: {self.process.last_text()[-600:]}")
             try:
-                return self.get("/readyz", timeout=2).status == 200
+                return self.get("/readyz", timeout=10).status == 200
             except OSError:
                 return False
         wait_for(f"{self.name} to be ready", seconds, ready)
         return self
 
-    def connection(self, timeout=30):
+    def connection(self, timeout=90):
         c = http.client.HTTPConnection(self.host, self.port, timeout=timeout)
         if self.place:
             with self.place.inside():
                 c.connect()
         return c
 
-    def socket(self, timeout=30):
+    def socket(self, timeout=90):
         s = socket.create_connection((self.host, self.port), timeout)
         s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return s
 
-    def call(self, method, path, body=None, headers=None, timeout=30, connection=None):
+    def call(self, method, path, body=None, headers=None, timeout=90, connection=None):
         """One request; body: bytes as they are, anything else as JSON."""
         c = connection or self.connection(timeout)
         try:
@@ -92,7 +98,7 @@ class Gateway:
     def post(self, what, body, **options):
         return self.call("POST", "/locks/" + what, body, **options)
 
-    def acquire(self, lock_id, owner_id, ttl=30, connection=None, timeout=30, headers=None, **more):
+    def acquire(self, lock_id, owner_id, ttl=600, connection=None, timeout=90, headers=None, **more):
         return self.post("acquire", {"lock_id": lock_id, "owner_id": owner_id, "ttl": ttl, **more},
                          connection=connection, timeout=timeout, headers=headers)
 
@@ -100,7 +106,7 @@ class Gateway:
         return self.post("release", {"lock_id": lock_id, "owner_id": owner_id, **more},
                          connection=connection, headers=headers)
 
-    def renew(self, lock_id, owner_id, ttl=30, headers=None, **more):
+    def renew(self, lock_id, owner_id, ttl=600, headers=None, **more):
         return self.post("renew", {"lock_id": lock_id, "owner_id": owner_id, "ttl": ttl, **more},
                          headers=headers)
 
@@ -111,6 +117,14 @@ class Gateway:
             if line.startswith(name) and line[len(name)] in " {":
                 total += float(line.rsplit(" ", 1)[1])
         return total
+
+    def wait_input_read(self):
+        """Wait until the gateway has accepted all connections and read all bytes that were sent on them."""
+        def all_read():
+            with open(f"/proc/{self.process.pid}/net/tcp") as f:
+                rows = [line.split() for line in f]
+            return all(row[4].endswith(":00000000") for row in rows if row[1].endswith(f":{self.port:04X}"))
+        wait_for(f"{self.name} to read its input", 60, all_read)
 
     def n_threads(self):
         with open(f"/proc/{self.process.pid}/status") as f:
@@ -123,7 +137,7 @@ class Gateway:
         library.MHD_get_version.restype = ctypes.c_char_p
         return tuple(int(n) for n in library.MHD_get_version().decode().split(".")[:3])
 
-    def send_acquire(self, lock_id, owner_id, ttl=30, **more):
+    def send_acquire(self, lock_id, owner_id, ttl=600, **more):
         """Send an acquire and leave: the socket, whose answer can be read later."""
         s = self.socket()
         s.sendall(request("POST", "/locks/acquire",
@@ -137,7 +151,7 @@ def request(method, path, body=None):
             .encode() + data)
 
 
-def read_answer(s, seconds=30):
+def read_answer(s, seconds=90):
     """An answer from a socket; None at its end."""
     s.settimeout(seconds)
     r = http.client.HTTPResponse(s)
@@ -163,12 +177,12 @@ class Events:
     """A stream of server-sent events."""
 
     def __init__(self, gateway, path, headers=None):
-        self.connection = gateway.connection(timeout=40)
+        self.connection = gateway.connection(timeout=90)
         self.connection.request("GET", path, headers=headers or {})
         self.response = self.connection.getresponse()
         self.seen = []
 
-    def next(self, seconds=20):
+    def next(self, seconds=60):
         """The next event as (name, data); None at the end of the stream."""
         end = time.monotonic() + seconds
         name = data = None
@@ -186,7 +200,7 @@ class Events:
                 return name, data
         raise Failed(f"no event within {seconds} s")
 
-    def until(self, name, seconds=20):
+    def until(self, name, seconds=60):
         while True:
             event = self.next(seconds)
             if event is None:

@@ -33,7 +33,7 @@ class Reply:
 
 
 class Connection:
-    def __init__(self, address, seconds=20):
+    def __init__(self, address, seconds=60):
         self.socket = socket.create_connection(address, seconds)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.got = b""

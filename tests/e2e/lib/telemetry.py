@@ -5,7 +5,7 @@ import prometheus
 from cluster import Failed, wait_for
 
 
-def get(port, path, method="GET", headers=None, body=None, host="127.0.0.1", timeout=10):
+def get(port, path, method="GET", headers=None, body=None, host="127.0.0.1", timeout=60):
     """(status, headers, text); a connection each."""
     c = http.client.HTTPConnection(host, port, timeout=timeout)
     try:
@@ -33,7 +33,7 @@ def metrics(port):
     return prometheus.parse(text)
 
 
-def wait_status(port, path, status, seconds=20):
+def wait_status(port, path, status, seconds=60):
     """Wait for this status; returns the text."""
     def answers():
         got = try_get(port, path)

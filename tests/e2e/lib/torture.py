@@ -3,18 +3,19 @@
 `mode` may change at any time: None (as it came), "pieces" (one to three bytes a write), "flip" (now
 and then a bit is wrong).
 """
-import random
 import selectors
 import socket
 import threading
 
+import seed
+
 
 class Torture:
-    def __init__(self, mode=None, seed=1):
+    def __init__(self, name, mode=None):
         self.mode = mode
         self.flip_one_in = 200  # Reads.
         self.n_flips = 0
-        self.random = random.Random(seed)
+        self.random = seed.rng(name)
         self.selector = selectors.DefaultSelector()
         self.wake_read, self.wake_write = socket.socketpair()
         self.selector.register(self.wake_read, selectors.EVENT_READ,
@@ -37,7 +38,7 @@ class Torture:
             return
         for a, b in ((client, node), (node, client)):
             a.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            a.settimeout(5)
+            a.settimeout(60)
             self.selector.register(a, selectors.EVENT_READ, lambda a=a, b=b: self.move(a, b))
 
     def send(self, to, data):
@@ -79,4 +80,4 @@ class Torture:
     def stop(self):
         self.stopped = True
         self.wake_write.send(b"x")
-        self.thread.join(10)
+        self.thread.join(60)

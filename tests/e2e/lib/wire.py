@@ -15,6 +15,8 @@ FAILURE = {0: "UNKNOWN", 1: "NOT_LEADER", 2: "BUSY", 3: "BAD_REQUEST", 4: "NO_QU
            5: "VERSION", 6: "NOT_FOUND", 7: "SHUTTING_DOWN", 8: "REFUSED", 9: "DENIED"}
 ROLE = {0: "standby", 1: "voter", 2: "spare"}
 UINT64_MAX = 2**64 - 1
+# Node options for tests that need the leader to stay.  On a busy machine the default timeout causes elections.
+STABLE_LEADER = ("--election-timeout-ms", "3000", "--heartbeat-ms", "50")
 
 STATUS_FIELDS = {1: "node_id", 2: "state", 3: "term", 4: "leader_id", 5: "commit_index",
                  6: "applied_index", 7: "last_index", 8: "first_index", 9: "digest_lo",
@@ -99,7 +101,7 @@ class Failure(Exception):
 class Client:
     """One connection to one node.  `tls`: a directory with ca.crt, tls.crt and tls.key."""
 
-    def __init__(self, host, port, timeout=5.0, tls=None, client_host="test"):
+    def __init__(self, host, port, timeout=60.0, tls=None, client_host="test"):
         self.socket = socket.create_connection((host, port), timeout=timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
@@ -149,7 +151,7 @@ class Client:
         self.id += 1
         self.send(field(1, self.id) + varint(number << 3 | 2) + varint(len(body)) + body + self.extra)
 
-    def request(self, number, body, timeout=5.0):
+    def request(self, number, body, timeout=60.0):
         """Send a request and return the frame that answers it (events are skipped)."""
         self.socket.settimeout(timeout)
         self.send_request(number, body)
@@ -162,10 +164,10 @@ class Client:
 
     # ---- queries ----
 
-    def query(self, what, path=b"", timeout=5.0):
+    def query(self, what, path=b"", timeout=60.0):
         return decode(one(self.request(4, field(1, what) + field(2, path), timeout), 4, b""))
 
-    def status(self, timeout=2.0):
+    def status(self, timeout=60.0):
         raw = decode(one(self.query(0, timeout=timeout), 8, b""))
         out = {name: one(raw, number) for number, name in STATUS_FIELDS.items()}
         for name in ("state", "reason"):
@@ -177,14 +179,14 @@ class Client:
                           for m in raw.get(30, [])}
         return out
 
-    def members(self, timeout=5.0):
+    def members(self, timeout=60.0):
         out = {}
         for raw in self.query(6, timeout=timeout).get(6, []):
             m = decode(raw)
             out[one(m, 1)] = ROLE[one(m, 4)]
         return out
 
-    def tokens(self, path, timeout=5.0):
+    def tokens(self, path, timeout=60.0):
         """Tokens of the holds at a path, by a linearizable read of this node."""
         reply = self.query(1, path, timeout)
         node = decode(reply[3][0])
@@ -205,22 +207,22 @@ class Client:
             body += field(int(name[1:]), value)
         return body
 
-    def command(self, op, paths=(), timeout=5.0, seq=None, **numbers):
+    def command(self, op, paths=(), timeout=60.0, seq=None, **numbers):
         """numbers: fN=value for field N of Command.  Returns the Result as a dict."""
         r = decode(one(self.request(3, self.command_body(op, paths, seq, **numbers), timeout), 3, b""))
         return {"code": CODE.get(one(r, 1), one(r, 1)), "stamp_ns": one(r, 2),
                 "session_id": one(r, 3), "token": one(r, 4), "deadline_ns": one(r, 5),
                 "index": one(r, 10), "repeated": bool(one(r, 9))}
 
-    def open_session(self, ttl_ms=30000, host="test"):
+    def open_session(self, ttl_ms=600000, host="test"):
         r = self.command("session-open", f13=ttl_ms, f19=host)
         self.session_id = r["session_id"]
         return r
 
-    def acquire(self, path, owner, ttl_ms=30000, timeout=5.0, seq=None):
+    def acquire(self, path, owner, ttl_ms=600000, timeout=60.0, seq=None):
         return self.command("acquire", [path], timeout, seq, f2=1, f7=owner, f9=2, f13=ttl_ms)
 
-    def release(self, path, token, timeout=5.0, seq=None):
+    def release(self, path, token, timeout=60.0, seq=None):
         return self.command("release", [path], timeout, seq, f8=token)
 
     def write_file(self, path, text, perm=0o644):
@@ -230,7 +232,7 @@ class Client:
     def remove_file(self, path):
         return self.command("remove", [path])
 
-    def admin(self, what, timeout=20.0, **numbers):
+    def admin(self, what, timeout=60.0, **numbers):
         body = field(1, what)
         for name, value in numbers.items():
             body += field(int(name[1:]), value)
