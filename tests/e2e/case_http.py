@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """The HTTP API: every call and status, what is malformed, two gateways that behave as one, and locks
 over HTTP beside files on a mount."""
-# seconds: 25
+# seconds: 35
+import concurrent.futures
 import datetime
 import fcntl
 import json
@@ -13,7 +14,8 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import other_debian  # noqa: E402
 from cluster import boot_ns, check, equal, run_case, wait_for  # noqa: E402
-from gateway import Events, Gateway, problem, read_answer, request  # noqa: E402
+from gateway import PATIENT, SHORT_TTL, Events, Gateway, problem, read_answer, request  # noqa: E402
+from wire import STABLE_LEADER  # noqa: E402
 
 ACQUIRE = {"lock_id": "t/x", "owner_id": "me", "ttl": 30}
 
@@ -29,21 +31,21 @@ def instant(text):
 def calls(g):
     """Each call with each of its answers."""
     began = time.time()
-    a = g.acquire("t/a", "me", ttl=20, note="by hand")
+    a = g.acquire("t/a", "me", ttl=2000, note="by hand")
     equal((a.status, a.json["lock_acquired"]), (200, True), f"acquire: {a}")
     equal(a.headers["content-type"], "application/json", "acquire: content type")
     token = a.json["token"]
     check(isinstance(token, int) and token > 0, f"token: {a}")
-    check(began + 15 < instant(a.json["expires_at"]) <= time.time() + 20, f"expires_at: {a}")
-    check(15000 < a.json["expires_in_ms"] <= 20000, f"expires_in_ms: {a}")
-    check(a.json["expires_in_ms"] <= a.json["expires_from_request_ms"] <= 20000, f"{a}")
-    again = g.acquire("t/a", "me", ttl=20)
+    check(began + 1900 < instant(a.json["expires_at"]) <= time.time() + 2000, f"expires_at: {a}")
+    check(1900000 < a.json["expires_in_ms"] <= 2000000, f"expires_in_ms: {a}")
+    check(a.json["expires_in_ms"] <= a.json["expires_from_request_ms"] <= 2000000, f"{a}")
+    again = g.acquire("t/a", "me", ttl=2000)
     equal((again.status, again.json["token"]), (200, token), "the same owner gets the same token")
     other = g.acquire("t/a", "you")
     equal(other.status, 409, "held")
     equal(set(other.json), {"lock_acquired", "owner_id", "expires_at"}, "held: fields")
     equal((other.json["lock_acquired"], other.json["owner_id"]), (False, "me"), "held")
-    check(instant(other.json["expires_at"]) > began + 15, f"held: {other}")
+    check(instant(other.json["expires_at"]) > began + 1900, f"held: {other}")
 
     show = g.get("/locks/t/a")
     equal(show.status, 200, "show")
@@ -51,14 +53,17 @@ def calls(g):
           ["t/a", "me", token, "exclusive", "api", "by hand"], "show")
     equal(g.get("/locks/t%2Fa").json["version"], token, "an escaped slash")
     equal(g.get("http://localhost/locks/t/a").json["version"], token, "the absolute form")
-    equal(g.call("HEAD", "/locks/t/a").body, b"", "HEAD")
+    equal(g.call("HEAD", "/locks/t/a").status, 200, "HEAD")
+    with g.socket() as s:  # http.client never reads the body of a response to HEAD.
+        s.sendall(b"HEAD /locks/t/a HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+        equal(s.makefile("rb").read().partition(b"\r\n\r\n")[1:], (b"\r\n\r\n", b""), "HEAD: no body")
     problem(g.get("/locks/t/free"), 404, "free", "show what is free")
     problem(g.get("/locks/t"), 404, "free", "show a directory")
 
-    renew = g.renew("t/a", "me", ttl=40)
+    renew = g.renew("t/a", "me", ttl=4000)
     equal((renew.status, renew.json["renewed"]), (200, True), "renew")
-    check(instant(renew.json["expires_at"]) > began + 35, f"renew: {renew}")
-    equal(g.renew("t/a", "me", ttl=40, token=token).status, 200, "renew by token")
+    check(instant(renew.json["expires_at"]) > began + 3900, f"renew: {renew}")
+    equal(g.renew("t/a", "me", ttl=4000, token=token).status, 200, "renew by token")
     d = problem(g.renew("t/a", "you"), 409, "not-held", "renew another's")
     equal((d["renewed"], d["owner_id"]), (False, "me"), "renew another's")
     problem(g.renew("t/a", "me", token=token + 1), 409, "not-held", "renew with a wrong token")
@@ -88,8 +93,8 @@ def calls(g):
     equal(g.acquire("t/sem", "user3", limit=3).status, 409, "a semaphore that is full")
     shown = g.get("/locks/t/sem").json
     equal((shown["limit"], len(shown["holds"])), (3, 3), "a semaphore shown")
-    waiter = g.send_acquire("t/sem", "user3", limit=3, wait=30)
-    wait_for("the waiter", 10, lambda: g.get("/locks/t/sem").json["waiters"] == 1)
+    waiter = g.send_acquire("t/sem", "user3", limit=3, wait=60)
+    wait_for("the waiter", 60, lambda: g.get("/locks/t/sem").json["waiters"] == 1)
     equal(g.release("t/sem", "user1").status, 200, "release a slot")
     equal(read_answer(waiter).status, 200, "the slot goes to the waiter")
     waiter.close()
@@ -97,13 +102,16 @@ def calls(g):
         equal(g.release("t/sem", f"user{i}").status, 200, "release a slot")
     problem(g.acquire("t/sem", "me", limit=2, mode="shared"), 400, "bad-request", "a shared slot")
 
-    equal(g.acquire("t/d", "me", ttl=0.2, lock_delay=1.5).status, 200, "with a lock-delay")
-    wait_for("the lease to end", 5, lambda: g.get("/locks/t/d").status == 404)
-    d = g.acquire("t/d", "you")
+    began, delayed = time.monotonic(), "delayed-" + g.name
+    equal(g.acquire("t/d", "me", ttl=SHORT_TTL, lock_delay=0.5).status, 200, "with a lock-delay")
+    equal(g.acquire(delayed, "me", ttl=SHORT_TTL, lock_delay=60).status, 200, "with a long lock-delay")
+    equal(g.acquire("t/d", "you", wait=60).status, 200, "behind the lock-delay")
+    check(time.monotonic() - began >= SHORT_TTL + 0.5, "granted before the lock-delay had passed")
+    g.release("t/d", "you")
+    wait_for("the lease to end", 60, lambda: g.get("/locks/" + delayed).status == 404)
+    d = g.acquire(delayed, "you")
     equal(d.status, 409, "in the lock-delay")
     equal((d.json["lock_acquired"], d.json["owner_id"]), (False, None), "in the lock-delay")
-    equal(g.acquire("t/d", "you", wait=10).status, 200, "behind the lock-delay")
-    g.release("t/d", "you")
 
     g.acquire("t/dir/x", "me")
     equal(g.acquire("t/dir", "me").status, 409, "a directory is no lock")
@@ -116,7 +124,7 @@ def calls(g):
 def files(c, g):
     """Files that nobody holds: a 404 as for any free lock, which tells of them."""
     c.wait_files()
-    with c.wait_leader().connect() as w:
+    with c.wait_leader().connect(60) as w:
         w.open_session()
         stream = Events(g, "/locks/files/events")
         stream.until("state")
@@ -142,7 +150,7 @@ def files(c, g):
         equal([x["lock_id"] for x in first["files"] + second["files"]], ["files/a", "files/b"], "in pages")
         problem(g.get("/locks?files=yes"), 400, "bad-request", "files=yes")
         # A directory that is a lock, with something in it.
-        made = w.command("acquire", [b"files/d.lock"], f2=1, f7=b"maker", f9=2, f10=2, f13=30000, f23=0o755)
+        made = w.command("acquire", [b"files/d.lock"], f2=1, f7=b"maker", f9=2, f10=2, f13=600000, f23=0o755)
         w.write_file(b"files/d.lock/pid", b"7")
         equal(g.get("/locks/files/d.lock").json["owner_id"], "maker", "GET of a lock directory")
         equal(g.acquire("files/d.lock", "me").status, 409, "acquire of a lock directory")
@@ -176,8 +184,8 @@ def breaking(g):
     problem(g.renew("b/x", "me"), 409, "not-held", "its holder learns of it")
     waiter = g.acquire("b/x", "you").json["token"]
     problem(g.post("break", {"lock_id": "b/x", "token": old}), 409, "not-held", "the hold that was seen has ended")
-    s = g.send_acquire("b/x", "next", wait=30)
-    wait_for("the waiter", 10, lambda: g.get("/locks/b/x").json["waiters"] == 1)
+    s = g.send_acquire("b/x", "next", wait=60)
+    wait_for("the waiter", 60, lambda: g.get("/locks/b/x").json["waiters"] == 1)
     equal(g.post("break", {"lock_id": "b/x", "token": waiter}).status, 200, "break with a waiter")
     equal(read_answer(s).status, 200, "the next one gets it")
     s.close()
@@ -196,13 +204,13 @@ def breaking(g):
 
 
 def waiting(g):
-    g.acquire("w/a", "me", ttl=60)
+    g.acquire("w/a", "me", ttl=600)
     began = time.monotonic()
     a = g.acquire("w/a", "you", wait=0.5)
     equal((a.status, a.json["owner_id"]), (409, "me"), "waited in vain")
     check(time.monotonic() - began >= 0.5, "it waited")
-    s = g.send_acquire("w/a", "you", ttl=30, wait=30)
-    wait_for("the waiter", 10, lambda: g.get("/locks/w/a").json["waiters"] == 1)
+    s = g.send_acquire("w/a", "you", ttl=600, wait=60)
+    wait_for("the waiter", 60, lambda: g.get("/locks/w/a").json["waiters"] == 1)
     time.sleep(0.3)
     g.release("w/a", "me")
     a = read_answer(s)
@@ -227,7 +235,7 @@ def malformed(g):
              b'{"lock_id":"t/x","owner_id":"me","ttl":1e999}',
              b'{"lock_id":"t/x","owner_id":"me","ttl":123456789012345678901234567890}',
              b'{"lock_id":"t/x","owner_id":"me","ttl":"30"}',
-             b"\x00" * 100, b"\xef\xbb\xbf{}", b"lock_id=t%2Fx&owner_id=me&ttl=30"]
+             b"\x00" * 100, b"\xef\xbb\xbf{}", b"lock_id=t%2Fx&owner_id=me&ttl=600"]
     for what in ("acquire", "release", "renew"):
         for text in texts:
             problem(g.post(what, text), 400, "bad-request", f"{what} {text[:60]!r}")
@@ -276,7 +284,9 @@ def malformed(g):
                                 ("DELETE", "/locks/x", "GET, HEAD"), ("POST", "/locks", "GET, HEAD"),
                                 ("PATCH", "/healthz", "GET, HEAD"), ("BREW", "/locks/x", "GET, HEAD")):
         a = g.call(method, path)
-        if allow is not None:
+        if allow is None:
+            problem(a, 400, "bad-lock-id", f"{method} {path}")
+        else:
             problem(a, 405, "method", f"{method} {path}")
             equal(a.headers["allow"], allow, f"{method} {path}")
     problem(g.get("/locks/acquire"), 404, "free", "a lock may be called acquire")
@@ -313,8 +323,11 @@ def sizes(g):
     s.close()
     s = g.socket()
     s.sendall(b"\x16\x03\x01\x00\xa5\x01\x00\x00\xa1\x03\x03garbage\r\n\r\n")
-    check(read_answer(s) is None or True, "garbage")
+    a = read_answer(s)
+    check(a is None or a.status == 400, f"garbage: {a}")
+    equal(read_answer(s), None, "the connection is closed after garbage")
     s.close()
+    equal(g.get("/healthz").status, 200, "after garbage")
 
     name = "/".join(["n" * 204] * 5)[:1023].rstrip("/")
     equal(g.acquire(name, "x" * 1024).status, 200, "long names")
@@ -340,7 +353,7 @@ def crowd(g):
     n = 1100
 
     def all_of_them(what, **more):
-        sockets = [g.socket(60) for _ in range(100)]
+        sockets = [g.socket() for _ in range(100)]
         for k, s in enumerate(sockets):
             s.sendall(b"".join(request("POST", f"/locks/{what}", {
                 "lock_id": "crowd", "owner_id": f"o{i}", **more}) for i in range(k, n, 100)))
@@ -351,17 +364,17 @@ def crowd(g):
                 check(part, f"{what}: {got[-300:]}")
                 got += part
             s.close()
-    all_of_them("acquire", ttl=120, mode="shared")
+    all_of_them("acquire", ttl=600, mode="shared")
     shown = g.get("/locks/crowd").json
     equal((shown["n_holds"], len(shown["holds"])), (n, 1024), "a crowd")
     last = {f"o{i}" for i in range(n)} - {h["owner_id"] for h in shown["holds"]}
     problem(g.release("crowd", "nobody"), 404, "not-held", "one who is not of it")
     for name in last:
         equal(g.release("crowd", name).status, 200, f"release of {name}, of whom the answer did not tell")
-        equal(g.acquire("crowd", name, ttl=120, mode="shared").status, 200, name)
+        equal(g.acquire("crowd", name, ttl=600, mode="shared").status, 200, name)
     all_of_them("release")
     equal(g.get("/locks/crowd").status, 404, "free")
-    all_of_them("acquire", ttl=120, mode="shared")
+    all_of_them("acquire", ttl=600, mode="shared")
     a = g.post("break", {"lock_id": "crowd"})
     equal((a.status, a.json["n_broken"], len(a.json["holds"])), (200, n, 1024), "a crowd is broken")
     equal(g.get("/locks/crowd").status, 404, "free")
@@ -375,7 +388,7 @@ def full_house(c):
     for _ in range(16):
         sockets.append(g.socket())
         sockets[-1].sendall(half)
-    time.sleep(0.5)
+    g.wait_input_read()
     g.process.signal(signal.SIGTERM)
     return g, sockets
 
@@ -407,7 +420,7 @@ def events(one, two):
     e = Events(one, "/locks/e/a/events")
     equal(e.response.getheader("Content-Type"), "text/event-stream", "events")
     equal(e.until("state")["held"], False, "the state first")
-    token = two.acquire("e/a", "me", ttl=30).json["token"]
+    token = two.acquire("e/a", "me", ttl=600).json["token"]
     d = e.until("granted")
     equal([d[k] for k in ("lock_id", "owner_id", "version")], ["e/a", "me", token], "granted")
     two.acquire("e/b", "me")  # Another one: nothing of it is told.
@@ -430,7 +443,7 @@ def events(one, two):
     equal(above.until("ended")["lock_id"], "e/b", "below a name")
     for x in (e, late, above):
         x.close()
-    wait_for("the streams to end", 10, lambda: one.metric("holdfast_gateway_event_streams") == 0)
+    wait_for("the streams to end", 60, lambda: one.metric("holdfast_gateway_event_streams") == 0)
 
 
 def all_events(c, one, two):
@@ -440,8 +453,10 @@ def all_events(c, one, two):
         equal(x.until("state"), {"lock_id": "", "held": False}, "from now on nothing is missed")
     late = Events(one, "/events")  # Is told at once what the others know.
     cluster = late.until("cluster")
+    while not all(n["reachable"] for n in cluster["nodes"]):  # A slow node is reported as unreachable for a while.
+        cluster = late.until("cluster")
     late.close()
-    equal((cluster["majority"], cluster["leader"]), (True, c.leader().id), "the cluster")
+    equal((cluster["majority"], cluster["leader"]), (True, c.wait_leader().id), "the cluster")
     equal(sorted((n["node_id"], n["role"], n["reachable"]) for n in cluster["nodes"]),
           [(i, "voter", True) for i in (1, 2, 3)], "its nodes")
     two.acquire("all/b", "me")
@@ -449,7 +464,7 @@ def all_events(c, one, two):
     for x, wanted in ((everything, "all/b"), (everything, "all/ab"), (some, "all/ab")):
         equal(x.until("granted")["lock_id"], wanted, "granted")
     # Who waits, in the lock's details and in the events.
-    waiter = two.send_acquire("all/b", "you", wait=30)
+    waiter = two.send_acquire("all/b", "you", wait=60)
     equal(everything.until("queued")["owner_id"], "you", "queued")
     shown = one.get("/locks/all/b?details=true").json
     equal(([w["owner_id"] for w in shown["queue"]], shown["may_break"]), (["you"], True), "details")
@@ -463,19 +478,19 @@ def all_events(c, one, two):
         problem(one.get("/events?" + query), 400, "bad-request", query)
     for x in (everything, some):
         x.close()
-    wait_for("the streams to end", 10, lambda: one.metric("holdfast_gateway_event_streams") == 0)
+    wait_for("the streams to end", 60, lambda: one.metric("holdfast_gateway_event_streams") == 0)
 
 
 def late(one, two):
     """A request that its client gave up comes behind a later one: it takes nothing away."""
-    token = one.acquire("late/a", "me", ttl=60).json["token"]
+    token = one.acquire("late/a", "me", ttl=600).json["token"]
     for what, answer in (("acquire", two.acquire("late/a", "me", ttl=0.5)),
                          ("acquire shared", two.acquire("late/a", "me", ttl=0.5, mode="shared")),
                          ("acquire a slot", two.acquire("late/a", "me", ttl=0.5, limit=3)),
                          ("renew", two.renew("late/a", "me", ttl=0.5)),
                          ("renew by token", two.renew("late/a", "me", ttl=0.5, token=token))):
         equal((answer.status, answer.json["token"]), (200, token), what)
-        check(answer.json["expires_in_ms"] > 50000, f"{what} shortened the lease: {answer}")
+        check(answer.json["expires_in_ms"] > 500000, f"{what} shortened the lease: {answer}")
     shown = one.get("/locks/late/a").json
     equal((shown["mode"], shown["version"], shown.get("limit")), ("exclusive", token, None), "what is held")
     time.sleep(0.7)
@@ -485,15 +500,15 @@ def late(one, two):
     d = problem(two.acquire("late/a", "me", limit=2), 409, "held", "a slot of a smaller semaphore")
     equal(d["lock_acquired"], False, "a slot of a smaller semaphore")
     # In the queue: what was asked for first is granted, the late one behind it changes nothing.
-    one.acquire("late/b", "holder", ttl=60)
-    first = one.send_acquire("late/b", "me", ttl=60, wait=30)
-    wait_for("the first", 10, lambda: one.get("/locks/late/b").json["waiters"] == 1)
-    second = two.send_acquire("late/b", "me", ttl=0.5, wait=30, mode="shared")
-    wait_for("the second", 10, lambda: one.get("/locks/late/b").json["waiters"] == 2)
+    one.acquire("late/b", "holder", ttl=600)
+    first = one.send_acquire("late/b", "me", ttl=600, wait=60)
+    wait_for("the first", 60, lambda: one.get("/locks/late/b").json["waiters"] == 1)
+    second = two.send_acquire("late/b", "me", ttl=0.5, wait=60, mode="shared")
+    wait_for("the second", 60, lambda: one.get("/locks/late/b").json["waiters"] == 2)
     equal(one.release("late/b", "holder").status, 200, "release")
     answers = [read_answer(s).json for s in (first, second)]
     equal(answers[0]["token"], answers[1]["token"], "one hold")
-    check(answers[0]["expires_in_ms"] > 50000, f"{answers}")
+    check(answers[0]["expires_in_ms"] > 500000, f"{answers}")
     time.sleep(0.7)
     equal(two.acquire("late/b", "you", mode="shared").status, 409, "behind the shorter ttl")
     for s in (first, second):
@@ -547,8 +562,8 @@ def side_by_side(one, two):
     equal(two.acquire("s/a", "me").json["token"], token, "the same owner at another gateway")
     equal(two.acquire("s/a", "you").json["owner_id"], "me", "another owner at another gateway")
     equal(two.renew("s/a", "me").status, 200, "renew at another gateway")
-    waiter = two.send_acquire("s/a", "you", wait=30)
-    wait_for("the waiter", 10, lambda: one.get("/locks/s/a").json["waiters"] == 1)
+    waiter = two.send_acquire("s/a", "you", wait=60)
+    wait_for("the waiter", 60, lambda: one.get("/locks/s/a").json["waiters"] == 1)
     equal(two.release("s/a", "me").status, 200, "release at another gateway")
     equal(read_answer(waiter).status, 200, "the waiter at the other gateway")
     waiter.close()
@@ -564,7 +579,7 @@ def side_by_side(one, two):
 
 def beside_mount(g, m):
     """Whichever way a program locks, it excludes those that lock the other ways."""
-    equal(g.acquire("m/http", "worker 7", ttl=60, note="a note").status, 200, "over HTTP")
+    equal(g.acquire("m/http", "worker 7", ttl=600, note="a note").status, 200, "over HTTP")
     seen = m.read("m/http")
     check("worker%207" in seen["owner"], f"cat shows the owner: {seen}")
     equal((seen["note"], seen["mode"]), ("a note", "exclusive"), "cat")
@@ -577,15 +592,15 @@ def beside_mount(g, m):
     except BlockingIOError:
         pass
     g.release("m/http", "worker 7")
-    wait_for("flock to succeed", 5, lambda: try_flock(fd))
+    wait_for("flock to succeed", 60, lambda: try_flock(fd))
     a = g.acquire("m/http", "me")
     equal(a.status, 409, "HTTP of a lock held by flock")
     check(a.json["owner_id"], "its owner is shown")
     equal(a.json["expires_at"], None, "it has no end of its own")
     shown = g.get("/locks/m/http").json
     equal((shown["kind"], shown["expires_at"], shown["pid"]), ("flock", None, os.getpid()), "shown")
-    waiter = g.send_acquire("m/http", "me", wait=30)
-    wait_for("the waiter", 10, lambda: g.get("/locks/m/http").json["waiters"] == 1)
+    waiter = g.send_acquire("m/http", "me", wait=60)
+    wait_for("the waiter", 60, lambda: g.get("/locks/m/http").json["waiters"] == 1)
     os.close(fd)
     equal(read_answer(waiter).status, 200, "HTTP behind flock")
     waiter.close()
@@ -594,8 +609,8 @@ def beside_mount(g, m):
     equal(g.acquire("m/excl", "me").status, 409, "HTTP of a lock held by O_EXCL")
     equal(g.release("m/excl", "me").status, 404, "and no release of it")
     os.unlink(m.path("m/excl"))
-    equal(g.acquire("m/excl", "me", ttl=0.3).status, 200, "HTTP behind O_EXCL")
-    fd2 = wait_for("the lease to end", 10, lambda: m.try_acquire("m/excl"))
+    equal(g.acquire("m/excl", "me", ttl=SHORT_TTL).status, 200, "HTTP behind O_EXCL")
+    fd2 = wait_for("the lease to end", 60, lambda: m.try_acquire("m/excl"))
     problem(g.renew("m/excl", "me"), 409, "not-held", "an ended lease")
     os.close(fd)
     os.close(fd2)
@@ -628,16 +643,19 @@ def try_flock(fd):
 
 def validity(g):
     """What a client believes by the answer's rule ends before the cluster grants anew."""
-    for i in range(5):
+    def one_lock(name):
         began = boot_ns()
-        a = g.acquire("v/a", f"holder{i}", ttl=0.4, wait=10)
+        a = g.acquire(name, "holder", ttl=SHORT_TTL, wait=60)
         equal(a.status, 200, "granted")
         mine = began + a.json["expires_from_request_ms"] * 10**6
-        b = g.acquire("v/a", "next", ttl=0.2, wait=10)
+        b = g.acquire(name, "next", wait=60)
         now = boot_ns()
         equal(b.status, 200, "granted behind it")
         check(now > mine, f"granted {(mine - now) / 1e6:.1f} ms before the holder stopped")
-        g.release("v/a", "next")
+        g.release(name, "next")
+
+    with concurrent.futures.ThreadPoolExecutor(5) as pool:
+        list(pool.map(one_lock, [f"v/{i}" for i in range(5)]))
 
 
 def web_pages(g):
@@ -648,8 +666,9 @@ def web_pages(g):
 
 
 def main(t):
-    c = t.cluster(3).start()
-    one, two = Gateway(c, "1"), Gateway(c, "2", env=other_debian.in_interop(t))
+    t.need_fuse()
+    c = t.cluster(3, options=STABLE_LEADER).start()
+    one, two = Gateway(c, "1", PATIENT), Gateway(c, "2", PATIENT, env=other_debian.in_interop(t))
     for g in (one, two):
         g.wait_ready()
     full, sockets = full_house(c)
@@ -670,10 +689,9 @@ def main(t):
     read_together(one)
     released_without_token(one, two)
     side_by_side(one, two)
-    if os.path.exists("/dev/fuse"):
-        m = c.mount("a", options="ttl=60s")
-        os.mkdir(m.path("m"))
-        beside_mount(one, m)
+    m = c.mount("a")
+    os.mkdir(m.path("m"))
+    beside_mount(one, m)
     # Pipelined on one connection, answered in order.
     s = one.socket()
     s.sendall(b"".join(request("POST", "/locks/acquire", {**ACQUIRE, "lock_id": f"p/{i}"})
@@ -687,10 +705,10 @@ def main(t):
                 size = int(line.split(b":")[1])
         check(json.loads(stream.read(size))["lock_acquired"], f"pipelined {i}")
     s.close()
-    equal(full.process.wait(40), 0, "a clean end with a full house")
+    equal(full.process.wait(60), 0, "a clean end with a full house")
     del sockets
     for g in (one, two):
-        equal(g.metric("holdfast_gateway_requests_in_flight"), 1, "nothing but this is in flight")
+        wait_for("no other request in flight", 60, lambda g=g: g.metric("holdfast_gateway_requests_in_flight") == 1)
         equal(g.process.end(), 0, "a clean end")
     c.wait_digests_equal()
 

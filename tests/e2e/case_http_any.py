@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """POST /locks/acquire-any: one lock of a pool over HTTP, through two gateways."""
-# seconds: 15
+# seconds: 22
 import os
 import re
 import sys
@@ -9,12 +9,13 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway, problem, read_answer, request  # noqa: E402
+from gateway import PATIENT, Gateway, problem, read_answer, request  # noqa: E402
+from wire import STABLE_LEADER  # noqa: E402
 
-SECONDS = 30  # Patience; nothing here is measured.
+SECONDS = 60  # Patience; nothing here is measured.
 
 
-def body(names, owner, ttl=30, **more):
+def body(names, owner, ttl=600, **more):
     return {"lock_ids": list(names), "owner_id": owner, "ttl": ttl, **more}
 
 
@@ -47,7 +48,7 @@ def in_order(g, h):
     """The first that is free; when none is, who gives one back soonest."""
     names = ("a/0", "a/1", "a/2")
     for i, name in enumerate(names):
-        granted = take((g, h)[i % 2], names, f"worker-{i}", ttl=60 - i * 10)
+        granted = take((g, h)[i % 2], names, f"worker-{i}", ttl=3000 - i * 1000)
         equal((granted.status, granted.json["lock_id"]), (200, name), f"grant: {granted}")
         equal(g.get("/locks/" + name).json["version"], granted.json["token"], "the token")
     refused = take(g, names, "late")
@@ -65,10 +66,10 @@ def lost_answer(g, h):
     """An owner that asks again, as the answer was lost, gets the lock that it has."""
     names = ("l/0", "l/1", "l/2")
     equal(g.acquire("l/0", "other").status, 200, "the first is taken")
-    lost = send(g, names, "me", ttl=60)
+    lost = send(g, names, "me", ttl=600)
     wait_for("the grant", SECONDS, lambda: holders(g, names).get("l/1") == "me")
     equal(g.release("l/0", "other").status, 200, "and free now")
-    again = [take(x, order, "me", ttl=60).json for x, order in ((h, names), (g, names[::-1]), (h, names))]
+    again = [take(x, order, "me", ttl=600).json for x, order in ((h, names), (g, names[::-1]), (h, names))]
     equal({(a["lock_id"], a["token"]) for a in again}, {("l/1", g.get("/locks/l/1").json["version"])}, "the same")
     lost.close()
     equal(holders(g, names), {"l/1": "me"}, "what is held")
@@ -80,9 +81,9 @@ def while_waiting(g, h):
     names = ("w/0", "w/1")
     for name in names:
         equal(g.acquire(name, "other").status, 200, "taken")
-    first = send(g, names, "me", wait=30)
+    first = send(g, names, "me", wait=60)
     wait_queued(g, names, 1)
-    second = send(h, names, "me", wait=30)
+    second = send(h, names, "me", wait=60)
     wait_queued(g, names, 2)
     equal(g.release("w/1", "other").status, 200, "release")
     answers = [read_answer(s) for s in (first, second)]
@@ -111,6 +112,7 @@ def at_once(g, h):
         for thread in threads:
             thread.join()
         equal(len({(a.status, a.json.get("lock_id"), a.json.get("token")) for a in answers}), 1, f"answers: {answers}")
+        equal([a.status for a in answers], [200, 200], "both requests are granted")
         got = answers[0].json["lock_id"]
         wait_for("the others to be free", SECONDS, lambda got=got: holders(g, names) == {got: "me"})
         equal(g.release(got, "me").status, 200, "release")
@@ -123,7 +125,7 @@ def free_at_once(g, h):
     for names in pools:
         for name in names:
             equal(g.acquire(name, "other").status, 200, "taken")
-        waiting = [send(x, names, "me", wait=30, ttl=3600) for x in (g, h)]
+        waiting = [send(x, names, "me", wait=60, ttl=3600) for x in (g, h)]
         wait_queued(g, names, 2)
         threads = [threading.Thread(target=g.release, args=(name, "other")) for name in names]
         for thread in threads:
@@ -132,7 +134,7 @@ def free_at_once(g, h):
             thread.join()
         answers = [read_answer(s) for s in waiting]
         equal(len({(a.status, a.json.get("lock_id"), a.json.get("token")) for a in answers}), 1, f"answers: {answers}")
-        check(all(a.json["expires_in_ms"] > 3500000 for a in answers), f"the whole lease: {answers}")
+        check(all(a.json["expires_in_ms"] > 3400000 for a in answers), f"the whole lease: {answers}")
         equal(g.release(answers[0].json["lock_id"], "me").status, 200, "release")
     return sum(pools, [])
 
@@ -142,7 +144,7 @@ def hang_up(g, h):
     names = ("h/0", "h/1", "h/2")
     for name in names:
         equal(g.acquire(name, "other").status, 200, "taken")
-    s = send(h, names, "gone", wait=30)
+    s = send(h, names, "gone", wait=60)
     wait_queued(g, names, 1)
     s.close()
     wait_queued(g, names, 0)
@@ -154,10 +156,11 @@ def hang_up(g, h):
 def eight_workers(g, h):
     """A pool of three: never two on one."""
     names, mutex, busy, wrong, used = ("p/0", "p/1", "p/2"), threading.Lock(), set(), [], []
+    all_busy = threading.Event()
 
     def work(gateway, owner):
         for _ in range(3):
-            granted = take(gateway, names, owner, wait=30)
+            granted = take(gateway, names, owner, wait=60)
             if granted.status != 200:
                 wrong.append(granted)
                 return
@@ -166,6 +169,9 @@ def eight_workers(g, h):
                 wrong.extend([name] if name in busy else [])
                 busy.add(name)
                 used.append(name)
+                if len(busy) == len(names):
+                    all_busy.set()
+            all_busy.wait(SECONDS)  # The first holders wait, so that the whole pool is in use at least once.
             time.sleep(0.01)
             with mutex:
                 busy.remove(name)
@@ -197,7 +203,7 @@ def malformed(g):
 
 def rates(c):
     """It counts as often as it names locks; what is not there any more, the next ones wait for."""
-    g = Gateway(c, "slow", ("--no-auth", "--rate-subject", "60/h:10", "--rate-owner", "60/h:6")).wait_ready()
+    g = Gateway(c, "slow", (*PATIENT, "--rate-subject", "60/h:10", "--rate-owner", "60/h:6")).wait_ready()
 
     def left(answer):
         return dict(re.findall(r'"(\w+)";r=(\d+)', answer.headers["ratelimit"]))
@@ -213,9 +219,9 @@ def rates(c):
 
 
 def main(t):
-    c = t.cluster(3).start()
+    c = t.cluster(3, options=STABLE_LEADER).start()
     c.wait_leader()
-    options = ("--no-auth", "--rate-subject", "1000000", "--rate-owner", "1000000")
+    options = (*PATIENT, "--rate-subject", "1000000", "--rate-owner", "1000000")
     g, h = (Gateway(c, name, options).wait_ready() for name in ("1", "2"))
     left = free_at_once(g, h)
     in_order(g, h)

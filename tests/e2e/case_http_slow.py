@@ -1,21 +1,23 @@
 #!/usr/bin/python3
 """The HTTP API and clients that are slow, dead, many or gone: others go on, waiting costs no thread,
 and who hangs up leaves no waiter and no hold."""
-# seconds: 40
+# seconds: 45
 # sanitized: no
+import concurrent.futures
 import os
-import random
 import resource
+import signal
 import socket
 import struct
 import sys
-import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import other_debian  # noqa: E402
+import seed  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import Events, Gateway, problem, read_answer, request  # noqa: E402
+from gateway import PATIENT, Events, Gateway, problem, read_answer, request  # noqa: E402
+from wire import STABLE_LEADER  # noqa: E402
 
 N_LONG_POLLS = 1000
 
@@ -82,8 +84,9 @@ def slow_clients(g):
 
 def slow_reader(g):
     """Somebody who takes no answers, and somebody who takes no events."""
-    for i in range(40):
-        g.acquire(f"r/{i}", "me" * 30, note="n" * 250)
+    names = [f"r/{i}" + ("/" + "x" * 250) * 4 for i in range(40)]  # Large events fill the socket buffers sooner.
+    for name in names:
+        equal(g.acquire(name, "me" * 30, note="n" * 250).status, 200, "acquire")
     s = socket.socket()
     s.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     s.connect((g.host, g.port))
@@ -98,9 +101,9 @@ def slow_reader(g):
     e.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     e.connect((g.host, g.port))
     e.sendall(request("GET", "/locks/r/events"))
-    wait_for("the stream", 10, lambda: g.metric("holdfast_gateway_event_streams") == 1)
+    wait_for("the stream", 60, lambda: g.metric("holdfast_gateway_event_streams") == 1)
 
-    burst = b"".join(request("POST", "/locks/renew", {"lock_id": f"r/{i % 40}", "ttl": 30,
+    burst = b"".join(request("POST", "/locks/renew", {"lock_id": names[i % 40], "ttl": 30,
                                                       "owner_id": "me" * 30}) for i in range(400))
 
     def let_go():
@@ -113,14 +116,14 @@ def slow_reader(g):
                 got += part
         return g.metric("holdfast_gateway_event_streams") == 0
 
-    wait_for("the stream that nobody reads to be let go", 80, let_go)
+    wait_for("the stream that nobody reads to be let go", 180, let_go)
     reset(s)
     reset(e)
 
 
 def full_house(c):
     """More idle connections than there may be: they make room."""
-    g = Gateway(c, "small", options=("--no-auth", "--connections-max", "64")).wait_ready()
+    g = Gateway(c, "small", options=(*PATIENT, "--connections-max", "64")).wait_ready()
     idle = []
     for _ in range(200):
         idle.append(g.socket())
@@ -136,14 +139,16 @@ def long_polls(g):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, max(soft, 8192)), hard))
     for i in range(100):
-        equal(g.acquire(f"poll/{i}", "holder", ttl=300).status, 200, "held")
+        equal(g.acquire(f"poll/{i}", "holder", ttl=600).status, 200, "held")
     works(g, "poll/other")
     g.metric("holdfast_gateway_waiting")  # The first scrape begins the threads that read /proc.
     threads = g.n_threads()
-    polls = [g.send_acquire(f"poll/{i % 100}", f"w{i}", wait=300) for i in range(N_LONG_POLLS)]
-    wait_for("all to wait", 60, lambda: g.metric("holdfast_gateway_waiting") == N_LONG_POLLS)
-    wait_for("all to be queued", 30, lambda: sum(
-        x["waiters"] for x in g.get("/locks?prefix=poll/&limit=1000").json["locks"]) == N_LONG_POLLS)
+    polls = []
+    for n in (100, N_LONG_POLLS):  # Requests on different connections can overtake each other: queue the first ones first.
+        polls += [g.send_acquire(f"poll/{i % 100}", f"w{i}", wait=600) for i in range(len(polls), n)]
+        wait_for("all to wait", 60, lambda n=n: g.metric("holdfast_gateway_waiting") == n)
+        wait_for("all to be queued", 60, lambda n=n: sum(
+            x["waiters"] for x in g.get("/locks?prefix=poll/&limit=1000").json["locks"]) == n)
     equal(g.n_threads(), threads, f"threads with {N_LONG_POLLS} long polls")
     works(g, "poll/other")
     # The first of each queue is granted; of the rest, half go with a FIN, half with a reset.
@@ -171,21 +176,17 @@ def hang_up_races(one, two):
     """A waiter hangs up just when it is granted, and its owner asks again at the other gateway.  What
     that answer says must hold: no late undoing may take the lock away."""
     undone = kept = 0
-    lasting = threading.local()
-
-    def release():
-        lasting.answer = one.release("race/x", "holder")
-
+    rng = seed.rng("hang-ups")
+    releaser = concurrent.futures.ThreadPoolExecutor(1)
     for i in range(150):
-        equal(one.acquire("race/x", "holder", ttl=60).status, 200, "held")
-        s = one.send_acquire("race/x", "waiter", ttl=60, wait=60)
-        wait_for("the waiter", 10, lambda: one.get("/locks/race/x").json["waiters"] == 1, pause=0.001)
-        t = threading.Thread(target=release)
-        t.start()
-        time.sleep(random.random() * 0.004)
+        equal(one.acquire("race/x", "holder", ttl=600).status, 200, "held")
+        s = one.send_acquire("race/x", "waiter", ttl=600, wait=600)
+        wait_for("the waiter", 60, lambda: one.get("/locks/race/x").json["waiters"] == 1, pause=0.001)
+        released = releaser.submit(one.release, "race/x", "holder")
+        time.sleep(rng.random() * 0.004)
         reset(s)
-        a = two.acquire("race/x", "waiter", ttl=60, wait=random.choice([0, 10]))
-        t.join()
+        a = two.acquire("race/x", "waiter", ttl=600, wait=rng.choice([0, 60]))
+        equal(released.result().status, 200, "the holder's release")
         if a.status == 200:
             time.sleep(0.01 if i % 10 else 0.1)
             equal(two.get("/locks/race/x").json["version"], a.json["token"],
@@ -194,33 +195,32 @@ def hang_up_races(one, two):
             kept += 1
         else:
             undone += 1
-        wait_for("nothing to be left behind", 20, lambda: two.get("/locks/race/x").status == 404,
+        wait_for("nothing to be left behind", 60, lambda: two.get("/locks/race/x").status == 404,
                  pause=0.002)
     check(kept > 0, f"{kept} kept, {undone} not")
 
 
 def drain(g, c):
     """SIGTERM: what was accepted is finished; waiters get an answer and leave the queue."""
-    equal(g.acquire("drain/x", "me", ttl=60).status, 200, "held")
-    waiter = g.send_acquire("drain/x", "you", wait=60)
-    wait_for("the waiter", 10, lambda: g.get("/locks/drain/x").json["waiters"] == 1)
+    equal(g.acquire("drain/x", "me", ttl=600).status, 200, "held")
+    waiter = g.send_acquire("drain/x", "you", wait=600)
+    wait_for("the waiter", 60, lambda: g.get("/locks/drain/x").json["waiters"] == 1)
     events = Events(g, "/locks/drain/x/events")
     events.until("state")
     idle = g.connection()
     equal(g.get("/healthz", connection=idle).status, 200, "kept alive")
     late = g.socket()  # Its request is half there.
     late.sendall(request("GET", "/locks/drain/x")[:30])
-    time.sleep(0.2)
-    code = threading.Thread(target=lambda: equal(g.process.end(), 0, "a clean end"))
-    code.start()
+    g.wait_input_read()
+    g.process.signal(signal.SIGTERM)
     d = problem(read_answer(waiter), 503, "stopping", "a waiter")
     check("another" in d["detail"], f"{d}")
     while events.next() is not None:
         pass
-    code.join()
-    check(not g.process.alive(), "it ended")
-    with c.wait_leader().connect() as w:
-        wait_for("the waiter to leave the queue", 10, lambda: len(w.tokens(b"drain/x")) == 1)
+    equal(g.process.wait(60), 0, "a clean end")
+    with c.wait_leader().connect(60) as w:
+        wait_for("the waiter to leave the queue", 60, lambda: w.status()["waiters"] == 0)
+        equal(len(w.tokens(b"drain/x")), 1, "holds")
     g.start()
     g.wait_ready()
     equal(g.get("/locks/drain/x").json["waiters"], 0, "no waiter is left")
@@ -230,8 +230,9 @@ def drain(g, c):
 
 
 def main(t):
-    c = t.cluster(3).start()
-    one, two = Gateway(c, "1").wait_ready(), Gateway(c, "2", env=other_debian.in_interop(t)).wait_ready()
+    c = t.cluster(3, options=STABLE_LEADER).start()
+    one = Gateway(c, "1", PATIENT).wait_ready()
+    two = Gateway(c, "2", PATIENT, env=other_debian.in_interop(t)).wait_ready()
     slow_clients(one)
     slow_reader(one)
     full_house(c)

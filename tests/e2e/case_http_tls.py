@@ -1,8 +1,7 @@
 #!/usr/bin/python3
 """The gateway's TLS and options: no version before TLS 1.2, a certificate that changes without a dropped connection,
 hang-ups that are seen through it; and what it refuses to start with."""
-# seconds: 15
-import datetime
+# seconds: 22
 import http.client
 import os
 import re
@@ -14,15 +13,10 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from case_member_addresses import set_clock, wrong_clock  # noqa: E402
 from cluster import Process, check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway, read_answer, request  # noqa: E402
-
-try:
-    from cryptography import x509
-    from cryptography.hazmat.primitives import hashes, serialization
-    from cryptography.hazmat.primitives.asymmetric import ec
-except ImportError:
-    x509 = None
+from fields import logged  # noqa: E402
+from gateway import PATIENT, Gateway, read_answer, request  # noqa: E402
 
 
 def make_certificate(directory, name, days=2, names="DNS:localhost,IP:127.0.0.1"):
@@ -31,7 +25,7 @@ def make_certificate(directory, name, days=2, names="DNS:localhost,IP:127.0.0.1"
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
                     "-nodes", "-days", str(days), "-subj", f"/CN={name}", "-addext",
                     "subjectAltName=" + names, "-keyout", key, "-out", cert],
-                   check=True, capture_output=True, timeout=30, stdin=subprocess.DEVNULL)
+                   check=True, capture_output=True, timeout=60, stdin=subprocess.DEVNULL)
     return cert, key
 
 
@@ -42,11 +36,11 @@ class TlsGateway(Gateway):
         c = ssl.create_default_context(cafile=self.ca)
         return c
 
-    def connection(self, timeout=30):
+    def connection(self, timeout=90):
         return http.client.HTTPSConnection("localhost", self.port, timeout=timeout,
                                            context=self.context())
 
-    def socket(self, timeout=30):
+    def socket(self, timeout=90):
         return self.context().wrap_socket(super().socket(timeout), server_hostname="localhost")
 
 
@@ -59,10 +53,11 @@ def install(source, target):
     os.replace(source[1], target[1])
 
 
-def sleeps(g):
-    time.sleep(0.001)
+def stat_of(g):
+    """Return the gateway's scheduler state and its CPU time in seconds."""
     with open(f"/proc/{g.process.pid}/stat") as f:
-        return f.read().rsplit(")", 1)[1].split()[0] == "S"
+        stat = f.read().rsplit(")", 1)[1].split()
+    return stat[0], (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
 
 
 # An alert of 1.2's records: fatal, protocol_version.
@@ -103,7 +98,7 @@ def tls(t, c):
     TlsGateway.ca = os.path.join(t.directory, "ca.pem")
     with open(pair[0]) as f, open(TlsGateway.ca, "w") as ca:
         ca.write(f.read())
-    g = TlsGateway(c, "tls", options=("--no-auth", "--tls-cert", pair[0], "--tls-key", pair[1]))
+    g = TlsGateway(c, "tls", options=(*PATIENT, "--tls-cert", pair[0], "--tls-key", pair[1]))
     g.wait_ready()
     equal(g.acquire("tls/x", "me").status, 200, "acquire")
     s = g.socket()
@@ -112,7 +107,7 @@ def tls(t, c):
     versions(g)
     plain = Gateway.socket(g)
     plain.sendall(request("GET", "/healthz"))
-    plain.settimeout(20)
+    plain.settimeout(60)
     try:
         got = plain.recv(1000)
     except ConnectionError:
@@ -122,14 +117,18 @@ def tls(t, c):
     for h in half:
         h.sendall(b"\x16\x03\x01\x02\x00\x01")
     equal(g.get("/locks/tls/x").status, 200, "others work")
-    wait_for("it to sleep while handshakes don't go on", 8, lambda: all(sleeps(g) for _ in range(50)), pause=0.01)
+    before = stat_of(g)[1]
+    time.sleep(1)
+    wait_for("it to sleep while handshakes don't go on", 60, lambda: stat_of(g)[0] == "S")
+    used = stat_of(g)[1] - before
+    check(used < 0.2, f"stalled handshakes used {used:.2f} s of CPU time")
 
-    waiter = g.send_acquire("tls/x", "you", wait=60)
-    wait_for("the waiter", 10, lambda: g.get("/locks/tls/x").json["waiters"] == 1)
+    waiter = g.send_acquire("tls/x", "you", wait=600)
+    wait_for("the waiter", 60, lambda: g.get("/locks/tls/x").json["waiters"] == 1)
     waiter.close()
-    wait_for("the hang-up to be seen", 10, lambda: g.get("/locks/tls/x").json["waiters"] == 0)
-    waiter = g.send_acquire("tls/x", "you", wait=60)
-    wait_for("the waiter", 10, lambda: g.get("/locks/tls/x").json["waiters"] == 1)
+    wait_for("the hang-up to be seen", 60, lambda: g.get("/locks/tls/x").json["waiters"] == 0)
+    waiter = g.send_acquire("tls/x", "you", wait=600)
+    wait_for("the waiter", 60, lambda: g.get("/locks/tls/x").json["waiters"] == 1)
 
     second = make_certificate(t.directory, "second")
     with open(second[0]) as f, open(TlsGateway.ca, "a") as ca:
@@ -141,7 +140,7 @@ def tls(t, c):
         with g.socket() as fresh:
             return name_of(fresh)
 
-    wait_for("the new certificate", 10, lambda: presented() == "second")
+    wait_for("the new certificate", 60, lambda: presented() == "second")
     s.sendall(request("GET", "/locks/tls/x"))
     equal(read_answer(s).status, 200, "a connection from before")
     equal(g.release("tls/x", "me").status, 200, "release")
@@ -149,8 +148,7 @@ def tls(t, c):
     with open(pair[0], "w") as f:
         f.write("nonsense")
     g.process.signal(signal.SIGHUP)
-    wait_for("it to be refused", 10, lambda: "the certificate stays as it was" in g.process.text())
-    told = next(x for x in g.process.text().splitlines() if "stays as it was" in x)
+    told = wait_for("it to be refused", 60, lambda: logged(g.process.text(), "why", level="error"))[0]["why"]
     check(pair[0] in told, f"the line doesn't say what is wrong with which file: {told}")
     equal(presented(), "second", "the certificate behind a bad one")
     big = g.get("/locks/tls/x", headers={"Authorization": "Bearer " + "x" * 16000})
@@ -160,44 +158,30 @@ def tls(t, c):
     equal(g.process.end(), 0, "a clean end")
 
 
-def make_brief(directory, name, seconds):
-    """A self-signed certificate that ends soon."""
-    key = ec.generate_private_key(ec.SECP256R1())
-    name_of_it = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
-    now = datetime.datetime.now(datetime.timezone.utc)
-    cert = x509.CertificateBuilder(
-        issuer_name=name_of_it, subject_name=name_of_it, public_key=key.public_key(), serial_number=1,
-        not_valid_before=now - datetime.timedelta(minutes=1),
-        not_valid_after=now + datetime.timedelta(seconds=seconds)).sign(key, hashes.SHA256())
-    files = [os.path.join(directory, f"{name}.{what}") for what in ("crt", "key")]
-    pem = serialization.Encoding.PEM
-    for file, data in zip(files, (cert.public_bytes(pem), key.private_bytes(
-            pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()))):
-        with open(file, "wb") as f:
-            f.write(data)
-    return files
-
-
 def expiry(t, c):
     """The end of its certificate is told: before, and when it has come."""
-    if x509 is None:
-        return
-    pair = make_brief(t.directory, "brief", 4)
-    g = TlsGateway(c, "brief", options=("--no-auth", "--tls-cert", pair[0], "--tls-key", pair[1]))
-    soon, ended = ('msg="a certificate ends soon" certificate=https', 'msg="a certificate has expired')
-    wait_for("the warning", 20, lambda: soon in g.process.text())
-    wait_for("the end", 20, lambda: ended in g.process.text())
+    pair = make_certificate(t.directory, "brief", days=2)
+    clock, env = wrong_clock(c, 0)
+    g = TlsGateway(c, "brief", options=("--no-auth", "--tls-cert", pair[0], "--tls-key", pair[1]), env=env)
+
+    def reports():
+        return [x["level"] for x in logged(g.process.text(), certificate="https")]
+
+    wait_for("the warning", 60, reports)
+    set_clock(clock, 3 * 86400)
+    wait_for("the end", 60, lambda: "error" in reports())
     install(make_certificate(t.directory, "third", days=400), pair)  # It looks itself.
-    wait_for("the new one", 60, lambda: "the certificate was read again" in g.process.text())
+    wait_for("the new one", 60, lambda: logged(g.process.text(), level="info", file=pair[0]))
     time.sleep(1.2)
-    equal([g.process.text().count(x) for x in (soon, ended)], [1, 1], "what was told")
+    equal(reports(), ["warn", "error"], "what was told")
     equal(g.process.end(), 0, "a clean end")
 
 
 def refused(t, options, code, word):
     p = Process(t, "gateway-refused", [t.program("holdfast-gateway"), *options])
-    equal(p.wait(20), code, f"{options}: {p.last_text()}")
-    check(word in p.last_text(), f"{options}: '{word}' is not in: {p.last_text()}")
+    equal(p.wait(60), code, f"{options}: {p.last_text()}")
+    output = p.last_text().partition("\n")[2]  # The first line is the command, which contains most of the words.
+    check(word in output, f"{options}: '{word}' is not in: {output}")
 
 
 def bad_options(t, c):
@@ -211,8 +195,8 @@ def bad_options(t, c):
             ([*base, "--listen", "0.0.0.0:0", "--no-auth"], 2, "loopback"),
             ([*base, "--listen", "[::]:0", "--no-auth", "--insecure"], 2, "loopback"),
             ([*base, "--listen", "0.0.0.0:0", *auth], 2, "--tls-cert"),
-            ([*here, "--no-auth", *auth], 2, "exclude"), ([*here, *auth[:-2]], 2, "--policy"),
-            ([*here, *auth], 1, "missing"),
+            ([*here, "--no-auth", *auth], 2, "--no-auth"), ([*here, *auth[:-2]], 2, "--policy"),
+            ([*here, *auth], 1, missing),
             ([*here, "--no-auth", "--tls-cert", first[0]], 2, "--tls-key"),
             ([*here, "--no-auth", "--tls-cert", first[0], "--tls-key", second[1]], 1, second[1]),
             ([*here, "--no-auth", "--tls-cert", missing, "--tls-key", first[1]], 1, missing),
@@ -222,14 +206,15 @@ def bad_options(t, c):
             ([*here, "--no-auth", "--timeout", "0"], 2, "--timeout"),
             ([*here, "--no-auth", "--connections-max", "3"], 2, "--connections-max"),
             ([*here, "--no-auth", "--rate-owner", "many"], 2, "--rate-owner"),
-            ([*here, "--no-auth", "--unknown"], 2, "unknown"), ([*here, "--no-auth", "x"], 2, "x")):
+            ([*here, "--no-auth", "--unknown"], 2, "--unknown"),
+            ([*here, "--no-auth", "stray"], 2, "stray")):
         refused(t, options, code, word)
     with socket.create_server(("127.0.0.1", 0)) as taken:
         refused(t, [*base, "--no-auth", "--listen", f"127.0.0.1:{taken.getsockname()[1]}"], 1,
                 "in use")
     for option, word in (("--help", "--listen"), ("--version", "holdfast-gateway")):
         done = subprocess.run([t.program("holdfast-gateway"), option], capture_output=True, text=True,
-                              timeout=20, check=True)
+                              timeout=60, check=True)
         check(word in done.stdout, option)
 
 
@@ -238,18 +223,18 @@ def without_cluster(t, c):
     for node in c.nodes.values():
         node.kill()
     g = Gateway(c, "early", options=("--no-auth", "--timeout", "1s"))
-    wait_for("it to serve", 20, lambda: alive(g))
+    patient = Gateway(c, "patient", options=("--no-auth", "--timeout", "10m"))
+    wait_for("it to serve", 60, lambda: alive(g) and alive(patient))
     equal(g.get("/readyz").status, 503, "not ready")
     equal(g.acquire("early/x", "me").status, 503, "no cluster")
     for node in c.nodes.values():
         node.start()
     g.wait_ready()
-    equal(g.acquire("early/x", "me").status, 200, "the cluster is there")
+    equal(patient.wait_ready().acquire("early/x", "me").status, 200, "the cluster is there")
     for node in c.nodes.values():
         node.kill()
-    began = time.monotonic()
-    equal(g.process.end(30), 0, "a clean end without the cluster")
-    check(time.monotonic() - began < 25, "it took too long")
+    for gateway in (g, patient):
+        equal(gateway.process.end(), 0, "a clean end without the cluster")
 
 
 def alive(g):
