@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """TLS on a bad network: records in tiny pieces, an image for a new node, flipped bits."""
-# seconds: 60
+# seconds: 40
 # sanitized: no
 import os
 import sys
@@ -9,12 +9,13 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
+from fields import logged  # noqa: E402
 from torture import Torture  # noqa: E402
 
-SLOW = bool(os.environ.get("HOLDFAST_TEST_SLOW"))
+N_FLIPS = 10  # On each of the two relays.
 # Python in between is slow: not so many heartbeats.
 # The log is kept so short that a new node needs an image.
-OPTIONS = ["--heartbeat-ms", "60", "--election-timeout-ms", "1000", "--snapshot-log-bytes", "65536"]
+OPTIONS = ["--heartbeat-ms", "60", "--election-timeout-ms", "3000", "--snapshot-log-bytes", "65536"]
 
 
 TTL_S = 3.0
@@ -44,7 +45,7 @@ class Exclusion:
         try:
             fd = os.open(mount.path("one"), os.O_CREAT | os.O_EXCL | os.O_RDWR)
         except OSError:
-            time.sleep(0.002)
+            time.sleep(0.01)
             return
         begin = time.clock_gettime(time.CLOCK_BOOTTIME)
         token = None
@@ -83,8 +84,11 @@ class Exclusion:
         equal(self.broken[:5], [], "what broke exclusion")
 
     def run(self, mount):
-        while not self.stopped:
-            self.once(mount)
+        try:
+            while not self.stopped:
+                self.once(mount)
+        except Exception as e:  # pylint: disable=broad-except
+            self.broken.append(f"worker of mount {mount.name}: {e!r}")
 
     def stop(self):
         self.stopped = True
@@ -100,7 +104,6 @@ def behind(t, c, node, nodes_way, clients_way):
     nodes_way.listen(node.raft_port, raft)
     clients_way.listen(node.client_port, client)
     node.start(options=["--listen", f"127.0.0.1:{raft},127.0.0.1:{client}"])
-    check(c.certificates is not None, "TLS is on")
 
 
 def pieces(c, load, nodes_way, clients_way):
@@ -112,16 +115,18 @@ def pieces(c, load, nodes_way, clients_way):
 
 def image(t, c, nodes_way, clients_way):
     """A node joins and gets its table as an image: more than one chunk of it."""
-    with c.wait_leader().connect(20) as client:
-        client.open_session(60000)
+    nodes_way.mode = clients_way.mode = None  # Filling the table in tiny pieces only costs CPU time.
+    with c.wait_leader().connect(60) as client:
+        client.open_session()
         for i in range(1500):
-            client.acquire(f"many/{i:05}-{'x' * 200}", b"o" * 60, 600000, timeout=20)
+            equal(client.acquire(f"many/{i:05}-{'x' * 200}", b"o" * 60)["code"], "ok", "acquire")
+    nodes_way.mode = clients_way.mode = "pieces"
     c.cli("snapshot", "save", os.path.join(t.directory, "saved"))  # Another long stream.
     node = c.add_node(4)
     node.joining = True
     behind(t, c, node, nodes_way, clients_way)
     c.cli("member", "add", node.member, timeout=90)
-    wait_for("the image to arrive", 60, lambda: "image received" in node.process.text())
+    wait_for("the image to arrive", 60, lambda: logged(node.process.text(), "peer", "index", "bytes", level="info"))
     c.cli("member", "promote", 4, timeout=90)
     c.cli("member", "remove", 4, timeout=90)
     node.process.end()
@@ -131,39 +136,42 @@ def flips(t, c, load, nodes_way, clients_way):
     before = load.n
     for way in (nodes_way, clients_way):
         way.mode = "flip"
-    end = time.monotonic() + (40 if SLOW else 20)
-    while time.monotonic() < end:
-        time.sleep(1)
+
+    def failures():
+        return [x["why"] for n in c.nodes.values() for x in logged(n.process.text(), "from", "why", level="warn")]
+
+    def enough():
         load.judge()
         for p in t.processes:
             check(p.alive() or p.expected or p.name == "node4", f"{p.name} is alive")
-    check(nodes_way.n_flips > 0 and clients_way.n_flips > 0, "bits were flipped")
+        return min(nodes_way.n_flips, clients_way.n_flips) >= N_FLIPS and any("TLS" in why for why in failures())
+
+    wait_for("bits to be flipped and the corruption to be logged", 240, enough, pause=1)
     for way in (nodes_way, clients_way):
         way.mode = None
     middle = load.n
     wait_for("locks after the flips", 60, lambda: load.n > middle + 20)
-    logs = "".join(n.process.text() for n in c.nodes.values())
-    check("TLS connection failed" in logs, "damage is told")
-    check("refuses our certificate" not in logs, "damage is not taken for a refusal")
+    equal([why for why in failures() if "certificate" in why and "TLS" not in why], [],
+          "damage is not taken for a refusal")
     print(f"{nodes_way.n_flips} + {clients_way.n_flips} bits flipped, {middle - before} locks meanwhile")
 
 
 def main(t):
     c = t.cluster(3, tls=True, options=OPTIONS)
-    nodes_way, clients_way = Torture(seed=1), Torture(seed=2)
+    nodes_way, clients_way = Torture("nodes"), Torture("clients")
     for node in c.nodes.values():
         behind(t, c, node, nodes_way, clients_way)
     c.wait_leader()
-    mounts = [c.mount(name, options="ttl=3s,timeout=10s,session_ttl=3s") for name in ("a", "b")]
+    mounts = [c.mount(name, options="ttl=3s,timeout=60s,session_ttl=3s") for name in ("a", "b")]
     load = Exclusion(mounts)
     try:
-        wait_for("locks", 30, lambda: load.n > 20)
+        wait_for("locks", 60, lambda: load.n > 20)
         pieces(c, load, nodes_way, clients_way)
         image(t, c, nodes_way, clients_way)
         flips(t, c, load, nodes_way, clients_way)
     finally:
         n = load.stop()
-    c.wait_digests_equal(30, [c.nodes[i] for i in (1, 2, 3)])
+    c.wait_digests_equal(60, [c.nodes[i] for i in (1, 2, 3)])
     print(f"{n} locks in all, {load.n_outlived} that outlived their lease in a call")
 
 

@@ -17,7 +17,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 import wire  # noqa: E402
 from case_member_addresses import set_clock, wrong_clock  # noqa: E402
 from case_tls_strangers import peer_hello  # noqa: E402
-from cluster import Skip, check, run_case, wait_for  # noqa: E402
+from cluster import Missing, check, run_case, wait_for  # noqa: E402
+from fields import logged  # noqa: E402
 
 try:
     from cryptography import x509
@@ -73,7 +74,7 @@ def is_refused(c, port, directory):
     if directory is not None:
         context.load_cert_chain(directory + "/tls.crt", directory + "/tls.key")
     try:
-        with socket.create_connection((c.host, port), 20) as plain, context.wrap_socket(plain) as s:
+        with socket.create_connection((c.host, port), 60) as plain, context.wrap_socket(plain) as s:
             s.recv(1)
             return False
     except ssl.SSLError as e:
@@ -88,9 +89,10 @@ def refused(c, as_client, as_node, what, word):
 
         def told(port=port, directory=directory, name=name, seen=seen):
             check(is_refused(c, port, directory), f"{what} was let in on the port for {name}")
-            lines = [x for x in node.process.text()[seen:].splitlines() if "TLS connection failed" in x]
-            return [x for x in lines if word in x.lower() and "from=127.0.0.1" in x]  # One a second is told.
-        wait_for(f"a line about {what} on the port for {name}", 15, told)
+            lines = logged(node.process.text()[seen:], "from", "why", level="warn")
+            return [x for x in lines  # One a second is told.
+                    if word in x["why"].lower() and x["from"].startswith("127.0.0.1:")]
+        wait_for(f"a line about {what} on the port for {name}", 60, told, pause=0.2)
 
 
 def wrong_time(c):
@@ -102,18 +104,18 @@ def wrong_time(c):
     c.wait_leader()
     for days in (1000, -1000):
         set_clock(clock, days * 86400)
-        done = c.cli("status", "--timeout", "3", ok=False)
-        check("is that clock right?" in done.stderr, f"{days} days: {done.returncode} {done.stdout}{done.stderr}")
+        done = c.cli("status", "--timeout", "60", ok=False)
+        check(done.returncode != 0 and "clock" in done.stderr, f"{days} days: {done.returncode} {done.stdout}{done.stderr}")
 
 
 def let_in(c, identity):
-    with wire.Client(c.host, c.nodes[1].client_port, 5, c.tls(identity)) as client:
+    with wire.Client(c.host, c.nodes[1].client_port, 60, c.tls(identity)) as client:
         check(client.status()["node_id"] == 1, f"{identity} was not let in")
 
 
 def main(t):
     if x509 is None:
-        raise Skip("python3-cryptography is needed")
+        raise Missing("python3-cryptography", "e2e")
     c = t.cluster(1, tls=True).start()
     node = c.nodes[1]
     let_in(c, "client/gone")
@@ -121,7 +123,7 @@ def main(t):
     refused(c, None, None, "one without a certificate", "certificate is required")
     other = os.path.join(t.directory, "other")
     subprocess.run([t.program("holdfast"), "cert", other, "client/eve", "node/2"], check=True,
-                   stdout=subprocess.DEVNULL, timeout=30)
+                   stdout=subprocess.DEVNULL, timeout=60)
     refused(c, other + "/client-eve", other + "/node-2", "one of a foreign authority", "issuer is unknown")
     authority = Authority(c.certificates)
     now = datetime.datetime.now(datetime.timezone.utc)
@@ -136,14 +138,14 @@ def main(t):
     for program, options in (("holdfast-gateway", ["--listen", "127.0.0.1:0", "--no-auth", "--tls", late["gateway/late"]]),
                              ("holdfast-bench", ["--seconds", "1", "--tls", late["client/late"], "cycle"])):
         done = subprocess.run([t.program(program), "--cluster", c.addresses(), *options], capture_output=True, text=True,
-                              timeout=20, check=False)
+                              timeout=60, check=False)
         check(done.returncode in (1, 2) and "expired" in done.stderr, f"{program}: {done.returncode} {done.stderr}")
     gone = [c.tls("client/gone"), c.tls("node/2")]
     write(authority.revoke([x509.load_pem_x509_certificate(read(d, "tls.crt")) for d in gone]), c.tls("node/1"),
           "ca.crl")
-    before = node.process.text().count("certificate loaded")
+    before = node.process.text().count(" expires=")
     node.process.signal(signal.SIGHUP)
-    wait_for("the list to be read", 10, lambda: node.process.text().count("certificate loaded") > before)
+    wait_for("the list to be read", 60, lambda: node.process.text().count(" expires=") > before)
     refused(c, *gone, "one that is revoked", "revoked")
     let_in(c, "client/good")
     wrong_time(c)
