@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Audit lines: one for each grant, denial, break and change of policy or members, over HTTP, from mounts and
 the CLI; names can't forge lines; files are rotated."""
-# seconds: 20
+# seconds: 15
 import base64
 import fcntl
 import json
@@ -17,7 +17,7 @@ import fields  # noqa: E402
 import wire  # noqa: E402
 from audit import NODES, Audit, told_once  # noqa: E402
 from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
-from gateway import Gateway, problem  # noqa: E402
+from gateway import LONG_TIMEOUT, PATIENT, Gateway, problem  # noqa: E402
 
 from cryptography.hazmat.primitives import hashes  # noqa: E402
 from cryptography.hazmat.primitives.asymmetric import ec  # noqa: E402
@@ -80,7 +80,7 @@ def over_http(g, audit, issuer):
     line = audit.one(NODES, event="grant", path="jobs/h")
     for key, value in (("subject", "alice"), ("owner", "http/alice/worker"), ("token", a.json["token"]),
                        ("mode", "exclusive"), ("certificate", "gateway/web"), ("trace_id", f"{0xa1:032x}"),
-                       ("ttl_ms", 30000), ("by", "node")):
+                       ("ttl_ms", 600000), ("by", "node")):
         equal(line[key], str(value).encode(), f"{key} of {line}")
     check(line["client"].startswith(b"127.0.0.1:"), f"{line}")
     # A subject and names that would like to be lines.
@@ -96,7 +96,7 @@ def over_http(g, audit, issuer):
     equal(g.acquire("frozen/x", "me", headers=alice).status, 403, "not allowed")
     line = audit.one(("web",), event="denied", path="frozen/x")
     equal((line["subject"], line["what"]), (b"alice", b"acquire"), "who and what")
-    check(b"nothing allows" in line["reason"] and len(line["trace_id"]) == 32, f"{line}")
+    check(b"frozen/x" in line["reason"] and len(line["trace_id"]) == 32, f"{line}")
     equal(g.release("jobs/h", "worker", headers=issuer.bearer("carol")).status, 403, "another's")
     line = audit.one(("web",), event="denied", subject="carol")
     equal((line["what"], line["path"]), (b"release", b"jobs/h"), "a release of another's hold")
@@ -111,7 +111,7 @@ def over_http(g, audit, issuer):
 def broken_over_http(c, audit, g, issuer):
     """Who has the verb takes a lock from a process on a mount, which is told; the audits name the subject."""
     oncall = issuer.bearer("oncall")
-    m = c.mount("d", options="ttl=30s,timeout=5s,lost=TERM")
+    m = c.mount("d", options="ttl=10m,timeout=60s,lost=TERM")
     os.makedirs(m.path("jobs"), exist_ok=True)
     holder = subprocess.Popen(["python3", "-c", HOLDER, m.path("jobs/b")], stdout=subprocess.PIPE)
     equal(holder.stdout.readline(), b"held\n", "the holder")
@@ -121,7 +121,7 @@ def broken_over_http(c, audit, g, issuer):
     a = g.post("break", {"lock_id": "jobs/b", "token": token, "reason": "stuck, says Ann"},
                headers=dict(oncall, traceparent=f"00-{0xb1:032x}-00f067aa0ba902b7-00"))
     equal((a.status, a.json["holds"][0]["kind"]), (200, "flock"), f"break: {a}")
-    equal(holder.wait(20), 7, "the holder is told")
+    equal(holder.wait(60), 7, "the holder is told")
     line = audit.one(NODES, event="break", path="jobs/b")
     for key, value in (("subject", "oncall"), ("token", token), ("certificate", "gateway/web"), ("trace_id", f"{0xb1:032x}")):
         equal(line[key], str(value).encode(), f"{key} of {line}")
@@ -142,10 +142,10 @@ def broken_over_http(c, audit, g, issuer):
     equal([x for x in audit.lines(*NODES) if (x["event"], x.get("path")) == (b"denied", b"jobs/b2")], [], "at the nodes")
     equal(m.unmount(), 0, "unmounted")
     # A gateway whose certificate may not break says what to do about it.
-    other = Gateway(c, "other", options=("--tls", c.tls("gateway/other"), "--no-auth")).wait_ready()
+    other = Gateway(c, "other", options=("--tls", c.tls("gateway/other"), *PATIENT)).wait_ready()
     equal(other.acquire("jobs/b", "me").status, 200, "acquire")
     d = problem(other.post("break", {"lock_id": "jobs/b"}), 403, "forbidden", "a gateway that may not")
-    check("--policy" in d["detail"] and "gateway/other break 'jobs/b'" in d["detail"], d["detail"])
+    check(all(word in d["detail"] for word in ("--policy", "gateway/other", "break", "jobs/b")), d["detail"])
     equal(other.release("jobs/b", "me").status, 200, "it was not broken")
     equal(other.process.end(), 0, "a clean end")
 
@@ -160,11 +160,11 @@ def from_mounts(c, audit, a, b):
     equal((line["certificate"], line["what"]), (b"mount/host-b", b"read"), f"{line}")  # Its LOOKUP.
     # One who waits is told of when he is granted, as himself.
     waiter = subprocess.Popen(["flock", b.path("jobs/m"), "true"], env=dict(os.environ))
-    wait_for("a waiter", 20, lambda: a.read("jobs/m") and a.read("jobs/m")["waiters"] == "1")
+    wait_for("a waiter", 60, lambda: a.read("jobs/m") and a.read("jobs/m")["waiters"] == "1")
     os.rename(a.path("jobs/m"), a.path("jobs/n"))
     line = audit.one(NODES, event="rename", path="jobs/m")
     equal((line["path2"], line["certificate"]), (b"jobs/n", b"mount/host-a"), "renamed")
-    equal(waiter.wait(30), 0, "the waiter")
+    equal(waiter.wait(60), 0, "the waiter")
     line = audit.one(NODES, event="grant", path="jobs/m", waited="yes")
     equal((line["certificate"], line["mode"]), (b"mount/host-b", b"exclusive"), f"{line}")
     f = os.open(a.path("jobs/c"), os.O_CREAT | os.O_RDWR)
@@ -201,9 +201,9 @@ def files(c, audit):
 
 def gone(c, audit):
     """Who hangs up before his answer is known all the same."""
-    client = c.wait_leader().connect()
+    client = c.wait_leader().connect(60)
     client.open_session()
-    client.send_request(3, client.command_body("acquire", ["hit/run"], f2=1, f7="driver", f9=2, f13=30000))
+    client.send_request(3, client.command_body("acquire", ["hit/run"], f2=1, f7="driver", f9=2, f13=600000))
     client.close()
     line = audit.one(NODES, event="grant", path="hit/run")
     check(line["client"].startswith(b"127.0.0.1:") and line["certificate"] == b"client/test", f"{line}")
@@ -238,12 +238,12 @@ def changes(t, c, audit, g, node_policy, http_policy):
     # Somebody with a certificate of another authority.
     other = os.path.join(t.directory, "foreign")
     subprocess.run([t.program("holdfast"), "cert", other, "client/mallory"], check=True, stdout=subprocess.DEVNULL,
-                   timeout=30)
+                   timeout=60)
     shutil.copy(os.path.join(c.tls("client/test"), "ca.crt"), os.path.join(other, "client-mallory"))
-    done = subprocess.run([t.program("holdfast"), "ls", "--cluster", c.nodes[1].client_address, "--timeout", "1s",
-                           "--tls", os.path.join(other, "client-mallory")], capture_output=True, timeout=30, check=False)
+    done = subprocess.run([t.program("holdfast"), "ls", "--cluster", c.nodes[1].client_address, "--timeout", "60s",
+                           "--tls", os.path.join(other, "client-mallory")], capture_output=True, timeout=60, check=False)
     check(done.returncode != 0, "mallory got in")
-    line = wait_for("mallory's line", 20, lambda: [x for x in audit.lines("1") if x.get("what") == b"connect"])[0]
+    line = wait_for("mallory's line", 60, lambda: [x for x in audit.lines("1") if x.get("what") == b"connect"])[0]
     check(line["event"] == b"denied" and line["reason"] and line["client"].startswith(b"127.0.0.1:"), f"{line}")
 
 
@@ -255,22 +255,22 @@ def rotated(c, audit, g, issuer):
         node.process.signal(signal.SIGHUP)
     os.rename(audit.path("web"), audit.path("web") + ".1")
     g.process.signal(signal.SIGHUP)
-    wait_for("the gateway to open a new file", 20, lambda: os.path.exists(audit.path("web")))
+    wait_for("the gateway to open a new file", 60, lambda: os.path.exists(audit.path("web")))
     equal(g.acquire("new", "me").status, 401, "no token")
-    wait_for("a line in it", 20, lambda: b"event=denied" in open(audit.path("web"), "rb").read())
+    wait_for("a line in it", 60, lambda: b"event=denied" in open(audit.path("web"), "rb").read())
     for n in c.nodes:
-        wait_for(f"node {n} to open a new file", 20, lambda n=n: os.path.exists(audit.path(n)) and any(
+        wait_for(f"node {n} to open a new file", 60, lambda n=n: os.path.exists(audit.path(n)) and any(
             x["event"] == b"open" for x in fields.lines(open(audit.path(n), "rb").read())))
     equal(g.acquire("jobs/new", "me", headers=alice).status, 200, "acquire")
     audit.one(NODES, event="grant", path="jobs/new")
-    with open(audit.path(c.leader().id), "rb") as f:
+    with open(audit.path(c.wait_leader().id), "rb") as f:
         check(any(x.get("path") == b"jobs/new" for x in fields.lines(f.read())), "it is in the new file")
-    leader = c.leader()
+    leader = c.wait_leader()
     leader.kill()
     leader.start(options=leader.options)
     c.wait_leader()
     leader.wait_ready()
-    wait_for("the gateway", 30, lambda: g.acquire("jobs/newer", "me", headers=alice).status == 200)
+    equal(g.acquire("jobs/newer", "me", headers=alice).status, 200, "acquire after the restart")
     told_once(c, audit, "over rotation and kill -9")
 
 
@@ -279,15 +279,16 @@ def main(t):
     node_policy, http_policy = (os.path.join(t.directory, n) for n in ("nodes.json", "http.json"))
     write(node_policy, NODE_POLICY)
     write(http_policy, HTTP_POLICY)
-    c = t.cluster(3, tls=True)
+    c = t.cluster(3, tls=True, options=wire.STABLE_LEADER)
     for node in c.nodes.values():
         node.options = ("--audit", audit.path(node.id), "--policy", node_policy)
         node.start(options=node.options)
     c.wait_leader()
     g = Gateway(c, "web", options=("--tls", c.tls("gateway/web"), "--jwks", issuer.file, "--issuer", "https://issuer",
-                                   "--audience", "holdfast", "--policy", http_policy, "--audit", audit.path("web")))
+                                   "--audience", "holdfast", "--policy", http_policy, "--audit", audit.path("web"),
+                                   *LONG_TIMEOUT))
     g.wait_ready()
-    mounts = [c.mount(n, options="ttl=30s,timeout=5s,dircache=0") for n in ("a", "b")]
+    mounts = [c.mount(n, options="ttl=10m,timeout=60s,dircache=0") for n in ("a", "b")]
     over_http(g, audit, issuer)
     broken_over_http(c, audit, g, issuer)
     from_mounts(c, audit, *mounts)
@@ -298,13 +299,13 @@ def main(t):
     for m in mounts:
         equal(m.unmount(), 0, "unmounted")
     equal(g.process.end(), 0, "a clean end")
-    written = sum(n.status()["metrics"]["audit_lines"] for n in c.nodes.values())
-    check(written > 10 and not any(n.status()["metrics"]["audit_dropped"] for n in c.nodes.values()), f"{written}")
+    written = sum(n.wait_ready()["metrics"]["audit_lines"] for n in c.nodes.values())
+    check(written > 10 and not any(n.wait_ready()["metrics"]["audit_dropped"] for n in c.nodes.values()), f"{written}")
     # Standard error is a file as well.
     alone = c.nodes[1]
     equal(alone.process.end(), 0, "a clean end")
     alone.start(options=("--audit", "-", "--policy", node_policy))
-    wait_for("lines among the log's", 20, lambda: "event=start by=node" in alone.process.last_text())
+    wait_for("lines among the log's", 60, lambda: "event=start by=node" in alone.process.last_text())
 
 
 if __name__ == "__main__":

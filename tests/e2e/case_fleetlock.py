@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Machines that reboot one at a time (FleetLock): a slot that outlives the gateway that gave it, an answer that is
 lost, passwords and policy, requests that are wrong."""
-# seconds: 25
+# seconds: 12
 import base64
 import json
 import os
@@ -10,7 +10,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from case_late import Bench  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway, problem, read_answer  # noqa: E402
+from gateway import LONG_TIMEOUT, Gateway, problem, read_answer  # noqa: E402
 
 PASSWORD = "3b0a8f52c1d94e6f8b7a"
 PROTOCOL = {"fleet-lock-protocol": "true"}
@@ -70,18 +70,18 @@ def refused(answer, status, kind, what):
 
 def slots(c, fleet):
     """One at a time, and as many as the operator says."""
-    equal(fleet.steady("a"), False, "a machine that has no slot")
-    first = fleet.before("a")
+    equal(fleet.steady("web-1"), False, "a machine that has no slot")
+    first = fleet.before("web-1")
     equal(first.status, 200, f"the first machine: {first}")
     check(85000000 < first.json["expires_in_ms"] <= 86400000, f"for a day: {first}")
-    check("taken, one by a" in refused(fleet.before("b"), 409, "held", "the second"), "who has the slot")
-    again = fleet.before("a")
+    check("web-1" in refused(fleet.before("b"), 409, "held", "the second"), "who has the slot")
+    again = fleet.before("web-1")
     equal((again.status, again.json["token"]), (200, first.json["token"]), "it asks again")
     equal(fleet.steady("b"), False, "another one that has no slot")
     refused(fleet.before("b"), 409, "held", "that gave nothing back")
     shown = c.cli_json("show", "fleetlock/default")["holds"][0]
-    check("a" in shown["owner"] and shown["note"] == "reboots", f"as operators see it: {shown}")
-    equal((fleet.steady("a"), fleet.steady("a")), (True, False), "it is back, and says so twice")
+    check("web-1" in shown["owner"] and shown["note"] == "reboots", f"as operators see it: {shown}")
+    equal((fleet.steady("web-1"), fleet.steady("web-1")), (True, False), "it is back, and says so twice")
     token = fleet.before("b").json["token"]
     c.cli("break", "fleetlock/default", "--token", token)
     equal(fleet.before("c").status, 200, "the second never came back: an operator ends that")
@@ -123,14 +123,14 @@ def lost_answer(bench, fleet, options):
     body = json.dumps(machine("a")).encode()
     head = "".join(f"{k}: {v}\r\n" for k, v in {**PROTOCOL, **basic("fleet"), "Host": "x"}.items())
     s.sendall(f"POST /fleetlock/v1/pre-reboot HTTP/1.1\r\n{head}Content-Length: {len(body)}\r\n\r\n".encode() + body)
-    wait_for("the cluster's answer", 10, lambda: bench.relay.held)
+    wait_for("the cluster's answer", 60, lambda: bench.relay.held)
     behind.process.kill()
     bench.relay.let_go()
     equal(read_answer(s), None, "no answer")
     s.close()
     refused(fleet.before("b"), 409, "held", "the slot is given")
     # A reboot takes longer than any session lasts.
-    wait_for("the end of the gateway's session", 40, lambda: live() < sessions, 0.2)
+    wait_for("the end of the gateway's session", 60, lambda: live() < sessions, 0.5)
     refused(fleet.before("b"), 409, "held", "the slot outlives the session")
     equal(fleet.before("a").status, 200, "the machine asks again, elsewhere")
     equal(fleet.steady("a"), True, "it is back")
@@ -148,7 +148,8 @@ def who_may(g):
     equal(g.get("/locks/fleetlock/free", headers=basic("ann")).status, 404, "the API takes passwords as well")
     several = {"lock_ids": ["fleetlock/a", "fleetlock/frozen/b"], "owner_id": "a", "ttl": 30}
     denied = problem(g.post("acquire-any", several, headers=basic("fleet")), 403, "forbidden", "one of several")
-    check(denied["detail"].endswith(": fleetlock/frozen/b"), f"which of them: {denied}")
+    check("fleetlock/frozen/b" in denied["detail"] and "fleetlock/a" not in denied["detail"],
+          f"which of them: {denied}")
     refused(g.call("POST", "/fleetlock/v1/pre-reboot", machine("a"), headers=PROTOCOL), 401, "unauthorized", "none")
     one, two = Fleet(g, basic("fleet")), Fleet(g, basic("fleet-2"))
     equal(one.before("a").status, 200, "a slot")
@@ -179,6 +180,7 @@ def malformed(g):
 def main(t):
     bench = Bench(t)
     options = let_in(t, {"fleet": "/fleetlock", "fleet-2": "/fleetlock", "ann": ""}, deny=["/fleetlock/frozen"])
+    options += LONG_TIMEOUT
     g = Gateway(bench.cluster, options=("--fleetlock-slots", "web=3", *options), nodes=bench.direct).wait_ready()
     fleet = Fleet(g, basic("fleet"))
     malformed(g)

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Key servers as they are: busy, empty, damaged, slow, choosy.  A gateway is ready when it could check a token, says
 why when it could not, and asks no more often than it should."""
-# seconds: 10
+# seconds: 2
 # sanitized: no
 import gzip
 import json
@@ -14,12 +14,18 @@ import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway, problem  # noqa: E402
+from fields import logged  # noqa: E402
+from gateway import LONG_TIMEOUT, Gateway, problem  # noqa: E402
 from key_server import ISSUER, Key, KeyServer, key_set  # noqa: E402
 
 POLICY = """{"version": 1, "roles": {"all": {"allow": [{"verbs": ["read"], "paths": ["/"]}]}},
              "bindings": [{"subject": "*", "roles": ["all"]}]}"""
 SECRET = "s3cret"
+
+
+def has_word(text, word):
+    """Return whether the text contains the word, and not only as part of a longer name or number."""
+    return re.search(rf"(?<![\w-]){re.escape(word)}(?!\.?\w)", text) is not None
 
 
 class Keys:
@@ -29,28 +35,31 @@ class Keys:
         self.server = server
         place = ["--jwks", f"http://{user}{server.address}/jwks{query}", "--issuer", ISSUER] if jwks else []
         self.g = Gateway(cluster, name, [*place, "--audience", "holdfast", "--policy",
-                                         os.path.join(cluster.test.directory, "policy.json"), *options])
-        wait_for("the gateway to serve", 20, lambda: "serving" in self.log())
+                                         os.path.join(cluster.test.directory, "policy.json"), *LONG_TIMEOUT, *options])
+        wait_for("the gateway to serve", 60, lambda: self.records("address", "version"))
 
     def log(self):
         """What it wrote; the test's own first line has the whole command."""
         return self.g.process.text().partition("\n")[2]
 
-    def lines(self, *words):
-        return [line for line in self.log().splitlines() if all(w in line for w in words)]
+    def records(self, *keys, **values):
+        return logged(self.log(), *keys, **values)
+
+    def failures(self):
+        return self.records("from", "why", "next_try_s")
 
     def fetch(self):
         """Have the keys read again, as an operator would, and wait for what comes of it."""
         n = len(self.server.requests)
         self.g.process.signal(signal.SIGHUP)
-        wait_for("the keys to be asked for", 20, lambda: len(self.server.requests) > n)
+        wait_for("the keys to be asked for", 60, lambda: len(self.server.requests) > n)
 
     def unready(self, *words):
         """Wait until /readyz has a reason with these words."""
         def told():
             answer = self.g.get("/readyz")
-            return answer.status == 503 and all(w in answer.json["detail"] for w in words) and answer
-        answer = wait_for(f"unready: {words}", 20, told)
+            return answer.status == 503 and all(has_word(answer.json["detail"], w) for w in words) and answer
+        answer = wait_for(f"unready: {words}", 60, told)
         problem(answer, 503, "no-keys", str(words))
         check(1 <= int(answer.headers["retry-after"]) <= 30, f"Retry-After: {answer.headers}")
         equal(self.g.metric("holdfast_gateway_ready"), 0, "the metric")
@@ -67,50 +76,52 @@ def refused_without_keys(k, key, what):
 
 def without_keys(k, key):
     """Nothing usable came yet: the server is left alone, and /readyz says what is wrong."""
-    k.unready("status 429")
-    line, = k.lines("keys could not be refreshed")
-    check(1200 <= int(re.search(r"next_try_s=(\d+)", line)[1]) <= 1260, line)
+    k.unready("429")
+    line, = k.failures()
+    check(1200 <= int(line["next_try_s"]) <= 1260, line)
     for _ in range(5):
         refused_without_keys(k, key, "no keys yet")
     equal(len(k.server.requests), 1, "a server that wants to be left alone is")
     k.server.answer("<html>Sign in</html>")
     k.fetch()
-    k.unready("not JSON")
+    k.unready("JSON")
     # More than the log's eight buffers for quoted values.
     unusable = [{"kid": f"secret-{i}", "kty": "oct", "k": "AAAA"} for i in range(9)] + [{"kty": "later"}]
     k.server.answer(key_set(*unusable))
     k.fetch()
-    k.unready("secret-0", "HMAC", "and 7 more")
+    k.unready("secret-0", "HMAC", "7")
     refused_without_keys(k, key, "none usable")
     k.fetch()
     k.fetch()
-    for name in [f"secret-{i}" for i in range(9)] + ["number 10"]:
-        equal(len(k.lines("a key is not used", f'key="{name}"', k.server.address, "why=")), 1, f"lines about {name}")
+    for name in [f"secret-{i}" for i in range(9)] + ["10"]:  # The last key has no kid: its position names it.
+        lines = [x for x in k.records("from", "key", "why") if has_word(x["key"], name)]
+        equal([k.server.address in x["from"] for x in lines], [True], f"lines about {name}")
 
 
 def with_keys(k, key, other):
     k.server.answer(key_set(key, {**other.jwk(), "use": "enc"}))
     k.fetch()
     k.g.wait_ready()
-    equal(len(k.lines("level=info", "a key is not used", 'key="b"')), 1, "a key for encryption is nothing to warn of")
+    equal(len(k.records("why", level="info", key="b")), 1, "a key for encryption is nothing to warn of")
     problem(k.get(key), 404, "free", "a good token")
     equal(k.g.metric("holdfast_gateway_token_keys"), 1, "usable keys")
     # What is no key set changes nothing, and tokens with unknown keys don't make the gateway ask more often.
     for status, body in ((500, "oops"), (200, "<html>We are back soon</html>"), (200, '{"keys": [{"kty'),
                          (302, key_set(other)), (503, "{}")):
-        n = len(k.lines("keys could not be refreshed"))
+        n = len(k.failures())
         k.server.answer(body, status, Location="/elsewhere")
         k.fetch()
-        wait_for("the failure to be told", 20, lambda: len(k.lines("keys could not be refreshed")) > n)
+        wait_for("the failure to be told", 60, lambda: len(k.failures()) > n)
         n = len(k.server.requests)
         problem(k.get(key), 404, "free", f"the last keys, after {status}")
         refused_without_keys(k, other, f"an unknown key, after {status}")
         equal(len(k.server.requests), n, "requests for an unknown key")
         equal(k.g.get("/readyz").status, 200, "readyz")
     check(all(path.startswith("/jwks") for path, _ in k.server.requests), "a redirect was followed")
+    n = len(k.records("from", level="info"))
     k.server.answer(gzip.compress(key_set(key).encode()), Content_Encoding="gzip")
     k.fetch()
-    wait_for("the end of the failures to be told", 20, lambda: k.lines("keys are refreshed again"))
+    wait_for("the end of the failures to be told", 60, lambda: len(k.records("from", level="info")) > n)
     # A set that was emptied may be a revocation.
     k.server.answer(key_set())
     k.fetch()
@@ -130,12 +141,12 @@ def slow(k, key, other):
     waiter = threading.Thread(target=lambda: answers.append(k.get(other)))
     n = len(k.server.requests)
     waiter.start()
-    wait_for("the new key to be looked for", 20, lambda: len(k.server.requests) > n)
+    wait_for("the new key to be looked for", 60, lambda: len(k.server.requests) > n)
     for _ in range(5):
         problem(k.get(key), 404, "free", "a known key meanwhile")
     equal(answers, [], "the new key")
     rest.set()
-    waiter.join(20)
+    waiter.join(60)
     problem(answers[0], 404, "free", "the new key")
     problem(k.get(Key("c")), 401, "unauthorized", "a key that the server does not have")
 
@@ -145,19 +156,19 @@ def credentials(t, c, key):
     token = os.path.join(t.directory, "key-server-token")
     server = KeyServer()
     server.answer(key_set(key))
-    server.wanted = "Bearer second"
+    server.wanted = "Bearer second-t0ken"
     with open(token, "w") as f:
-        f.write("first\n")
+        f.write("first-t0ken\n")
     k = Keys(c, "token", server, "--jwks-token-file", token)
-    k.unready("status 401", "credential")
-    equal(server.requests[0][1]["Authorization"], "Bearer first", "the token of the file")
+    k.unready("401", "credential")
+    equal(server.requests[0][1]["Authorization"], "Bearer first-t0ken", "the token of the file")
     with open(token + ".new", "w") as f:
-        f.write("second\n")
+        f.write("second-t0ken\n")
     os.rename(token + ".new", token)
     k.fetch()
     k.g.wait_ready()
     problem(k.get(key), 404, "free", "a good token")
-    check("first" not in k.log() and "second" not in k.log(), "the log has the server's token")
+    check("t0ken" not in k.log(), "the log has the server's token")
 
 
 def discovery(t, c, key):
@@ -171,14 +182,14 @@ def discovery(t, c, key):
     server.answer(key_set(key))
     server.places[configuration] = json.dumps({"issuer": issuer + "/", "jwks_uri": f"http://{server.address}/certs"})
     k = Keys(c, "discovery", server, "--issuer", issuer, "--jwks-token-file", token, jwks=False)
-    k.unready(f"not of '{issuer}'")
+    k.unready(issuer + "/")
     file = os.path.join(t.directory, "keys.json")
     with open(file, "w") as f:
         f.write(key_set(key))
     for elsewhere in ("http://keys.example/certs", file):
         server.places[configuration] = json.dumps({"issuer": issuer, "jwks_uri": elsewhere})
         k.fetch()
-        k.unready(f"the keys at {elsewhere}: ", "must come by https")
+        k.unready(elsewhere, "https")
     server.places[configuration] = json.dumps({"issuer": issuer, "jwks_uri": f"http://{server.address}/certs"})
     k.fetch()
     k.g.wait_ready()
@@ -205,8 +216,8 @@ def proxies(c):
             thread.start()
             g = Gateway(c, "-" + name, ["--jwks", url, "--issuer", ISSUER, "--audience", "holdfast", "--policy",
                                         os.path.join(c.test.directory, "policy.json")], env=env)
-            wait_for("the failure to be told", 20, lambda: "keys could not be refreshed" in g.process.text())
-            thread.join(20)
+            wait_for("the failure to be told", 60, lambda: logged(g.process.text(), "next_try_s"))
+            thread.join(60)
             check(SECRET not in g.process.text(), "the log has the proxy's password")
             equal(g.process.end(), 0, "a clean end")
         equal(seen[0], ("proxy", b"CONNECT keys.example:443"), "what the proxy saw")

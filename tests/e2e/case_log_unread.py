@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Logs that nobody reads: a node, a mount and a gateway work on, count what they drop, and tell it."""
-# seconds: 5
+# seconds: 1
 import contextlib
 import http.client
 import os
@@ -9,6 +9,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import Mount, check, equal, run_case, wait_for  # noqa: E402
+from fields import logged  # noqa: E402
 from gateway import Gateway  # noqa: E402
 
 
@@ -40,7 +41,7 @@ class FullPipe:
 
 def dropped(address, component):
     """What the metrics say."""
-    connection = http.client.HTTPConnection(address, timeout=20)
+    connection = http.client.HTTPConnection(address, timeout=60)
     connection.request("GET", "/metrics")
     lines = connection.getresponse().read().decode().splitlines()
     connection.close()
@@ -50,7 +51,7 @@ def dropped(address, component):
 
 def probe(node):
     """What a load balancer's health check sends to the wrong port."""
-    with socket.create_connection((node.host, node.client_port), timeout=20) as s:
+    with socket.create_connection((node.host, node.client_port), timeout=60) as s:
         s.sendall(b"GET / HTTP/1.0\r\n\r\n")
         equal(s.recv(100), b"", "the answer to what is no frame")
 
@@ -63,7 +64,7 @@ def main(t):
     node = c.nodes[1]
     node.place = pipes["node"]
     c.start()
-    mount = Mount(c, "a", [node], f"http={http_of['mount']},log_level=debug", place=pipes["mount"])
+    mount = Mount(c, "a", [node], f"http={http_of['mount']},log_level=debug,timeout=60s", place=pipes["mount"])
     gateway = Gateway(c, place=pipes["gateway"])
     gateway.wait_ready()
     http_of["gateway"] = f"{gateway.host}:{gateway.port}"
@@ -71,17 +72,18 @@ def main(t):
         probe(node)
         os.close(mount.acquire(f"lock{i}"))
     for name, pipe in pipes.items():
-        check(dropped(http_of[name], name) > 0, f"{name}: lines were dropped")
+        wait_for(f"{name} to drop lines", 60, lambda name=name: dropped(http_of[name], name) > 0)
         pipe.read()
     for name, process in (("node", node.process), ("mount", mount.process), ("gateway", gateway.process)):
         process.expected = True
         if name == "mount":
-            mount.unmount()
+            equal(mount.unmount(), 0, "mount's end")
         else:
             equal(process.end(), 0, f"{name}'s end")
         text = pipes[name].read()
-        check("they were not read" in text, f"{name} tells that lines were dropped: {text[-500:]}")
-    wait_for("no mount to be left", 20, lambda: not os.path.ismount(mount.dir))
+        check(any(int(x["n"]) > 0 for x in logged(text, "n", level="warn")),
+              f"{name} tells that lines were dropped: {text[-500:]}")
+    wait_for("no mount to be left", 60, lambda: not os.path.ismount(mount.dir))
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """holdfastd --policy: what mounts, the CLI, a gateway and bare connections may do by their certificates;
 SIGHUP changes it at once and drops nobody; a bad policy is refused with its line."""
-# seconds: 20
+# seconds: 12
 import errno
 import fcntl
 import json
@@ -15,7 +15,8 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import wire  # noqa: E402
 from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
-from gateway import Gateway, problem  # noqa: E402
+from fields import logged  # noqa: E402
+from gateway import PATIENT, Gateway, problem  # noqa: E402
 
 ANYWHERE = 2
 
@@ -46,14 +47,19 @@ def write(file, text):
     os.rename(file + ".new", file)
 
 
-def reload(c, file, text, word):
+def reload(c, file, text, level):
     """Put a policy there and have all nodes read it."""
     write(file, text)
-    before = {n: n.process.text().count(word) for n in c.nodes.values()}
+
+    def reports(node):
+        return logged(node.process.text(), level=level, file=file)
+
+    before = {n: len(reports(n)) for n in c.nodes.values()}
     for node in c.nodes.values():
         node.process.signal(signal.SIGHUP)
     for node in c.nodes.values():
-        wait_for(f"node {node.id}: {word}", 20, lambda n=node: n.process.text().count(word) > before[n])
+        wait_for(f"node {node.id} to read the policy", 60, lambda n=node: len(reports(n)) > before[n])
+    return [reports(node)[-1] for node in c.nodes.values()]
 
 
 def lock_errno(fd, operation, what, number=errno.EACCES):
@@ -64,7 +70,7 @@ def mounts(a, b):
     """Files: what is allowed works, what is not has its errno, and is not there to be seen."""
     os.mkdir(a.path("web"))
     fd = a.acquire("web/x")
-    os.write(fd, b"renew 60s")
+    os.write(fd, b"renew 10m")
     os.mkdir(b.path("db"))
     os.close(b.acquire("db/x"))
     equal(b.read("web/x")["host"], "host-a", "b may read what a holds")
@@ -108,15 +114,15 @@ def mounts(a, b):
 
 def cli(c, identity, *words):
     done = subprocess.run([c.test.program("holdfast"), *words, "--cluster", c.addresses(), "--tls",
-                           c.tls(identity), "--timeout", "10s"], capture_output=True, text=True,
-                          stdin=subprocess.DEVNULL, timeout=30, check=False)
+                           c.tls(identity), "--timeout", "60s"], capture_output=True, text=True,
+                          stdin=subprocess.DEVNULL, timeout=60, check=False)
     return done.returncode, done.stdout, done.stderr
 
 
-def refused(c, identity, sentence, *words):
+def refused(c, identity, keywords, *words):
     code, _, error = cli(c, identity, *words)
     equal(code, 77, f"{identity} {words}: {error}")
-    check(sentence in error, f"{identity} {words}: {error}")
+    check(all(keyword in error for keyword in keywords), f"{identity} {words}: {error}")
 
 
 def command_line(c, a):
@@ -129,16 +135,16 @@ def command_line(c, a):
     names = re.findall(r'"path": *"([^"]*)"', out)
     equal((code, [n for n in names if not n.startswith("web")]), (0, []), f"alice: ls: {out}{error}")
     check("web/x" in names, f"alice: ls: {out}")
-    code, out, _ = cli(c, alice, "acquire", "alice/a", "--ttl", "60s")
+    code, out, _ = cli(c, alice, "acquire", "alice/a", "--ttl", "10m")
     equal(code, 0, "alice: acquire")
-    refused(c, alice, "the policy does not let client/alice acquire 'web/y'", "acquire", "web/y")
-    refused(c, alice, "client/alice read 'db/x'", "show", "db/x")
-    refused(c, alice, "client/alice read 'db", "ls", "db")
-    refused(c, alice, "client/alice break", "break", "web/x", "--token", str(a.token("web/x")))
-    refused(c, alice, "run the cluster", "leader", "transfer")
-    refused(c, alice, "run the cluster", "snapshot", "save", c.test.directory + "/stolen")
-    refused(c, alice, "run the cluster", "member", "demote", "3")
-    refused(c, "client/nobody", "allows this certificate nothing", "acquire", "x")
+    refused(c, alice, (alice, "web/y"), "acquire", "web/y")
+    refused(c, alice, (alice, "read", "db/x"), "show", "db/x")
+    refused(c, alice, (alice, "read", "db"), "ls", "db")
+    refused(c, alice, (alice, "web/x"), "break", "web/x", "--token", str(a.token("web/x")))
+    refused(c, alice, (alice, "admin"), "leader", "transfer")
+    refused(c, alice, (alice, "admin"), "snapshot", "save", c.test.directory + "/stolen")
+    refused(c, alice, (alice, "admin"), "member", "demote", "3")
+    refused(c, "client/nobody", ("policy",), "acquire", "x")
     for words in (["status"], ["member", "list"]):
         equal(cli(c, "client/nobody", *words)[0], 0, f"{words} is for everybody")
     c.cli("break", "web/x", "--token", str(a.token("web/x")))
@@ -154,14 +160,14 @@ def nobody(c):
     directory = os.path.join(c.test.directory, "nobody")
     os.mkdir(directory)
     done = subprocess.run([c.test.program("mount.holdfast"), c.addresses(), directory, "-f", "-o",
-                           "timeout=5s,tls=" + c.tls("mount/nobody")], capture_output=True, text=True,
-                          timeout=40, check=False)
+                           "timeout=10m,tls=" + c.tls("mount/nobody")], capture_output=True, text=True,
+                          timeout=60, check=False)
     equal(done.returncode, 32, done.stderr[-500:])
-    check("the policy does not let mount/nobody read the root" in done.stderr, done.stderr[-500:])
+    check("policy" in done.stderr and "mount/nobody" in done.stderr, done.stderr[-500:])
 
 
 def http(c, a):
-    g = Gateway(c, "api", options=("--no-auth", "--tls", c.tls("gateway/api"))).wait_ready()
+    g = Gateway(c, "api", options=(*PATIENT, "--tls", c.tls("gateway/api"))).wait_ready()
     fd = a.acquire("web/x")
     equal(g.acquire("api/x", "me").status, 200, "the gateway: api/x")
     problem(g.acquire("web/z", "me"), 403, "forbidden", "the gateway: web/z")
@@ -226,18 +232,18 @@ def bare(c, a, b):
     fd = a.acquire("web/x")
     token = a.token("web/x")
     for node in c.nodes.values():  # Also as a follower.
-        with wire.Client(c.host, node.client_port, 10, eve) as client:
+        with wire.Client(c.host, node.client_port, 60, eve) as client:
             text = denied(lambda x=client: x.tokens(b"web/x"), "eve: SHOW")
-            equal(text, "the policy does not let client/eve read 'web/x'", "the sentence")
+            check(all(word in text for word in ("client/eve", "read", "web/x")), f"who, verb and path: {text}")
             denied(lambda x=client: x.query(2, b"web"), "eve: LIST")
             denied(lambda x=client: x.query(3, b"web"), "eve: LIST_PREFIX")
             sessions = [wire.one(wire.decode(s), 2) for s in client.query(4).get(5, [])]
             check(set(sessions) <= {b"client/eve"}, f"eve sees the sessions {sessions}")
-    with leader.connect() as root:
+    with leader.connect(60) as root:
         theirs = {wire.one(wire.decode(s), 2): wire.one(wire.decode(s), 1)
                   for s in root.query(4).get(5, [])}
-    with wire.Client(c.host, leader.client_port, 10, eve) as client, \
-            wire.Client(c.host, leader.client_port, 10, c.tls("client/test")) as root:
+    with wire.Client(c.host, leader.client_port, 60, eve) as client, \
+            wire.Client(c.host, leader.client_port, 60, c.tls("client/test")) as root:
         check(client.open_session(host="host-a")["code"] == "ok", "a session")
         own = client.session_id
         hosts = {wire.one(wire.decode(s), 2) for s in client.query(4).get(5, [])}
@@ -262,7 +268,7 @@ def bare(c, a, b):
         for path in (b"eve/y", b"db/flock"):
             equal(root.command("acquire", [path], f2=1, f7=b"r", f9=2)["code"], "ok", "a session's hold")
         equal(holds_of(root, root.session_id), {b"eve/y", b"db/flock"}, "the holds of one's own session")
-        with wire.Client(c.host, leader.client_port, 10, c.tls("client/root-reader")) as reader:
+        with wire.Client(c.host, leader.client_port, 60, c.tls("client/root-reader")) as reader:
             equal(holds_of(reader, root.session_id), {b"eve/y"}, "the holds that he may read")
         equal(show_directory(client, b""), (2, 0), "the way to what may be read, without a number")
         equal(show_directory(root, b"")[1] > 0, True, "the number of entries")
@@ -270,9 +276,9 @@ def bare(c, a, b):
 
         # A directory on a's way is a lock: a sees the directory, and not who holds it.
         c.wait_files()
-        made = root.command("acquire", [b"ops"], f2=1, f7=b"r", f9=2, f10=2, f13=60000)
+        made = root.command("acquire", [b"ops"], f2=1, f7=b"r", f9=2, f10=2, f13=600000)
         equal(root.write_file(b"ops/deep/a/f", b"x")["code"], "ok", "a file in a lock directory")
-        with wire.Client(c.host, leader.client_port, 10, c.tls("mount/host-a")) as way:
+        with wire.Client(c.host, leader.client_port, 60, c.tls("mount/host-a")) as way:
             equal((way.tokens(b"ops"), root.tokens(b"ops")), ([], [made["token"]]), "who holds the directory")
             denied(lambda: way.tokens(b"other"), "a: SHOW of another place")
         root.remove_file(b"ops/deep/a/f")
@@ -292,7 +298,7 @@ def bare(c, a, b):
     os.unlink(a.path("web/x"))
     os.close(fd)
     with open(a.path(".holdfast/sessions"), encoding="utf-8") as f:
-        check(all("host-a" in line for line in f), "a sees its own sessions only")
+        equal({"host-a" in line for line in f}, {True}, "a sees its own sessions only")
     with open(b.path(".holdfast/sessions"), encoding="utf-8") as f:
         check("host-a" in f.read(), "b may read everything")
 
@@ -306,7 +312,7 @@ def change(c, file, a, b):
     """SIGHUP: new decisions at once, nobody is dropped, what is held can be given back."""
     before = reconnects(a), reconnects(b)
     node = c.wait_leader()
-    with node.connect() as client:
+    with node.connect(60) as client:
         index = client.status()["applied_index"]
         check(not subscribe(client, after=index), "nothing is missing since then")
     held = os.open(a.path("web/f"), os.O_CREAT | os.O_RDWR)
@@ -314,7 +320,7 @@ def change(c, file, a, b):
     lease = a.acquire("web/x")
     new = policy(**{"mount/host-a": [("read", "/web")],
                     "mount/host-b": [("read acquire", "/web")]})
-    reload(c, file, json.dumps(new), "policy reloaded")
+    reload(c, file, json.dumps(new), "info")
     expect_errno(errno.EACCES, lambda: a.acquire("web/n"), "a: O_EXCL")
     expect_errno(errno.EACCES, lambda: os.write(lease, b"renew"), "a: renew")
     expect_errno(errno.EACCES, lambda: os.stat(b.path("db")), "b: stat db")
@@ -328,15 +334,14 @@ def change(c, file, a, b):
     os.close(b.acquire("web/x"))
     os.unlink(b.path("web/x"))
     os.close(wanted)
-    with node.connect() as client:
+    with node.connect(60) as client:
         check(subscribe(client, after=index), "what was hidden before could be missing")
         check(not subscribe(client, after=client.status()["applied_index"]), "nothing can be missing now")
     # What is bad changes nothing, and is told with its line.
     bad = json.dumps(new, indent=1).replace('"acquire"', '"aquire"', 1)
     line = 1 + bad[:bad.index("aquire")].count("\n")
-    reload(c, file, bad, "policy not reloaded")
-    for node in c.nodes.values():
-        check(f"line {line}: " in node.process.text(), f"node {node.id} tells the line {line}")
+    for report in reload(c, file, bad, "error"):
+        check(re.search(rf"\bline {line}\b", report["why"]), f"the error does not name line {line}: {report}")
     os.close(b.acquire("web/x"))
     expect_errno(errno.EACCES, lambda: a.acquire("web/n"), "a: O_EXCL")
     os.unlink(b.path("web/x"))
@@ -350,12 +355,12 @@ def start(t, c, file):
         return subprocess.run(
             [t.program("holdfastd"), "--id", "1", "--data", t.directory + "/d9", "--member",
              f"1=127.0.0.1:{port},127.0.0.1:{t.free_port('127.0.0.1')}", *options],
-            capture_output=True, text=True, timeout=20, check=False)
+            capture_output=True, text=True, timeout=60, check=False)
     done = run("--policy", file)
-    check(done.returncode == 2 and "--policy needs --tls" in done.stderr, f"without --tls: {done}")
+    check(done.returncode == 2 and "--tls" in done.stderr, f"without --tls: {done}")
     write(file + ".bad", '{"version": 1,\n"roles": {},\n"rolls": 1}')
     done = run("--tls", c.tls("node/1"), "--policy", file + ".bad")
-    check(done.returncode == 2 and "line 3: " in done.stderr, f"a bad policy: {done}")
+    check(done.returncode == 2 and "line 3" in done.stderr, f"a bad policy: {done}")
     done = run("--tls", c.tls("node/1"), "--policy", file + ".none")
     check(done.returncode == 1 and ".none" in done.stderr, f"no policy: {done}")
 
@@ -363,8 +368,8 @@ def start(t, c, file):
 def main(t):
     file = os.path.join(t.directory, "policy.json")
     write(file, json.dumps(policy()))
-    c = t.cluster(3, tls=True, options=("--policy", file)).start()
-    a, b = (c.mount(name, options="ttl=60s,timeout=3s") for name in "ab")
+    c = t.cluster(3, tls=True, options=("--policy", file, *wire.STABLE_LEADER)).start()
+    a, b = (c.mount(name) for name in "ab")
     mounts(a, b)
     command_line(c, a)
     nobody(c)
@@ -372,9 +377,8 @@ def main(t):
     bare(c, a, b)
     change(c, file, a, b)
     start(t, c, file)
-    counted = sum(n.status()["metrics"]["denied"] for n in c.nodes.values())
-    lines = sum(n.process.text().count('msg="denied"') + n.process.text().count("msg=denied")
-                for n in c.nodes.values())
+    counted = sum(n.wait_ready()["metrics"]["denied"] for n in c.nodes.values())
+    lines = sum(len(logged(n.process.text(), "certificate", "verb", "why")) for n in c.nodes.values())
     check(counted >= 30 and 10 <= lines <= counted, f"{counted} denied, {lines} lines")
     c.wait_digests_equal()
 

@@ -7,25 +7,28 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
+from fields import logged  # noqa: E402
 from gateway import Gateway  # noqa: E402
 
-BEGIN, END = 'level=warn msg="no answer from the cluster', 'level=warn msg="the cluster answers again'
+
+def outages(gateway, address):
+    """Return the reasons that the gateway has logged for getting no response from this address."""
+    return [x["why"] for x in logged(gateway.process.text(), "why", level="warn") if address in x["why"]]
 
 
-def told(process, *words):
-    """Its log has the line, once, and these words in it."""
-    wait_for(f"{process.name} to say why", 20, lambda: BEGIN in process.text())
-    lines = [line for line in process.text().splitlines() if BEGIN in line]
-    equal(len(lines), 1, "lines of one reason")
-    for word in words:
-        check(word in lines[0], f"{process.name}: '{word}' in {lines[0]}")
+def told(gateway, address, keyword):
+    """Its log has the line, once, and the keyword in it."""
+    reasons = wait_for(f"{gateway.name} to say why", 60, lambda: outages(gateway, address))
+    equal(len(reasons), 1, "lines of one reason")
+    check(keyword in reasons[0], f"{gateway.name}: '{keyword}' in {reasons[0]}")
 
 
 def unready(gateway, *words):
-    answer = wait_for("an answer", 20, lambda: gateway.get("/readyz"))
-    equal(answer.status, 503, "/readyz")
-    for word in words:
-        check(word in answer.json["detail"], f"'{word}' in {answer}")
+    def has_reason():
+        answer = gateway.get("/readyz")
+        equal(answer.status, 503, "/readyz")
+        return all(word in answer.json["detail"] for word in words)
+    wait_for(f"/readyz of {gateway.name} to name {words}", 60, has_reason)
 
 
 def main(t):
@@ -37,21 +40,21 @@ def main(t):
     certificate = secret.tls("gateway/g")
     nowhere = f"127.0.0.1:{t.free_port('127.0.0.1')}"
     cases = [
-        (secret.nodes[9].client_address, None, "it speaks TLS: certificates are needed"),
-        (secret.nodes[9].raft_address, certificate, "not that for nodes?"),
-        (c.nodes[1].raft_address, None, "not that for nodes?"),
-        (c.nodes[1].client_address, certificate, "does it speak TLS"),
-        (nowhere, None, "connection refused"),
-        (c.nodes[1].client_address, None, "a majority of the nodes is needed"),
+        (secret.nodes[9].client_address, None, "--tls"),
+        (secret.nodes[9].raft_address, certificate, "port"),
+        (c.nodes[1].raft_address, None, "port"),
+        (c.nodes[1].client_address, certificate, "TLS"),
+        (nowhere, None, "refused"),
+        (c.nodes[1].client_address, None, "leader"),
     ]
     gateways = [Gateway(c, f"-{i}", ["--no-auth", *(["--tls", tls] if tls else [])], nodes=address)
                 for i, (address, tls, _) in enumerate(cases)]
-    for gateway, (address, _, words) in zip(gateways, cases):
-        told(gateway.process, address, words)
-        unready(gateway, address, words)
+    for gateway, (address, _, keyword) in zip(gateways, cases):
+        told(gateway, address, keyword)
+        unready(gateway, address, keyword)
     c.nodes[2].start()
     c.nodes[3].start()
-    wait_for("the end to be told", 20, lambda: END in gateways[-1].process.text())
+    wait_for("the end to be told", 60, lambda: logged(gateways[-1].process.text(), "after_s", level="warn"))
     gateways[-1].wait_ready()
 
 

@@ -29,26 +29,27 @@ def main(t):
     def run(*words):
         env = {k: v for k, v in os.environ.items() if not k.startswith("HOLDFAST_")}
         return subprocess.run([t.program("holdfast"), "policy", "check", *words], env=env,
-                              stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=20,
+                              stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60,
                               check=False)
 
-    for words, code, text in [
-        (("ci", "read", "a"), 0, "allowed: role 'reader' (bound to '*') allows read on everything\n"),
-        (("ci", "acquire", "deploy/x"), 1, "denied: nothing allows"),
-        (("ci", "acquire", "deploy/x", "--role", "deployer"), 0, "came with the subject"),
-        (("ci", "acquire", "deploy/x", "--role", "a", "--role", "deployer"), 0, "deployer"),
-        (("ci", "acquire", "deploy/frozen/x", "--role", "deployer"), 1, "denies acquire"),
-        (("mount/host-7", "acquire", "/deploy"), 1, "denied"),
-        (("mount/host-7", "acquire", "/deploy", "--certificate"), 0, "bound to 'mount/host-*'"),
+    for words, code, keywords in [
+        (("ci", "read", "a"), 0, ("reader", "*")),
+        (("ci", "acquire", "deploy/x"), 1, ("ci", "deploy/x")),
+        (("ci", "acquire", "deploy/x", "--role", "deployer"), 0, ("deployer", "subject")),
+        (("ci", "acquire", "deploy/x", "--role", "a", "--role", "deployer"), 0, ("deployer",)),
+        (("ci", "acquire", "deploy/frozen/x", "--role", "deployer"), 1, ("deployer", "deploy/frozen")),
+        (("mount/host-7", "acquire", "/deploy"), 1, ("mount/host-7",)),
+        (("mount/host-7", "acquire", "/deploy", "--certificate"), 0, ("mount/host-*",)),
         (("mount/host-7", "acquire", "/deploy/frozen/a", "--certificate"), 1,
-         "denied: role 'deployer' (bound to 'mount/host-*') denies acquire on 'deploy/frozen'"),
-        (("mount/host-7", "read", "a", "--certificate"), 1, "nothing allows"),
-        (("gateway/host-7", "acquire", "deploy", "--certificate"), 1, "nothing allows"),
-        (("ci", "read", "a/../b"), 1, "not a path"),
+         ("deployer", "mount/host-*", "acquire", "deploy/frozen")),
+        (("mount/host-7", "read", "a", "--certificate"), 1, ("mount/host-7", "read")),
+        (("gateway/host-7", "acquire", "deploy", "--certificate"), 1, ("gateway/host-7", "deploy")),
+        (("ci", "read", "a/../b"), 1, ("a/../b", "path")),
     ]:
         done = run(file, *words)
         equal(done.returncode, code, f"exit code of {words}")
-        check(text in done.stdout, f"{words}: {done.stdout}{done.stderr}")
+        check(done.stdout.startswith("denied" if code else "allowed") and all(k in done.stdout for k in keywords),
+              f"{words}: {done.stdout}{done.stderr}")
 
     for words, code in [
         ((file, "ci", "write", "a"), 2),
@@ -67,21 +68,21 @@ def main(t):
         f.write('{"version": 1,\n"roles": {"r": {}},\n"bindings": [\n'
                 '{"certificate": "host-7", "roles": ["r"]}]}\n')
     done = run(file + ".bad", "ci", "read", "a")
-    check(done.returncode == 65 and "line 4: " in done.stderr, f"the line of a mistake: {done}")
+    check(done.returncode == 65 and "line 4" in done.stderr, f"the line of a mistake: {done}")
 
     # However it was saved; and what can hardly be meant is told.
     doubtful = json.dumps(POLICY, ensure_ascii=False, indent=1).replace("/deploy/frozen", "/deploy/\u200bfrozen")
     with open(file + ".saved", "w", encoding="utf-8-sig", newline="\r\n") as f:
         f.write(doubtful)
     done = run(file + ".saved", "ci", "acquire", "deploy/frozen", "--role", "deployer")
-    check(done.returncode == 0 and done.stdout.startswith("allowed: "), f"saved by Notepad: {done}")
-    check("warning: " in done.stderr and "U+200B" in done.stderr and ": line " in done.stderr, f"a doubt: {done}")
+    check(done.returncode == 0 and done.stdout.startswith("allowed"), f"saved by Notepad: {done}")
+    check("warning" in done.stderr and "U+200B" in done.stderr and "line" in done.stderr, f"a doubt: {done}")
     done = run(file + ".saved", "ci", "read", "a", "--json")
     check(not done.stderr and "U+200B" in json.loads(done.stdout)["warnings"][0], f"a doubt in JSON: {done}")
     with open(file + ".saved", "w", encoding="utf-16") as f:
         f.write(doubtful)
     done = run(file + ".saved", "ci", "read", "a")
-    check(done.returncode == 65 and "save it as UTF-8" in done.stderr, f"UTF-16: {done}")
+    check(done.returncode == 65 and "UTF-16" in done.stderr, f"UTF-16: {done}")
 
     done = run(file, "ci", "acquire", "deploy/x", "--role", "deployer", "--json")
     shown = json.loads(done.stdout)

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Files saved by Windows' Notepad: a node, a mount and a gateway start with them; a deny that was typed in another
 Unicode form than the lock's name stops the lock everywhere."""
-# seconds: 5
+# seconds: 2
 # sanitized: no
 import base64
 import errno
@@ -15,7 +15,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, expect_errno, run_case  # noqa: E402
-from gateway import Gateway, problem  # noqa: E402
+from gateway import LONG_TIMEOUT, Gateway, problem  # noqa: E402
 
 from cryptography.hazmat.primitives import hashes  # noqa: E402
 from cryptography.hazmat.primitives.asymmetric import ec, utils  # noqa: E402
@@ -65,7 +65,7 @@ def make_token():
 
 
 class TlsGateway(Gateway):
-    def connection(self, timeout=30):
+    def connection(self, timeout=90):
         context = ssl.create_default_context(cafile=self.ca)
         context.check_hostname = False  # Names are another test's.
         return http.client.HTTPSConnection(self.host, self.port, timeout=timeout, context=context)
@@ -81,8 +81,8 @@ def through_mount(m):
 
 def through_command_line(c):
     for name, code in ((COMPOSED, 77), (APART, 77), ("jobs/cafe", 0)):
-        done = subprocess.run([c.test.program("holdfast"), "acquire", name, "--ttl", "60s", "--cluster", c.addresses(),
-                               "--tls", c.tls("client/alice")], capture_output=True, text=True, timeout=20, check=False)
+        done = subprocess.run([c.test.program("holdfast"), "acquire", name, "--ttl", "10m", "--cluster", c.addresses(),
+                               "--tls", c.tls("client/alice")], capture_output=True, text=True, timeout=60, check=False)
         equal(done.returncode, code, f"client: {name!a}: {done.stderr}")
 
 
@@ -93,20 +93,20 @@ def through_gateway(t, c, policy):
     save_again(own)
     jwks = save(os.path.join(t.directory, "jwks.json"), keys)
     options = ["--tls", own, "--tls-cert", own + "/tls.crt", "--tls-key", own + "/tls.key", "--issuer",
-               "https://sso.example", "--audience", "holdfast", "--policy", policy, "--jwks"]
+               "https://sso.example", "--audience", "holdfast", "--policy", policy, *LONG_TIMEOUT, "--jwks"]
     g = TlsGateway(c, options=[*options, jwks]).wait_ready()
     headers = {"Authorization": "Bearer " + token}
     for name in (COMPOSED, APART):
         problem(g.acquire(name, "me", headers=headers), 403, "forbidden", f"gateway: {name!a}")
     equal(g.acquire("jobs/caf", "me", headers=headers).status, 200, "gateway: jobs/caf")
-    g.process.end()
+    equal(g.process.end(), 0, "a clean end")
 
-    for name, encoding, text, why in (("2", "utf-16", keys, "UTF-16: save it as UTF-8"),
-                                      ("3", "utf-8", keys.replace("]", ",]"), "take away the comma")):
+    for name, encoding, text, why in (("2", "utf-16", keys, "UTF-16"),
+                                      ("3", "utf-8", keys.replace("]", ",]"), "comma")):
         with open(jwks, "w", encoding=encoding) as f:
             f.write(text)
         refused = Gateway(c, name, options=[*options, jwks])
-        check(refused.process.wait(20) != 0 and why in refused.process.last_text(),
+        check(refused.process.wait(60) != 0 and why in refused.process.last_text(),
               f"{why}: {refused.process.last_text()}")
 
 

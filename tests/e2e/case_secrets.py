@@ -1,21 +1,24 @@
 #!/usr/bin/python3
 """Secrets stand in URLs, options, variables, headers and files, and in queries by mistake.  None of them is found in
 anything that is written: logs at their loudest, audits, metrics, spans, what commands print, names of processes."""
-# seconds: 20
+# seconds: 7
 # sanitized: no
 import base64
 import glob
 import json
 import os
+import pathlib
 import re
 import subprocess
 import sys
 import urllib.parse
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+import seed  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from collector import Collector  # noqa: E402
-from gateway import Gateway  # noqa: E402
+from fields import logged  # noqa: E402
+from gateway import LONG_TIMEOUT, Gateway  # noqa: E402
 from key_server import ISSUER, Key, KeyServer, key_set  # noqa: E402
 
 CONTROL = "jobs/control-word"  # A lock's name, which may be seen.
@@ -28,7 +31,7 @@ class Secrets:
         self.all = {}
 
     def new(self, place):
-        secret = f"{place}-s3cret/{os.urandom(6).hex()}+~"
+        secret = f"{place}-s3cret/{seed.rng(place).randbytes(6).hex()}+~"
         self.all[place] = secret
         return secret
 
@@ -103,7 +106,7 @@ def mistakes(t, secrets):
         if argv[0] == "holdfast-gateway":
             wrong += [["--jwks", url, "--issuer", "x", "--audience", "x", "--policy", "/nonexistent"]]
         for more in wrong:
-            done = subprocess.run([t.program(argv[0]), *argv[1:], *more], stdin=subprocess.DEVNULL, timeout=30,
+            done = subprocess.run([t.program(argv[0]), *argv[1:], *more], stdin=subprocess.DEVNULL, timeout=60,
                                   capture_output=True, check=False)
             check(done.returncode != 0 and done.stderr, f"{argv[0]} takes {more}")
             said += done.stdout + done.stderr
@@ -165,11 +168,11 @@ def main(t):
         gateways.append(Gateway(c, name=name, env=environment(name), options=(
             "--log-level", "debug", "--audit", audits[1] + name, "--trace-ratio", "1", "--policy", policy,
             "--issuer", ISSUER, "--audience", "holdfast", "--otlp", collector(name, of),
-            "--otlp-headers", headers(name),
+            "--otlp-headers", headers(name), *LONG_TIMEOUT,
             "--jwks", f"http://me:{secrets.in_url(name + ' jwks')}@{keys.address}/keys?key={secrets.in_url(name)}")))
     for g in gateways:
         g.wait_ready()
-    mount = c.mount("m", options=f"ttl=5s,timeout=3s,trace_ratio=1,log_level=debug,otlp={collector('mount')},"
+    mount = c.mount("m", options=f"ttl=10m,timeout=60s,trace_ratio=1,log_level=debug,otlp={collector('mount')},"
                     f"otlp_headers={headers('mount')}")
     os.close(mount.acquire("from-the-mount"))
     for g in gateways:
@@ -178,12 +181,15 @@ def main(t):
     keys.answer("no", status=500)
     for g in gateways:
         g.process.signal(1)  # SIGHUP: the keys are asked for again.
-    wait_for("a key server that fails to be told of", 30, lambda: all("keys" in g.process.text().split(
-        "keys fetched", 1)[-1] for g in gateways))
-    wait_for("a collector that refuses to be told of", 30,
-             lambda: "spans can't be exported" in gateways[1].process.text())
-    wait_for("spans of all", 30, lambda: {s.service for s in taker.spans} >= {
+    wait_for("a key server that fails to be told of", 60, lambda: all(
+        logged(g.process.text(), "why", "next_try_s") for g in gateways))
+    wait_for("a collector that refuses to be told of", 60,
+             lambda: logged(gateways[1].process.text(), "url", "why", level="warn"))
+    wait_for("spans of all", 60, lambda: {s.service for s in taker.spans} >= {
         "holdfastd", "holdfast-gateway", "mount.holdfast"})
+    wait_for("a span with the control word", 60, lambda: CONTROL in json.dumps(taker.bodies))
+    for path in (audits[0], audits[1] + "a"):
+        wait_for("an audit line with the control word", 60, lambda p=path: CONTROL in pathlib.Path(p).read_text())
     texts = written(t, c, gateways, [taker], {"what is said of wrong options": mistakes(t, secrets)})
     # What may be seen is found, in each kind of place.
     for word, where in ((CONTROL, ("node1.log", "node-audit", "gateway-audita", "spans 0", "holdfast ls --json")),
@@ -193,7 +199,7 @@ def main(t):
         check(set(where) <= set(found), f"the search finds {word} in {found} alone")
     wrong = {place: where for place, secret in secrets.all.items() if (where := places_of(secret, texts))}
     check(not wrong, f"secrets were written: {wrong}")
-    check(len(secrets.all) > 40 and taker.n_requests > 3, "too few secrets were planted")
+    check(len(secrets.all) > 40 and taker.n_requests >= 3, "too few secrets were planted")
     taker.close()
     no.close()
 

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Locks for Terraform's backend `http`: each method with each answer, repeated requests, and what is malformed."""
-# seconds: 8
+# seconds: 1
 import os
 import re
 import sys
@@ -8,7 +8,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from case_fleetlock import basic, let_in  # noqa: E402
 from cluster import check, equal, run_case  # noqa: E402
-from gateway import Gateway, problem  # noqa: E402
+from gateway import LONG_TIMEOUT, Gateway, problem  # noqa: E402
 
 
 def info(lock_id, **more):
@@ -56,7 +56,7 @@ def protocol(g):
     equal(g.release("terraform/eu/prod", "by-hand", headers=ann, token=token).status, 200, "release")
     equal(g.acquire("terraform/dir/x", "me", headers=ann).status, 200, "a lock below")
     other = ask("LOCK", info("id-5"), where="/terraform/dir")
-    check(other.status == 423 and "below this name" in other.json["ID"], f"a directory: {other}")
+    check(other.status == 423 and "/.holdfast" in other.json["ID"], f"a directory: {other}")
     equal(g.release("terraform/dir/x", "me", headers=ann).status, 200, "release")
 
     for what, body in {"nothing": None, "no ID": {}, "a state": {"version": 4}, "a list": [], "no JSON": b"{",
@@ -73,7 +73,8 @@ def protocol(g):
 
 def main(t):
     names = dict.fromkeys(("ann", "bob", "operator"), "/terraform")
-    g = Gateway(t.cluster(1).start(), options=let_in(t, names, operators=["operator"])).wait_ready()
+    options = (*let_in(t, names, operators=["operator"]), *LONG_TIMEOUT)
+    g = Gateway(t.cluster(1).start(), options=options).wait_ready()
     protocol(g)
     equal(g.process.end(), 0, "a clean end")
 
