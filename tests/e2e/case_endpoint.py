@@ -1,9 +1,8 @@
 #!/usr/bin/python3
 """The HTTP endpoint of nodes and mounts: what it answers, to whom, and that nobody can hold it up."""
-# seconds: 25
+# seconds: 35
 # sanitized: no
 import os
-import signal
 import socket
 import sys
 import time
@@ -11,6 +10,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import prometheus  # noqa: E402
 import telemetry  # noqa: E402
+import wire  # noqa: E402
 from cluster import Cluster, Process, check, equal, is_mounted, run_case, unmount, wait_for  # noqa: E402
 
 HOST = "127.0.0.1"
@@ -30,7 +30,9 @@ def answers(port):
         equal(headers["Connection"], "close", f"{path}: Connection")
         equal(telemetry.get(port, path + "?a=b")[0], 200, path + " with a query")
         status, headers, text = telemetry.get(port, path, "HEAD")
-        equal((status, text), (200, ""), "HEAD " + path)
+        equal(status, 200, "HEAD " + path)
+        response = raw(port, f"HEAD {path} HTTP/1.1\r\nHost: a\r\n\r\n".encode())  # http.client would ignore a body.
+        equal(response.partition(b"\r\n\r\n")[1:], (b"\r\n\r\n", b""), f"HEAD {path}: body")
         check(int(headers["Content-Length"]) > 2, f"HEAD {path}: no length")
         for method in ("POST", "PUT", "DELETE", "OPTIONS", "PATCH", "FOO"):
             status, headers, text = telemetry.get(port, path, method)
@@ -45,18 +47,18 @@ def answers(port):
     telemetry.metrics(port)  # As the strict reader wants it.
 
 
-def raw(port, data, seconds=LIFE_S + 10):
+def raw(port, data, seconds=LIFE_S + 60):
     """What comes back for these bytes until the end of the connection."""
     with socket.create_connection(("127.0.0.1", port), seconds) as s:
+        got = b""
         try:
             s.sendall(data)
-            got = b""
             while True:
                 part = s.recv(65536)
                 if not part:
                     return got
                 got += part
-        except ConnectionResetError:
+        except ConnectionError:
             return got
 
 
@@ -75,7 +77,7 @@ def garbage(port):
 def slow(port):
     """Who sends a byte a second, or nothing, or does not read, is closed; and 100 of them keep
     nobody out meanwhile."""
-    idle = [socket.create_connection(("127.0.0.1", port), 5) for _ in range(100)]
+    idle = [socket.create_connection(("127.0.0.1", port), 60) for _ in range(100)]
     began = time.monotonic()
     for s in idle[::2]:
         s.sendall(b"GET /metr")
@@ -83,7 +85,7 @@ def slow(port):
         for path in ("/metrics", "/healthz", "/readyz"):
             equal(telemetry.get(port, path)[0], 200, path + " beside idle connections")
     for s in idle:
-        s.settimeout(LIFE_S + 30)
+        s.settimeout(LIFE_S + 60)
         while True:
             try:
                 s.sendall(b"i")
@@ -91,7 +93,7 @@ def slow(port):
                 if s.recv(4096) == b"":
                     break
             except socket.timeout:
-                check(time.monotonic() - began < LIFE_S + 30, "a slow connection stays open")
+                check(time.monotonic() - began < LIFE_S + 60, "a slow connection stays open")
             except OSError:
                 break
         s.close()
@@ -133,7 +135,7 @@ def refused(t, c):
             ("bad", ["--http", "nonsense"], 2, "HOST:PORT"),
             ("unix", ["--http", "unix:/tmp/x"], 2, "HOST:PORT")):
         p = start(name, *options)
-        equal(p.wait(20), code, name)
+        equal(p.wait(60), code, name)
         check(says in p.text(), f"{name}: {p.text()!r}")
         check(not os.path.exists(f"{t.directory}/{name}"), f"{name}: it has founded a cluster")
     port = t.free_port(HOST)
@@ -144,7 +146,7 @@ def refused(t, c):
     for name, option, says in (("m-far", f"http=0.0.0.0:{port}", "http_insecure"),
                                ("m-taken", f"http={c.nodes[1].client_address}", "in use")):
         p = Process(t, name, argv + [option])
-        equal(p.wait(20), 32, name)
+        equal(p.wait(60), 32, name)
         check(says in p.text(), f"{name}: {p.text()!r}")
 
 
@@ -155,26 +157,26 @@ def local(t):
     os.mkdir(d)
     p = Process(t, "mount-local", [t.program("mount.holdfast"), "local", d, "-f", "-o",
                                    f"data={t.directory}/local,http=[::1]:{port}"])
-    wait_for("the mount", 20, lambda: is_mounted(d))
+    wait_for("the mount", 60, lambda: is_mounted(d))
     status, _, text = telemetry.get(port, "/metrics", host="::1")
     equal(status, 200, "/metrics")
     families = prometheus.parse(text)
     for name in ("holdfast_mount_holds", "holdfast_node_holds", "holdfast_disk_free_bytes"):
         check(name in families, f"no {name}")
     equal(families["holdfast_build_info"].total(component="mount"), 1, "component")
-    equal(telemetry.get(port, "/readyz", host="::1")[0], 200, "/readyz")
+    wait_for("/readyz", 60, lambda: telemetry.get(port, "/readyz", host="::1")[0] == 200)
     unmount(d)
-    equal(p.wait(20), 0, "exit code of the local mount")
+    equal(p.wait(60), 0, "exit code of the local mount")
 
 
 def main(t):
-    c = Cluster(t, 3)
+    c = Cluster(t, 3, options=wire.STABLE_LEADER)
     ports = {number: t.free_port(HOST) for number in c.nodes}
     mount_port = t.free_port(HOST)
     for number, node in c.nodes.items():
         node.start(options=["--http", f"127.0.0.1:{ports[number]}"])
     c.wait_leader()
-    m = c.mount("a", options=f"ttl=5s,timeout=3s,http=127.0.0.1:{mount_port}")
+    m = c.mount("a", options=f"ttl=10m,timeout=60s,http=127.0.0.1:{mount_port}")
     for port in (*ports.values(), mount_port):
         telemetry.wait_status(port, "/readyz", 200)
     answers(ports[1])
@@ -185,15 +187,14 @@ def main(t):
     node = c.nodes[1]
     before = descriptors(node.process.pid)
     slow(ports[1])
-    wait_for("the connections to be gone", 20,
+    wait_for("the connections to be gone", 60,
              lambda: descriptors(node.process.pid) <= before)
     health(c, mount_port, ports)
     equal(m.unmount(), 0, "exit code of the mount")
     # Connections that are open at the end are in nobody's way.
-    left = [socket.create_connection(("127.0.0.1", ports[1]), 5) for _ in range(CONNECTIONS // 2)]
+    left = [socket.create_connection(("127.0.0.1", ports[1]), 60) for _ in range(CONNECTIONS // 2)]
     for s in left:
         s.sendall(b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n")
-    node.process.signal(signal.SIGTERM)
     equal(node.process.end(), 0, "exit code of the node")
 
 

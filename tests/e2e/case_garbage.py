@@ -3,14 +3,13 @@
 they hold does not change."""
 # seconds: 12
 import os
-import random
 import socket
 import struct
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case  # noqa: E402
+import seed  # noqa: E402
 import wire  # noqa: E402
 from wire import field, varint  # noqa: E402
 
@@ -33,8 +32,7 @@ def throw(host, port, data, read=False):
 
 
 def closed_by_node(host, port, data):
-    with socket.create_connection((host, port), timeout=2) as s:
-        s.settimeout(5)
+    with socket.create_connection((host, port), timeout=60) as s:
         try:
             s.sendall(data)
             while s.recv(65536):
@@ -93,7 +91,7 @@ def shower(rng, host, client_port, raft_port, n):
 
 def bad_commands(c):
     """Well-formed frames with commands that no client would send."""
-    with c.wait_leader().connect() as w:
+    with c.wait_leader().connect(60) as w:
         w.open_session()
         long_path = b"/".join([b"x" * 200] * 6)
         for path in (b"", b"/", b"a//b", b"a/../b", b".", b".holdfast/a", b"a\0b", b"x" * 256,
@@ -125,11 +123,11 @@ def bad_commands(c):
 
 
 def main(t):
-    rng = random.Random(int.from_bytes(os.urandom(4), "little"))
-    c = t.cluster(3).start()
-    with c.wait_leader().connect() as w:
-        w.open_session(60000)
-        token = w.acquire(b"kept", b"me", 60000)["token"]
+    rng = seed.rng("garbage")
+    c = t.cluster(3, options=wire.STABLE_LEADER).start()
+    with c.wait_leader().connect(60) as w:
+        w.open_session()
+        token = w.acquire(b"kept", b"me")["token"]
         before = w.status()
         for node in c.nodes.values():
             shower(rng, node.host, node.client_port, node.raft_port, 250)
@@ -138,13 +136,17 @@ def main(t):
                       f"node {node.id}: a frame of length 0 is not refused")
                 check(closed_by_node(node.host, port, struct.pack("<I", 0x7FFFFFFF) + b"x" * 64),
                       f"node {node.id}: a frame of 2 GiB is not refused")
+            # A connection without a hello is also closed by a timeout, so repeat both after a valid hello.
+            for size in (0, 0x7FFFFFFF):
+                check(closed_by_node(node.host, node.client_port, frame(hello(rng)) + struct.pack("<I", size)),
+                      f"node {node.id}: a frame of length {size} is not refused after a hello")
         for node in c.nodes.values():
             check(node.alive(), f"node {node.id} died: {node.process.text()[-800:]}")
         after = w.status()
         equal(after["term"], before["term"], "term after the garbage")
         equal(after["locks"], before["locks"], "locks after the garbage")
     bad_commands(c)
-    with c.wait_leader().connect() as w:
+    with c.wait_leader().connect(60) as w:
         equal(w.tokens(b"kept"), [token], "the lock that was held all the time")
     # A peer hello with another protocol version, and one of a node that isn't one.
     for body in (field(1, field(1, 99) + field(2, 99) + field(4, 2) + field(5, 1)),
@@ -152,10 +154,9 @@ def main(t):
         throw("127.0.0.1", c.nodes[1].raft_port, frame(body), True)
     # Many idle connections don't hinder the others.
     idle = [socket.create_connection(("127.0.0.1", c.nodes[1].client_port)) for _ in range(200)]
-    check(c.nodes[1].status() is not None, "node 1 does not answer beside 200 idle connections")
+    check(c.nodes[1].status(60) is not None, "node 1 does not answer beside 200 idle connections")
     for s in idle:
         s.close()
-    time.sleep(0.2)
     c.wait_digests_equal()
 
 

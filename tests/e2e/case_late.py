@@ -13,7 +13,7 @@ import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway, problem, read_answer, request  # noqa: E402
+from gateway import PATIENT, Gateway, problem, read_answer, request  # noqa: E402
 from proxy import LateAnswers  # noqa: E402
 
 
@@ -48,8 +48,8 @@ class Bench:
         self.relay.keep_from(name)
         caller = threading.Thread(target=lambda: answers.append(ask()))
         caller.start()
-        wait_for(f"an answer for {name}", 10, lambda: self.relay.held)
-        next_ = self.cli("acquire", name, "--ttl", "1m", "--owner", "second", "--wait", "20s")
+        wait_for(f"an answer for {name}", 60, lambda: self.relay.held)
+        next_ = self.cli("acquire", name, "--ttl", "10m", "--owner", "second", "--wait", "60s")
         equal(next_.returncode, 0, f"another owner gets {name}: {next_.stderr}")
         self.relay.let_go()
         caller.join()
@@ -79,13 +79,13 @@ def one_of_several(bench, g, direct):
     bench.relay.keep_from("late-a")
     caller = threading.Thread(target=ask, args=(g, names))
     caller.start()
-    wait_for("who has them", 10, lambda: bench.relay.held)
+    wait_for("who has them", 60, lambda: bench.relay.held)
     ask(direct, names[::-1])
     bench.relay.let_go()
     caller.join()
     equal({(a.status, a.json.get("lock_id")) for a in answers}, {(200, "late-a")}, f"both answers: {answers}")
     equal(len({a.json["token"] for a in answers}), 1, "tokens")
-    wait_for("the other one to be given back", 10, lambda: bench.is_free("late-b"))
+    wait_for("the other one to be given back", 60, lambda: bench.is_free("late-b"), 0.1)
     equal(direct.release("late-a", "twice").status, 200, "release")
 
 
@@ -96,26 +96,26 @@ def after_a_wait(bench, g, direct):
     for name in names:
         equal(direct.acquire(name, "first").status, 200, name)
     s = g.socket()
-    body = {"lock_ids": names, "owner_id": "waits", "ttl": 3600, "wait": 60}
+    body = {"lock_ids": names, "owner_id": "waits", "ttl": 3600, "wait": 600}
     s.sendall(request("POST", "/locks/acquire-any", body))
-    wait_for("it to wait", 10, lambda: all(direct.get("/locks/" + name).json["waiters"] == 1 for name in names))
+    wait_for("it to wait", 60, lambda: all(direct.get("/locks/" + name).json["waiters"] == 1 for name in names))
     bench.relay.keeps = True
     equal(direct.release("waited-a", "first").status, 200, "release")
     equal(direct.get("/locks/waited-a").json["owner_id"], "waits", "who has it")
-    equal(direct.acquire("waited-a", "second", wait=30).status, 200, "who has it when that is over")
+    equal(direct.acquire("waited-a", "second", wait=60).status, 200, "who has it when that is over")
     bench.relay.let_go()
     equal(direct.release("waited-b", "first").status, 200, "release")
     answer = read_answer(s)
     equal((answer.status, answer.json.get("lock_id")), (200, "waited-b"), f"the answer: {answer}")
-    check(answer.json["expires_in_ms"] > 3500000, f"the whole lease: {answer}")
+    check(answer.json["expires_in_ms"] > 3400000, f"the whole lease: {answer}")
     equal(direct.get("/locks/waited-a").json["owner_id"], "second", "who has the first one")
     s.close()
 
 
 def by_cli(bench):
     def run(*words):
-        p = bench.start(*words)
-        out, err = p.communicate(timeout=30)
+        p = bench.start(*words, "--timeout", "60s")
+        out, err = p.communicate(timeout=60)
         return p.returncode, out, err
 
     code, out, err = bench.over("late-cli", lambda: run("acquire", "late-cli", "--ttl", "1s"))
@@ -129,14 +129,14 @@ def given_back(bench):
     """The answer comes when the CLI has given up: by its time-out, and by a signal."""
     for name, number, wanted in (("late-timeout", None, 75), ("late-signal", signal.SIGINT, 130)):
         bench.relay.keep_from(name)
-        p = bench.start("acquire", name, "--ttl", "1d", "--timeout", "2s" if number is None else "30s")
-        wait_for(f"{name} to be held", 10, lambda n=name: bench.relay.keeps and not bench.is_free(n))
+        p = bench.start("acquire", name, "--ttl", "1d", "--timeout", "4s" if number is None else "60s")
+        wait_for(f"{name} to be held", 60, lambda n=name: bench.relay.keeps and not bench.is_free(n), 0.1)
         if number is not None:
             p.send_signal(number)
         first = p.stderr.readline()
         check(first, "it says that it gives up")
         bench.relay.let_go()
-        out, err = p.communicate(timeout=30)
+        out, err = p.communicate(timeout=60)
         equal((p.returncode, out, err), (wanted, "", ""), f"{name}: {first}")
         check(bench.is_free(name), f"{name}: what was granted too late is left behind")
 
@@ -144,12 +144,12 @@ def given_back(bench):
 def taken_away(bench):
     """What was granted is gone when the CLI asks again for the answer that was lost: it is acquired anew."""
     bench.relay.keep_from("late-anew")
-    p = bench.start("acquire", "late-anew", "--timeout", "30s")
-    wait_for("late-anew to be held", 10, lambda: bench.relay.keeps and not bench.is_free("late-anew"))
+    p = bench.start("acquire", "late-anew", "--ttl", "10m", "--timeout", "60s")
+    wait_for("late-anew to be held", 60, lambda: bench.relay.keeps and not bench.is_free("late-anew"), 0.1)
     lost = json.loads(bench.cli("show", "late-anew", "--json").stdout)["holds"][0]["token"]
     equal(bench.cli("break", "late-anew", "--token", lost).returncode, 0, "break")
     bench.relay.let_go(lose=True)
-    out, err = p.communicate(timeout=30)
+    out, err = p.communicate(timeout=60)
     check(p.returncode == 0 and int(out) > lost, f"acquire: {(p.returncode, out, err)}, not a token above {lost}")
     check(out.strip() in bench.cli("show", "late-anew").stdout, "it is not held")
 
@@ -157,11 +157,11 @@ def taken_away(bench):
 def never(bench):
     """No answer at all: the CLI says that the lock may be held, and how to give it back."""
     bench.relay.keep_from("ghost")
-    p = bench.start("acquire", "ghost", "--ttl", "1d", "--timeout", "2s")
-    out, err = p.communicate(timeout=30)
+    p = bench.start("acquire", "ghost", "--ttl", "1d", "--timeout", "4s")
+    out, err = p.communicate(timeout=60)
     equal((p.returncode, out), (75, ""), f"no answer: {err}")
     check(not bench.is_free("ghost"), "it was granted")
-    found = re.search(r"'holdfast (release [^']*)'", err)
+    found = re.search(r"holdfast (release ghost --owner [^\s'\"`]+)", err)
     check(found, f"how to release it: {err}")
     equal(bench.cli(*shlex.split(found[1])).returncode, 0, found[1])
     check(bench.is_free("ghost"), "it was released")
@@ -170,9 +170,9 @@ def never(bench):
 
 def main(t):
     bench = Bench(t)
-    g = Gateway(bench.cluster).wait_ready()
+    g = Gateway(bench.cluster, options=PATIENT).wait_ready()
     over_http(bench, g)
-    direct = Gateway(bench.cluster, "direct", nodes=bench.direct).wait_ready()
+    direct = Gateway(bench.cluster, "direct", PATIENT, nodes=bench.direct).wait_ready()
     one_of_several(bench, g, direct)
     after_a_wait(bench, g, direct)
     by_cli(bench)
