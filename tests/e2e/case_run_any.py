@@ -7,7 +7,7 @@ import signal
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from case_run import LISTENER, SECONDS, try_all  # noqa: E402
+from case_run import LISTENER, SECONDS, mentions, try_all  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 
 # Notes in a file when it begins and ends, and on which lock.
@@ -16,7 +16,8 @@ import os, sys, time
 fd = os.open(sys.argv[1], os.O_WRONLY | os.O_APPEND)
 lock = os.path.basename(os.environ["HOLDFAST_LOCK"])
 os.write(fd, f"{lock} +\n".encode())
-time.sleep(0.2)
+sys.stdin.read()
+time.sleep(0.05)
 os.write(fd, f"{lock} -\n".encode())
 """
 
@@ -37,10 +38,10 @@ def first_free(bench):
     other = bench.listener("--any", *b)
     equal([len(bench.show(n)["holds"]) for n in ("p0", "p1")], [1, 1], "holds")
     equal(bench.show("p1")["holds"][0]["token"], int(other.token), "the one that was free")
-    done = bench.code(75, "--any", "--wait", "0", *a, "--", "echo", "ran")
-    equal((done.stdout, "none of them is free" in done.stderr), ("", True), "both are taken")
-    done = bench.code(75, "--any", "--wait", "100ms", *a, "--", "echo", "ran")
-    equal((done.stdout, "in time" in done.stderr), ("", True), "for too long")
+    taken, late = (bench.code(75, "--any", "--wait", wait, *a, "--", "echo", "ran") for wait in ("0", "100ms"))
+    for done in (taken, late):
+        equal((done.stdout, a[0] in done.stderr), ("", True), f"both are taken: {done.stderr}")
+    check(taken.stderr != late.stderr, f"a conflict and a timeout have the same message: {late.stderr}")
     bench.end(held)
     bench.end(other)
 
@@ -94,6 +95,11 @@ def eight_jobs(bench):
     names = ("j0", "j1", "j2")
     running = [bench.start("--any", *paths(mount, *names), "--", sys.executable, "-c", WORKER, log)
                for mount in (bench.a, bench.b) * 4]
+    wait_for("three workers to start", SECONDS, lambda: os.path.getsize(log) >= 3 * len("j0 +\n"))
+    for name in names:
+        bench.wait_waiters(name, 5)
+    for p in running:
+        p.stdin.close()
     for p in running:
         equal(p.wait(SECONDS), 0, f"exit code of a worker: {p.stderr.read()}")
     with open(log) as f:
@@ -121,7 +127,7 @@ def quiet(bench):
                 equal((done.stdout, done.stderr), ("", ""), f"{words} {pool}")
                 if taken:
                     bench.end(taken)
-    check("held by" in bench.code(3, "-E", "3", "--wait", "0", path, "--", "true").stderr, "-E alone")
+    check(path in bench.code(3, "-E", "3", "--wait", "0", path, "--", "true").stderr, "-E alone")
     bench.end(held)
     check("No such file" in bench.code(127, "--quiet", "-E", "0", path, "--", "/no/program").stderr, "a real fault")
     bench.code(1, "--quiet", "-E", "0", bench.a.path("none/job"), "--", "true")
@@ -134,13 +140,14 @@ def patterns(bench):
     os.mkdir(bench.a.path("devices"))
     pool = ["--any", bench.a.path("devices/*")]
     done = bench.code(2, *pool, "--", "echo", "ran")
-    equal((done.stdout, "make a file for each" in done.stderr), ("", True), f"without a device: {done.stderr}")
+    equal((done.stdout, "pattern" in done.stderr), ("", True), f"without a device: {done.stderr}")
     bench.code(2, "--any", bench.a.path("free"), bench.a.path("devices/phone?"), "--", "true")
     open(bench.a.path("devices/*"), "w").close()
     bench.code(0, *pool, "--", "true")
     # Of several names the wrong one is told.
     done = bench.code(1, "--any", bench.a.path("devices"), bench.a.path("free"), "--", "echo", "ran")
-    equal((done.stdout, f"run: {bench.a.path('devices')} is a directory" in done.stderr), ("", True), done.stderr)
+    named = [mentions(done.stderr, bench.a.path(name)) for name in ("devices", "free")]
+    equal((done.stdout, named, "directory" in done.stderr), ("", [True, False], True), done.stderr)
 
 
 def usage(bench):

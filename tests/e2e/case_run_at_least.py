@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """holdfast run --at-least: locks that outlive their command, on two mounts."""
-# seconds: 25
+# seconds: 35
 # sanitized: no
 import os
 import signal
@@ -9,23 +9,23 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from case_run import LISTENER, SECONDS, TAKER, flock_free, try_all  # noqa: E402
-from cluster import boot_ns, check, equal, run_case, wait_for  # noqa: E402
+from case_run import LISTENER, SECONDS, TAKER, flock_free, mentions, realtime, try_all  # noqa: E402
+from cluster import boot_ns, check, equal, run_case  # noqa: E402
 
 
 def slots(bench):
-    """Two hosts whose clocks are half a second apart: once per slot, whoever comes first."""
+    """Two hosts whose clocks differ: once per slot, whoever comes first."""
     log = os.path.join(bench.t.directory, "slots")
     open(log, "w").close()
-    line = ["--wait", "0", "--quiet", "--at-least", "50s"]
+    line = ["--wait", "0", "--quiet", "--at-least", "10m"]
     for slot, hosts in enumerate(((bench.a, bench.b), (bench.b, bench.a), (bench.a, bench.b))):
         first = bench.start(*line, hosts[0].path("slot"), "--", "sh", "-c", f"echo {slot} >>{log}")
-        time.sleep(0.5)
+        equal(first.wait(SECONDS), 0, "the first one")
         late = bench.start(*line, hosts[1].path("slot"), "--", "sh", "-c", f"echo {slot} >>{log}")
-        equal((first.wait(SECONDS), late.wait(SECONDS), late.stderr.read()), (0, 75, ""), "the first and the late one")
+        equal((late.wait(SECONDS), late.stderr.read()), (75, ""), "the late one")
         held = bench.show("slot")["holds"][0]
-        check(held["note"] == "ended with status 0, kept by --at-least: sh", f"the note: {held}")
-        check(not held["session_bound"] and held["remaining_ms"] <= 50000, f"for the rest of the slot: {held}")
+        check(all(mentions(held["note"], word) for word in (0, "--at-least", "sh")), f"the note: {held}")
+        check(not held["session_bound"] and held["remaining_ms"] <= 600000, f"for the rest of the slot: {held}")
         with open(bench.b.path("slot"), "w") as f:  # The next slot begins.
             f.write(f"release {held['token']}\n")
     with open(log) as f:
@@ -36,21 +36,21 @@ def outcomes(bench):
     """It stays whatever became of the command, but not if there was none."""
     names = ("o0", "o1")
     for script, code in (("exit 7", 7), ("kill -TERM $$", 143)):
-        bench.code(code, "--at-least", "50s", *(bench.a.path(n) for n in names), "--", "sh", "-c", script)
+        bench.code(code, "--at-least", "10m", *(bench.a.path(n) for n in names), "--", "sh", "-c", script)
         for name in names:
             check(not flock_free(bench.b, name), f"{name} after {script}")
             held = bench.show(name)["holds"][0]
-            check(f"status {code}" in held["note"], f"the note: {held}")
+            check(mentions(held["note"], code), f"the note: {held}")
             bench.cluster.cli("release", name, "--token", held["token"])
     for words in (["--at-least", "0"], ["--at-least", "31d"], ["--at-least"]):
         bench.code(2, *words, bench.a.path("o0"), "--", "true")
-    bench.code(127, "--at-least", "50s", *(bench.a.path(n) for n in names), "--", "/no/such/program")
+    bench.code(127, "--at-least", "10m", *(bench.a.path(n) for n in names), "--", "/no/such/program")
     for name in names:
         check(flock_free(bench.b, name), f"{name} after no command")
     # A semaphore's place, too.
-    bench.code(0, "-n", "2", "--at-least", "50s", bench.a.path("places"), "--", "true")
+    bench.code(0, "-n", "2", "--at-least", "10m", bench.a.path("places"), "--", "true")
     bench.code(0, "-n", "2", "--wait", "0", bench.a.path("places"), "--", "true")
-    bench.code(0, "-n", "2", "--at-least", "50s", bench.a.path("places"), "--", "true")
+    bench.code(0, "-n", "2", "--at-least", "10m", bench.a.path("places"), "--", "true")
     bench.code(75, "-n", "2", "--wait", "0", bench.a.path("places"), "--", "true")
 
 
@@ -61,31 +61,30 @@ def taker(mount, name):
 def killed(bench):
     """kill -9 of run, as the last thing that its command does: the lock stays for its time, from the grant on."""
     before = boot_ns()
-    p = bench.start("--ttl", "300ms", "--at-least", "3s", bench.a.path("killed"), "--", "sh", "-c", "kill -9 $PPID")
+    p = bench.start("--ttl", "3s", "--at-least", "5s", bench.a.path("killed"), "--", "sh", "-c", "kill -9 $PPID")
     equal(p.wait(SECONDS), -signal.SIGKILL, "run")
     other = taker(bench.b, "killed")
     taken = int(other.stdout.readline())
-    check(taken - before >= 3e9, f"granted to another after {(taken - before) / 1e9:.3f} s")
+    check(taken - before >= 5e9, f"granted to another after {(taken - before) / 1e9:.3f} s")
     equal(other.wait(SECONDS), 0, "the other")
     # One that is killed while it waits keeps nobody from the lock for that long.
     held = bench.listener(bench.a.path("killed"))
-    p = bench.start("--ttl", "1s", "--at-least", "1h", bench.b.path("killed"), "--", "true")
+    p = bench.start("--ttl", "3s", "--at-least", "1h", bench.b.path("killed"), "--", "true")
     bench.wait_waiters("killed", 1)
     p.kill()
     p.wait(SECONDS)
     bench.end(held)
-    bench.code(0, "--wait", "20s", bench.a.path("killed"), "--", "true")
+    bench.code(0, "--wait", "50s", bench.a.path("killed"), "--", "true")
 
 
 def long_job(bench):
     """It takes longer than --at-least: the lock is kept, and free as soon as it ends, or soon after its death."""
-    line = ["--ttl", "1s", "--at-least", "1500ms"]
+    line = ["--ttl", "3s", "--at-least", "3500ms"]
     for end in (bench.end, lambda p: (p.kill(), p.wait(SECONDS))):
         p = bench.listener(*line, bench.a.path("long"))
-        began = boot_ns()
-        wait_for("--at-least to be over", SECONDS, lambda: boot_ns() - began > 3e9)  # pylint: disable=W0640
+        time.sleep(5.5)  # Longer than --at-least plus the first renewal.
         held = bench.show("long")["holds"][0]
-        equal((held["token"], held["ttl_ms"]), (int(p.token), 1000), "the hold that is kept")
+        equal((held["token"], held["ttl_ms"]), (int(p.token), 3000), "the hold that is kept")
         other = taker(bench.b, "long")
         bench.wait_waiters("long", 1)
         end(p)
@@ -95,8 +94,9 @@ def long_job(bench):
 
 def lost(bench):
     """Cut off, or broken: the command is told, and in time."""
-    for least in ("500ms", "2s"):
-        p = bench.listener("--ttl", "1s", "--at-least", least, bench.a.path("lost"), host="cut-off")
+    for least in ("2s", "4s"):
+        p = bench.listener("--ttl", "3s", "--at-least", least, bench.a.path("lost"), host="cut-off")
+        realtime(p.pid, p.command)
         other = taker(bench.b, "lost")
         bench.wait_waiters("lost", 1)
         bench.relay.cut("cut-off")

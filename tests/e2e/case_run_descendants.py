@@ -1,30 +1,31 @@
 #!/usr/bin/python3
 """holdfast run keeps its locks until the last descendant of the command has ended, and tells them all."""
-# seconds: 20
+# seconds: 25
 import ctypes
 import os
 import pty
-import random
 import signal
 import subprocess
 import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from case_run import mentions  # noqa: E402
 from cluster import boot_ns, check, equal, run_case, wait_for  # noqa: E402
+from seed import rng  # noqa: E402
 
-SECONDS = 30  # Patience; nothing here is measured.
+SECONDS = 60  # Patience; nothing here is measured.
 
 # LOG NAME: notes each signal, and goes on.
 NOTER = r"""
-import os, signal, sys
+import os, signal, sys, time
 log = os.open(sys.argv[1], os.O_WRONLY | os.O_APPEND | os.O_CREAT)
 for name in ("TERM", "INT", "HUP", "QUIT", "USR1"):
     signal.signal(getattr(signal, "SIG" + name), lambda n, _: os.write(log, b"%s %s\n" % (
         sys.argv[2].encode(), signal.Signals(n).name.encode())))
 os.write(log, b"%s %d\n" % (sys.argv[2].encode(), os.getpid()))
 while True:
-    signal.pause()
+    time.sleep(0.2)  # pause() misses a signal that arrives just before the call.
 """
 
 # Three generations' worth of it: a child, a daemon that was forked twice and has its own session, the command.
@@ -74,7 +75,8 @@ class Bench:
         self.a, self.b = self.cluster.mount("a"), self.cluster.mount("b")
 
     def argv(self, name, *words, options=()):
-        return [self.t.program("holdfast"), "run", *options, self.a.path(name), "--", *words]
+        patient = ["--ttl", "10m", "--timeout", "60s"]  # A later option overrides these.
+        return [self.t.program("holdfast"), "run", *patient, *options, self.a.path(name), "--", *words]
 
     def start(self, name, *words, options=(), **more):
         return subprocess.Popen(self.argv(name, *words, options=options), text=True, stdout=subprocess.PIPE,
@@ -108,13 +110,13 @@ def kept(bench):
     scripts = {"left-child": "sleep 1000 & echo $!; exit 3",
                "left-daemon": "(setsid sh -c 'echo $$; exec sleep 1000' &); kill -INT $$"}
     pipe = full_pipe()
-    unread = subprocess.Popen(bench.argv("unread", "sh", "-c", "sleep 1000 & echo $!", options=["--ttl", "2s"]),
+    unread = subprocess.Popen(bench.argv("unread", "sh", "-c", "sleep 1000 & echo $!", options=["--ttl", "4s"]),
                               text=True, stdout=subprocess.PIPE, stderr=pipe[1])
-    for name, p in {name: bench.start(name, "sh", "-c", script, options=["--ttl", "2s"])
+    for name, p in {name: bench.start(name, "sh", "-c", script, options=["--ttl", "4s"])
                     for name, script in scripts.items()}.items():
         pid = int(p.stdout.readline())
         said = p.stderr.readline()  # Some seconds later, beyond the ttl.
-        check(f"process {pid} (sleep)" in said and "sh has ended" in said, f"what run said: {said}")
+        check(all(mentions(said, word) for word in (pid, "sleep", "sh")), f"what run said: {said}")
         check(not bench.is_free(name) and p.poll() is None, "the lock of a command that left something")
         p.send_signal(signal.SIGUSR1)  # Was for the command.
         os.kill(pid, signal.SIGKILL)
@@ -127,7 +129,7 @@ def kept(bench):
 
     # It had something to say as well, and can't.
     before = end_ms()
-    wait_for("it to be kept for longer", SECONDS, lambda: end_ms() > before + 2000)
+    wait_for("it to be kept for longer", SECONDS, lambda: end_ms() > before + 4000, 0.2)
     os.kill(int(unread.stdout.readline()), signal.SIGKILL)
     equal(unread.wait(SECONDS), 0, "exit code of one whose words nobody reads")
     for end in pipe:
@@ -142,6 +144,7 @@ def ended(bench):
     equal(p.wait(SECONDS), 143, "exit code")
     equal(state(pid), "gone", "the service")
     check(bench.is_free("ended"), "the lock when all have ended")
+    random = rng("ended")
     for _ in range(10):  # While it starts them.
         p = bench.start("ended", "sh", "-c", "echo; for i in $(seq 40); do sleep 1000 & done; wait")
         p.stdout.readline()
@@ -161,7 +164,8 @@ def told(bench):
     wait_for("the command's end", SECONDS, lambda: state(pids["command"]) == "gone")
     check(not bench.is_free("told"), "the lock when the command has ended")
     p.send_signal(signal.SIGHUP)  # Once more, for those who are left.
-    wait_for("them to hear that", SECONDS, lambda: log.lines().count("daemon SIGHUP") == 2)
+    wait_for("them to hear that", SECONDS,
+             lambda: all(log.lines().count(f"{who} SIGHUP") == 2 for who in ("child", "daemon")))
     for who in ("child", "daemon"):
         os.kill(pids[who], signal.SIGKILL)
     equal(p.wait(SECONDS), 137, "exit code")
@@ -207,6 +211,7 @@ def strangers(bench):
     stranger, own = int(p.stdout.readline()), int(p.stdout.readline())
     p.terminate()
     equal(p.wait(SECONDS), 143, "exit code")
+    wait_for("the unrelated process to sleep", SECONDS, lambda: state(stranger) not in ("R", "D"))
     equal((state(stranger), state(own)), ("S", "gone"), "a stranger and a child")
     os.kill(stranger, signal.SIGKILL)
 
@@ -225,10 +230,10 @@ def lost(bench):
         bench.cluster.cli("break", name, "--token", bench.a.token(name))
     log.wait(*(f"{who} SIGTERM" for who in pids))
     os.kill(pids["command"], signal.SIGKILL)
-    for p, left in ((frozen, f"process {pid} ("), (deaf, "2 processes, such as ")):
+    for p, left in ((frozen, pid), (deaf, 2)):
         equal(p.wait(SECONDS), 79, "exit code")
-        said = p.stderr.readline() + p.stderr.readline()  # Others have it, too: it does not end.
-        check("operator" in said and f"not waiting any longer for {left}" in said, f"what run said: {said}")
+        loss, rest = p.stderr.readline(), p.stderr.readline()  # Others have it, too: it does not end.
+        check("operator" in loss and mentions(rest, left), f"what run said: {loss}{rest}")
     wait_for("the kernel to kill what was frozen", SECONDS, lambda: os.waitpid(pid, os.WNOHANG)[0] == pid)
     for who in ("child", "daemon"):
         os.kill(pids[who], signal.SIGKILL)

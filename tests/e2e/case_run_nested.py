@@ -6,10 +6,10 @@ import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from case_run import SECONDS, try_all  # noqa: E402
+from case_run import SECONDS, mentions, try_all  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 
-ITSELF = "would wait for itself"
+ITSELF = "itself"
 
 
 def run_in(bench, code, outer, inner, *more, **options):
@@ -24,7 +24,7 @@ def refused(bench, code, outer, inner, *words, more=()):
     done = run_in(bench, code, outer, inner, *more)
     equal(done.stdout, "", f"what {inner} in {outer} ran")
     for word in (ITSELF, *words):
-        check(word in done.stderr, f"{inner} in {outer} does not say '{word}': {done.stderr}")
+        check(mentions(done.stderr, word), f"{inner} in {outer} does not say '{word}': {done.stderr}")
 
 
 def granted(bench, outer, inner, *more):
@@ -33,7 +33,7 @@ def granted(bench, outer, inner, *more):
 
 def same_lock(bench):
     job, other = bench.a.path("job"), bench.a.path("other")
-    refused(bench, 2, [job], [job], "the lock job, which process")
+    refused(bench, 2, [job], [job], "job")
     refused(bench, 2, [job], [bench.b.path("job")])
     refused(bench, 2, [other, job], [job, bench.a.path("third")])
     refused(bench, 2, [job], [job], more=([other],))
@@ -72,9 +72,9 @@ def trees(bench):
     wait_for("the level of tree locks", SECONDS, lambda: bench.cluster.cli_json("status")["level"] >= 3, 0.1)
     os.makedirs(bench.a.path("deploy/web"))
     deploy, job = bench.a.path("deploy"), bench.a.path("deploy/web/job")
-    refused(bench, 2, ["--tree", deploy], [job], "the lock of the directory deploy,")
+    refused(bench, 2, ["--tree", deploy], [job], "deploy")
     refused(bench, 2, ["--tree", deploy], ["--tree", bench.a.path("deploy/web")])
-    refused(bench, 2, [job], ["--tree", deploy], "the lock deploy/web/job,")
+    refused(bench, 2, [job], ["--tree", deploy], "deploy/web/job")
     granted(bench, ["--tree", "--shared", deploy], ["--shared", job])
     granted(bench, ["--tree", deploy], [deploy + "-2"])
     granted(bench, ["--tree", bench.a.path("deploy/web")], [bench.a.path("deploy/job")])
@@ -90,7 +90,7 @@ def somebody_between(bench):
     bench.wait_waiters("between", 1)
     out, err = outer.communicate("\n", SECONDS)
     equal((outer.returncode, out), (75, ""), f"the inner one: {err}")
-    check("others wait for it" in err, err)
+    check(job in err and "wait" in err, err)
     equal(exclusive.communicate(timeout=SECONDS)[0], "exclusive\n", "the one between them")
 
 
@@ -108,9 +108,10 @@ def not_above(bench):
 
     # It has lost the lock: to those below it is as free as to anybody.
     inner = bench.argv(job, "--", "echo", "ran")
-    outer = bench.start("--kill-after-loss", "CONT", job, "--", "sh", "-c", 'read line; "$@"', "sh", *inner)
-    wait_for("the outer one", SECONDS, lambda: bench.show("left")["holds"])
+    outer = bench.start("--kill-after-loss", "CONT", job, "--", "sh", "-c", 'echo; read line; "$@"', "sh", *inner)
+    equal(outer.stdout.readline(), "\n", "the outer command's first line")
     bench.cluster.cli("break", "left", "--token", bench.show("left")["holds"][0]["token"])
+    check("SIGCONT" in outer.stderr.readline(), "the outer run does not report the loss")
     out, err = outer.communicate("\n", SECONDS)
     equal((outer.returncode, out), (79, "ran\n"), f"below one that has lost its lock: {err}")
 

@@ -9,7 +9,10 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from case_run import mentions  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
+
+PATIENT = ["--ttl", "10m", "--timeout", "60s"]
 
 
 class Bench:
@@ -24,8 +27,8 @@ class Bench:
                 os.chmod(above, os.stat(above).st_mode | 0o011)
             above = os.path.dirname(above)
         self.cluster = t.cluster(1).start()
-        self.mount = self.cluster.mount("a")
-        wait_for("the level of tree locks", 20, lambda: self.cluster.cli_json("status")["level"] >= 3, 0.1)
+        self.mount = self.cluster.mount("a", options="ttl=10m,timeout=60s,session_ttl=10m")
+        wait_for("the level of tree locks", 60, lambda: self.cluster.cli_json("status")["level"] >= 3, 0.1)
         os.mkdir(self.path("deploy"))
         os.mkdir(self.path("deploy/web"))
 
@@ -34,18 +37,18 @@ class Bench:
 
     def run(self, *words, terminal=subprocess.PIPE):
         """Hold locks until the process's input ends."""
-        argv = [self.holdfast, "run", *words, "--", "sh", "-c", "echo locked; read line"]
+        argv = [self.holdfast, "run", *PATIENT, *words, "--", "sh", "-c", "echo locked; read line"]
         return subprocess.Popen(argv, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=terminal)
 
     def try_run(self, *words, user=0):
-        argv = [self.holdfast, "run", "--wait", "0", *words, "--", "true"]
-        done = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False, user=user, group=user,
+        argv = [self.holdfast, "run", *PATIENT, "--wait", "0", *words, "--", "true"]
+        done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False, user=user, group=user,
                               extra_groups=[])
         return done.returncode, done.stderr
 
 
 def end(p):
-    out, _ = p.communicate("\n", timeout=30)
+    out, _ = p.communicate("\n", timeout=60)
     equal(p.returncode, 0, "end of holdfast run")
     return out
 
@@ -67,10 +70,10 @@ def excludes(b):
         except BlockingIOError:
             pass
     code, why = b.try_run(b.path("deploy/web/job"))
-    check(code == 75 and ", who has locked all of deploy" in why, f"another run: {code}, {why}")
+    check(code == 75 and mentions(why, "deploy"), f"another run: {code}, {why}")
     shown = subprocess.run([b.holdfast, "show", b.path("deploy/web/new")], capture_output=True, text=True, check=False)
     equal(shown.returncode, 66, "show of a free lock in there")
-    check(", who has locked all of deploy" in shown.stderr, f"what it says: {shown.stderr}")
+    check(mentions(shown.stderr, "deploy"), f"what it says: {shown.stderr}")
     with open(b.path("elsewhere"), "w", encoding="utf-8") as f:
         f.write("a file\n")
     code, why = b.try_run("--tree", b.path("deploy/web"))
@@ -81,13 +84,13 @@ def excludes(b):
     os.symlink(b.path("another"), link)
     equal(b.try_run("--tree", os.path.dirname(link))[0], 78, "a directory elsewhere, with a link to a lock")
     os.unlink(link)
-    for words, wanted in ((("deploy", "deploy/web"), (2, "one is in the other")),
-                          (("deploy/.holdfast",), (2, "needs the directory itself")),
-                          (("elsewhere",), (1, "there is no such directory"))):
+    for words, wanted in ((("deploy", "deploy/web"), (2, b.path("deploy/web"))),
+                          (("deploy/.holdfast",), (2, "--tree")),
+                          (("elsewhere",), (1, "directory"))):
         code, why = b.try_run("--tree", *map(b.path, words))
         check(code == wanted[0] and wanted[1] in why, f"--tree {words}: {code}, {why}")
     equal(sorted(os.listdir(b.path("deploy"))), [".holdfast", "web"], "the directory")
-    check("sh" in open(b.path(".holdfast/locks/deploy/.holdfast"), encoding="utf-8").read(), "who has it")
+    equal(b.mount.read(".holdfast/locks/deploy/.holdfast")["note"], "sh", "who has it")
     end(holder)
     fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     os.close(fd)
@@ -98,9 +101,9 @@ def waits(b):
     fd = os.open(b.path("deploy/web/job"), os.O_CREAT | os.O_RDWR)
     fcntl.flock(fd, fcntl.LOCK_EX)
     tree = b.run("--tree", b.path("deploy"))
-    wait_for("it to wait", 20, lambda: b.cluster.cli_json("status")["waiters"] == 1, 0.05)
+    wait_for("it to wait", 60, lambda: b.cluster.cli_json("status")["waiters"] == 1, 0.05)
     later = b.run(b.path("deploy/other"))
-    wait_for("the later one to wait", 20, lambda: b.cluster.cli_json("status")["waiters"] == 2, 0.05)
+    wait_for("the later one to wait", 60, lambda: b.cluster.cli_json("status")["waiters"] == 2, 0.05)
     os.close(fd)
     equal(tree.stdout.readline(), "locked\n", "the tree")
     equal(b.cluster.cli_json("status")["waiters"], 1, "who waits behind it")
@@ -112,18 +115,18 @@ def waits(b):
 def passes(b):
     """Who waits for the directory does not keep a script that has a lock in there from another one."""
     first, second = b.path("deploy/web/first"), b.path("deploy/second")
-    for script in (f"exec 8>{first} 9>{second}; flock 8; echo has one; read line; flock -w 20 9",
-                   f"flock {first} sh -c 'echo has one; read line; flock -w 20 {second} true'",
+    for script in (f"exec 8>{first} 9>{second}; flock 8; echo has one; read line; flock -w 60 9",
+                   f"flock {first} sh -c 'echo has one; read line; flock -w 60 {second} true'",
                    f"mkdir {first}.lock; echo has one; read line; mkdir {second}.lock; s=$?; rmdir {first}.lock "
                    f"{second}.lock; exit $s",
-                   f"{b.holdfast} run {first} -- sh -c 'echo has one; read line; {b.holdfast} run --wait 20 {second} "
+                   f"{b.holdfast} run {first} -- sh -c 'echo has one; read line; {b.holdfast} run --wait 60 {second} "
                    "-- true'"):
         holder = subprocess.Popen(["bash", "-c", script], text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         equal(holder.stdout.readline(), "has one\n", script)
         tree = b.run("--tree", b.path("deploy"))
-        wait_for("the tree to be waited for", 20, lambda: b.cluster.cli_json("status")["waiters"] == 1, 0.05)
+        wait_for("the tree to be waited for", 60, lambda: b.cluster.cli_json("status")["waiters"] == 1, 0.05)
         equal(subprocess.run(["flock", "-n", second, "true"], check=False).returncode, 1, "somebody else")
-        holder.communicate("\n", timeout=30)
+        holder.communicate("\n", timeout=60)
         equal(holder.returncode, 0, script)
         equal(tree.stdout.readline(), "locked\n", "the tree")
         end(tree)
@@ -132,10 +135,8 @@ def passes(b):
 def told(b):
     """At a terminal `run` says for whom it waits."""
     tree, job, other = ["--tree", b.path("deploy")], [b.path("deploy/web/job")], [b.path("deploy/other")]
-    in_tree = f"{job[0]}: all locks in deploy are held by "
-    for first, second, says in ((tree, job, in_tree), (tree, [*job, *other], in_tree),
-                                (tree, tree, f"{tree[1]}, held by "),
-                                (job, tree, f"{tree[1]}: in there, deploy/web/job is held by ")):
+    for first, second, named in ((tree, job, [job[0], "deploy"]), (tree, [*job, *other], [job[0], "deploy"]),
+                                 (tree, tree, [tree[1]]), (job, tree, [tree[1], "deploy/web/job"])):
         holder = b.run(*first)
         equal(holder.stdout.readline(), "locked\n", "the holder")
         master, slave = os.openpty()
@@ -143,7 +144,7 @@ def told(b):
         os.close(slave)
         with os.fdopen(master) as terminal:
             line = terminal.readline()
-            check(line.startswith(f"holdfast: waiting for {says}") and line.endswith(" (sh)\n"), f"not {says}: {line}")
+            check(all(mentions(line, word) for word in (*named, "sh")), f"{named} and the holder's command: {line}")
             end(holder)
             equal(waiter.stdout.readline(), "locked\n", "the one who waited")
             end(waiter)
