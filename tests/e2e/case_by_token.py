@@ -55,7 +55,7 @@ def released(c, a, b):
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE)
             equal(holder.stdout.readline(), "locked\n", "the holder")
             release(name, b.token(name))  # Of lockf's two ranges, the first.
-            wait_for(f"the holder of a {kind} to hear of '{how}'", 10, lambda h=holder: h.poll() is not None)
+            wait_for(f"the holder of a {kind} to hear of '{how}'", 60, lambda h=holder: h.poll() is not None)
             equal(holder.returncode, -signal.SIGTERM, "end of the holder")
             with open(b.path(name), "w", encoding="utf-8") as theirs:
                 fcntl.flock(theirs, fcntl.LOCK_EX)
@@ -68,7 +68,7 @@ def write(mount, name, text):
 
 
 def kept(c, a):
-    tokens = [int(c.cli("acquire", "both", "--ttl", "1s", "--shared", "--owner", owner).stdout.split()[0])
+    tokens = [int(c.cli("acquire", "both", "--ttl", "9s", "--shared", "--owner", owner).stdout.split()[0])
               for owner in ("one", "two")]
     for token in tokens:
         write(a, "both", f"keep {token}")
@@ -79,7 +79,7 @@ def kept(c, a):
         return [h["expires"] for h in holds]
 
     before = max(ends())
-    wait_for("both to be renewed", 10, lambda: min(ends()) > before)
+    wait_for("both to be renewed", 60, lambda: min(ends()) > before, 0.2)
     for token in tokens:
         write(a, "both", f"release {token}")
 
@@ -88,9 +88,9 @@ def main(t):
     t.need_root()
     t.need_fuse()
     c = t.cluster(1).start()
-    a, b = (c.mount(name, options=f"ttl=20s,timeout=10s,session_ttl=20s,lost=TERM,host={name}") for name in ("a", "b"))
+    a, b = (c.mount(name, options=f"ttl=10m,timeout=60s,session_ttl=10m,lost=TERM,host={name}") for name in ("a", "b"))
     released(c, a, b)
-    equal(subprocess.run([sys.executable, "-c", BUSY, a.path("busy")], check=False, timeout=30).returncode, 0,
+    equal(subprocess.run([sys.executable, "-c", BUSY, a.path("busy")], check=False, timeout=60).returncode, 0,
           "end of who locks and unlocks")
     kept(c, a)
 

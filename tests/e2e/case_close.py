@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """What close() or the end of a process unlocks is free on another mount at once, and no sooner."""
-# seconds: 20
+# seconds: 10
 import errno
 import fcntl
 import os
@@ -9,6 +9,7 @@ import struct
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from case_run import realtime  # noqa: E402
 from cluster import check, equal, run_case  # noqa: E402
 
 ROUNDS = 150  # Of each kind.
@@ -123,7 +124,9 @@ def main(t):
     t.need_root()
     t.need_fuse()
     cluster = t.cluster(3).start()
-    a, b, c = (cluster.mount(name, options=f"host=host-{name}") for name in "abc")
+    a, b, c = (cluster.mount(name, options=f"timeout=60s,session_ttl=10m,host=host-{name}") for name in "abc")
+    # A nonblocking request waits only 200 ms for the holder's mount to report that the file was closed.
+    realtime(*(node.process.pid for node in cluster.nodes.values()), *(mount.daemon() for mount in (a, b, c)))
     for name, lock in KINDS.items():
         other = Neighbour(c, name, lock)
         by_close(a, other, name, lock)

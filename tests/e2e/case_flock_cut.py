@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """A mount that is cut off its cluster tells its holders before another mount is granted."""
-# seconds: 42
+# seconds: 32
 import fcntl
 import os
 import signal
@@ -9,12 +9,15 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+import fields  # noqa: E402
+from case_run import realtime  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from proxy import Relay  # noqa: E402
 
 EX, NB, UN = fcntl.LOCK_EX, fcntl.LOCK_NB, fcntl.LOCK_UN
 
-# Says when it was told: by ESTALE, or by a signal.  One clock for all: CLOCK_BOOTTIME.
+# Prints when the signal arrived, or when its last successful call before ESTALE began.
+# One clock for all: CLOCK_BOOTTIME.
 HOLDER = r"""
 import errno, fcntl, os, signal, sys, time
 def now(): return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
@@ -29,12 +32,15 @@ print("locked", flush=True)
 if sys.argv[3] == "sleep":
     while True:
         time.sleep(0.01)
+valid = 0
 while True:
+    began = now()
     try:
         os.fsync(fd)
     except OSError as e:
-        print(errno.errorcode[e.errno], now(), flush=True)
+        print(errno.errorcode[e.errno], valid, flush=True)
         break
+    valid = began
     time.sleep(0.001)
 for call in (lambda: os.read(fd, 1), lambda: os.write(fd, b"x"), lambda: fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)):
     try:
@@ -71,6 +77,15 @@ def is_lost(fd):
         return True
 
 
+def wait_lapsed(observer):
+    """Wait until the cluster reports that the partitioned mount's session has expired."""
+    def lapsed():
+        with open(observer.path(".holdfast/sessions"), "rb") as f:
+            return any((s["host"], s["lapsed"]) == (b"cut-off", b"yes") for s in fields.lines(f.read()))
+
+    wait_for("the session to expire", 60, lapsed, 0.1)
+
+
 class Bench:
     def __init__(self, t):
         self.relay = Relay(["cut-off", "well-off"])
@@ -83,7 +98,11 @@ class Bench:
         self.n = 0
 
     def mount(self, name, host, extra=""):
-        return self.cluster.mount(name, options=f"ttl=5s,timeout=20s,session_ttl=1s,host={host}{extra}")
+        session_ttl = "3s" if host == "cut-off" else "10m"
+        mount = self.cluster.mount(name, options=f"ttl=10m,timeout=60s,session_ttl={session_ttl},host={host}{extra}")
+        if host == "cut-off":
+            realtime(mount.daemon())
+        return mount
 
     def round(self, a, b, kind, how):
         """Cut; the margin between the telling of the holder and the other's grant, in ms."""
@@ -91,8 +110,9 @@ class Bench:
         name = f"cut{self.n}"
         holder = start(HOLDER, a.path(name), kind, how)
         equal(holder.stdout.readline(), "locked\n", "the holder")
+        realtime(holder.pid)
         waiter = start(WAITER, b.path(name))
-        wait_for("a waiter", 5, lambda: (b.read(name) or {}).get("waiters") == "1")
+        wait_for("a waiter", 60, lambda: (b.read(name) or {}).get("waiters") == "1")
         time.sleep(0.05 * (self.n % 7))
         self.relay.cut("cut-off")
         granted = int(waiter.stdout.readline())
@@ -108,15 +128,15 @@ def told_first(bench, a, b):
         margins.append((granted - int(when)) / 1e6)
         for call in ("read", "write", "flock"):
             equal(holder.stdout.readline(), "ESTALE\n", call + " of a lost handle")
-        waiter.wait(5)
+        waiter.wait(60)
         bench.relay.heal("cut-off")
         # A new session is opened by itself, and all goes on.
-        equal(subprocess.run(["flock", "-w", "15", a.path(name), "true"], check=False, timeout=20).returncode, 0,
+        equal(subprocess.run(["flock", "-w", "50", a.path(name), "true"], check=False, timeout=60).returncode, 0,
               "flock after the cluster came back")
         holder.stdin.close()
-        holder.wait(5)
-        wait_for("no lock to be left", 5, lambda: not os.listdir(b.dir))
-    print("ESTALE -> the other's grant: %s ms" % ", ".join("%.0f" % m for m in margins))
+        holder.wait(60)
+        wait_for("no lock to be left", 60, lambda: not os.listdir(b.dir))
+    print("last successful call -> the other's grant: %s ms" % ", ".join("%.0f" % m for m in margins))
     check(min(margins) > 0, f"granted before the holder was told: {margins}")
 
 
@@ -127,8 +147,8 @@ def signalled(bench, b):
     equal(what, "signal", "what the holder was told")
     print("SIGTERM -> the other's grant: %.0f ms" % ((granted - int(when)) / 1e6))
     check(granted > int(when), "granted before the holder was told")
-    holder.wait(5)
-    waiter.wait(5)
+    holder.wait(60)
+    waiter.wait(60)
     bench.relay.heal("cut-off")
     equal(a.unmount(), 0, "exit status of the mount")
 
@@ -136,19 +156,19 @@ def signalled(bench, b):
 def frozen(bench, b):
     a = bench.mount("freeze", "cut-off", ",lost=freeze")
     # Somebody wants the lock: the holder is stopped first, and killed when all is known.
-    name, holder, waiter, granted = bench.round(a, b, "flock", "sleep")
+    name, holder, waiter, _ = bench.round(a, b, "flock", "sleep")
     equal(state(holder.pid), "T", "state of the holder when the other was granted")
     bench.relay.heal("cut-off")
-    equal(holder.wait(10), -signal.SIGKILL, "end of the frozen holder")
-    check(granted > 0 and waiter.wait(5) == 0, "the waiter")
+    equal(holder.wait(60), -signal.SIGKILL, "end of the frozen holder")
+    equal(waiter.wait(60), 0, "the waiter")
     # Nobody wants it: the holder goes on with its lock.
     holder = start(HOLDER, a.path(name), "flock", "sleep")
     equal(holder.stdout.readline(), "locked\n", "the holder")
     bench.relay.cut("cut-off")
-    wait_for("the holder to be stopped", 5, lambda: state(holder.pid) == "T")
-    time.sleep(1.5)
+    wait_for("the holder to be stopped", 60, lambda: state(holder.pid) == "T")
+    wait_lapsed(b)
     bench.relay.heal("cut-off")
-    wait_for("the holder to go on", 15, lambda: state(holder.pid) != "T")
+    wait_for("the holder to go on", 60, lambda: state(holder.pid) != "T")
     time.sleep(0.3)
     fd = os.open(b.path(name), os.O_CREAT | os.O_RDWR)
     try:
@@ -159,7 +179,7 @@ def frozen(bench, b):
     holder.kill()
     fcntl.flock(fd, EX)
     os.close(fd)
-    holder.wait(5)
+    holder.wait(60)
     equal(a.unmount(), 0, "exit status of the mount")
 
 
@@ -170,10 +190,10 @@ def resumed(bench, a, b):
     fcntl.lockf(fd, EX)
     fcntl.flock(fd, UN)  # Kept for the other lock.
     bench.relay.cut("cut-off")
-    time.sleep(2.0)
+    wait_lapsed(b)
     bench.relay.heal("cut-off")
-    wait_for("the mount to work", 15, lambda: subprocess.run(["flock", "-w", "10", a.path("other"), "true"], check=False,
-                                                             timeout=20).returncode == 0)
+    wait_for("the mount to work", 60,
+             lambda: subprocess.run(["flock", "-w", "50", a.path("other"), "true"], check=False, timeout=60).returncode == 0)
     os.fsync(fd)
     other = os.open(b.path("kept"), os.O_CREAT | os.O_RDWR)
     try:
@@ -194,23 +214,23 @@ def broken_in_doubt(bench, a, b):
     fd = os.open(b.path("doubt"), os.O_CREAT | os.O_RDWR)
     fcntl.flock(fd, EX)
     waiter = start(WAITER, a.path("doubt"))
-    wait_for("a waiter", 5, lambda: b.read("doubt")["waiters"] == "1")
+    wait_for("a waiter", 60, lambda: b.read("doubt")["waiters"] == "1")
     a.process.stop()
     fcntl.flock(fd, UN)
-    wait_for("the grant", 5, lambda: (b.read("doubt") or {}).get("host") == "cut-off")
+    wait_for("the grant", 60, lambda: (b.read("doubt") or {}).get("host") == "cut-off")
     bench.cluster.cli("break", "doubt", "--token", b.token("doubt"))
     fcntl.flock(fd, EX | NB)
-    wait_for("the session to run out", 10, lambda: bench.cluster.cli_json("show", "kept")["holds"][0]["lapsed"])
+    wait_for("the session to run out", 60, lambda: bench.cluster.cli_json("show", "kept")["holds"][0]["lapsed"], 0.2)
     a.process.cont()
-    equal(subprocess.run(["flock", "-w", "15", a.path("other"), "true"], check=False, timeout=20).returncode, 0,
+    equal(subprocess.run(["flock", "-w", "50", a.path("other"), "true"], check=False, timeout=60).returncode, 0,
           "flock when the mount goes on")
     before = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
     os.close(fd)
     granted = int(waiter.stdout.readline())
     check(granted > before, "two hold one lock")
-    waiter.wait(5)
+    waiter.wait(60)
     keeper.kill()
-    keeper.wait(5)
+    keeper.wait(60)
 
 
 def broken_later(bench, a, b):
@@ -223,14 +243,14 @@ def broken_later(bench, a, b):
         return next(line for line in control(a, "status").split("\n") if line.startswith("session="))
 
     fd = a.acquire("lease")
-    os.write(fd, b"renew 60s")
+    os.write(fd, b"renew 10m")
     before = session()
     bench.relay.cut("cut-off")
-    wait_for("the session's end", 10, lambda: before + " " not in control(b, "sessions"))
+    wait_for("the session's end", 60, lambda: before + " " not in control(b, "sessions"))
     bench.relay.heal("cut-off")
-    wait_for("the next session", 15, lambda: session() not in ("session=0", before))
+    wait_for("the next session", 60, lambda: session() not in ("session=0", before))
     bench.cluster.cli("break", "lease", "--token", b.token("lease"))
-    wait_for("the holder of the lease to be told", 5, lambda: is_lost(fd))
+    wait_for("the holder of the lease to be told", 60, lambda: is_lost(fd))
     os.close(fd)
 
 
@@ -242,7 +262,7 @@ def broken(bench, a, b, kind):
         fcntl.lockf(fd, EX)
         fcntl.flock(fd, UN)
     bench.cluster.cli("break", "broken", "--token", b.read("broken")["token"])
-    wait_for("ESTALE", 5, lambda: is_lost(fd))
+    wait_for("ESTALE", 60, lambda: is_lost(fd))
     os.close(fd)
 
 

@@ -8,13 +8,15 @@ import fcntl
 import os
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import inotify  # noqa: E402
 from cluster import check, equal, expect_errno, run_case, unmount, wait_for  # noqa: E402
 
 TREE = "deploy/.holdfast"
-OPTIONS = "dirwatch,ttl=5s,timeout=3s,session_ttl=3s,host="
+OPTIONS = "dirwatch,ttl=10m,timeout=60s,session_ttl=10m,host="
+SHORT_TTL_S = 5
 
 
 def open_lock(m, name=TREE):
@@ -58,7 +60,7 @@ def leased(a, b):
     expect_errno(errno.ENOENT, lambda: os.stat(b.path("deploy/web/job")), "stat of who was refused")
     check(not is_free(b) and is_free(b, "elsewhere"), "flock")
     expect_errno(errno.EPERM, lambda: os.unlink(b.path(TREE)), "rm on another host")
-    a.kill_daemon()
+    check(a.kill_daemon(), "the mount has no daemon")
     os.write(fd, b"renew")  # ESTALE if it was lost.
     with open(b.path(TREE), "w", encoding="utf-8") as f:
         f.write(f"release {b.read(TREE)['token']}")
@@ -75,15 +77,15 @@ def locked(a, b):
     fcntl.flock(below, fcntl.LOCK_EX)
     command = ["flock", a.path(TREE), "sh", "-c", "echo locked; read line"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as first:
-        wait_for("it to wait", 20, lambda: a.cluster.cli_json("status")["waiters"] == 1)
-        a.kill_daemon()
+        wait_for("it to wait", 60, lambda: a.cluster.cli_json("status")["waiters"] == 1)
+        check(a.kill_daemon(), "the mount has no daemon")
         os.close(below)
         equal(first.stdout.readline(), "locked\n", "the tree")
-        a.kill_daemon()
+        check(a.kill_daemon(), "the mount has no daemon")
         equal(shown(a), shown(b), "what the two hosts show")
         other = open_lock(b)
         expect_errno(errno.EAGAIN, lambda: fcntl.flock(other, fcntl.LOCK_SH | fcntl.LOCK_NB), "flock -s -n")
-        first.communicate("\n", timeout=20)
+        first.communicate("\n", timeout=60)
     fcntl.flock(other, fcntl.LOCK_SH)
     shared = open_lock(a)
     fcntl.flock(shared, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -93,16 +95,24 @@ def locked(a, b):
     check(is_free(b) and is_free(a), "free as soon as it is closed")
 
 
-def ends(a, b):
+def ends(b):
     """With the mount of its holder, at the latest."""
     os.mkdir(b.path("other"))
+    began = time.monotonic()  # Before the session is opened, so both TTLs count from a later time.
+    a = b.cluster.mount("three", options=f"ttl={SHORT_TTL_S}s,session_ttl={SHORT_TTL_S}s,timeout=60s,host=three")
     fd = open_lock(a)
     fcntl.flock(fd, fcntl.LOCK_EX)
     a.acquire("other/.holdfast")
     a.kill()
-    check(not is_free(b) and not is_free(b, "other/job"), "just after its end")
-    wait_for("both to end", 20, lambda: is_free(b) and is_free(b, "other/job"), 0.2)
+
+    def expired():
+        free = [is_free(b), is_free(b, "other/job")]
+        check(not any(free) or time.monotonic() - began >= SHORT_TTL_S, f"free before the TTL: {free}")
+        return all(free)
+
+    wait_for("both to end", 60, expired, 0.2)
     unmount(a.dir, lazily=True)
+    a.options = OPTIONS + "three"
     a.start()
     os.close(a.acquire(TREE))
     check(not is_free(b), "after it was mounted again")
@@ -113,11 +123,11 @@ def main(t):
     t.need_fuse()
     cluster = t.cluster(1).start()
     a, b = (cluster.mount(name, options=OPTIONS + name) for name in ("one", "two"))
-    wait_for("the level of tree locks", 20, lambda: cluster.cli_json("status")["level"] >= 3, 0.1)
+    wait_for("the level of tree locks", 60, lambda: cluster.cli_json("status")["level"] >= 3, 0.1)
     os.makedirs(a.path("deploy/web"))
     leased(a, b)
     locked(a, b)
-    ends(a, b)
+    ends(b)
 
 
 run_case(main)
