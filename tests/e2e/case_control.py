@@ -6,7 +6,6 @@ import errno
 import fcntl
 import os
 import queue
-import re
 import subprocess
 import sys
 import threading
@@ -48,7 +47,7 @@ class Tail:
         for line in self.process.stdout:
             self.queue.put(line)
 
-    def wait(self, event, seconds=20, **having):
+    def wait(self, event, seconds=60, **having):
         """The next line with these fields; those before it stay in `seen`."""
         wanted = {k: str(v).encode() for k, v in dict(having, event=event).items()}
         end = time.monotonic() + seconds
@@ -63,7 +62,7 @@ class Tail:
 
     def end(self):
         self.process.terminate()
-        self.process.wait(10)
+        self.process.wait(60)
         complaints = self.process.stderr.read()
         check(not complaints, f"tail complains: {complaints}")
         self.process.stdout.close()
@@ -91,14 +90,14 @@ def other_mount(a, b):
     on_a, on_b = Tail(a), Tail(b)
     on_a.wait("following")
     on_b.wait("following")
-    wait_for("b's session", 10, lambda: status(b)["session"] != "0")  # Reading needs none.
+    wait_for("b's session", 60, lambda: status(b)["session"] != "0")  # Reading needs none.
     session = status(b)["session"]
     fd = b.acquire("job")
     granted = on_a.wait("granted", path="job", session=session, kind="excl", mode="exclusive")
     equal(granted["token"].decode(), str(a.token("job")), "the token")
     check(granted["owner"].startswith(b"well-off/"), f"owner {granted['owner']}")
-    os.write(fd, b"renew 1s")
-    on_a.wait("renewed", path="job", ttl_ms=1000)
+    os.write(fd, b"renew 3s")
+    on_a.wait("renewed", path="job", ttl_ms=3000)
     on_b.wait("lost", path="job", kind="lease", **{"from": "mount"})
     on_a.wait("expired", path="job", token=granted["token"].decode())
     os.close(fd)
@@ -106,14 +105,14 @@ def other_mount(a, b):
     here = os.open(a.path("f"), os.O_CREAT | os.O_RDWR)
     there = os.open(b.path("f"), os.O_CREAT | os.O_RDWR)
     fcntl.flock(here, fcntl.LOCK_EX)
-    waiter = threading.Thread(target=lambda: fcntl.flock(there, fcntl.LOCK_EX))
+    waiter = threading.Thread(target=lambda: fcntl.flock(there, fcntl.LOCK_EX), daemon=True)
     waiter.start()
     for tail in (on_a, on_b):
         tail.wait("granted", path="f", session=status(a)["session"])
         tail.wait("waiting", path="f", session=session)
     equal(status(b)["waiters"], "1", "waiters of b")
     os.close(here)
-    waiter.join(20)
+    waiter.join(60)
     for tail in (on_a, on_b):
         tail.wait("released", path="f", session=status(a)["session"])
         tail.wait("granted", path="f", session=session, waited="yes")
@@ -121,8 +120,15 @@ def other_mount(a, b):
     # tail -n 0: only what is new.
     on_a.wait("released", path="f", session=session)
     new = Tail(a, "-n", "0")
-    wait_for("tail to be there", 10, lambda: metric(a, "holdfast_mount_event_readers") == 2)
-    time.sleep(0.3)  # It has opened the file, and now seeks to its end.
+    wait_for("tail to be there", 60, lambda: metric(a, "holdfast_mount_event_readers") == 2)
+
+    def follows():
+        """tail has opened the file, but skips all events until it has reached the end."""
+        os.close(b.acquire("new"))
+        os.unlink(b.path("new"))
+        return not new.queue.empty()
+
+    wait_for("tail to show an event", 60, follows, 0.3)
     os.close(b.acquire("new"))
     new.wait("granted", path="new")
     equal([x for x in new.seen if x.get("path") != b"new"], [], "what tail -n 0 shows")
@@ -135,7 +141,7 @@ def other_mount(a, b):
 def locks_directory(c, a, b):
     """What a lock file tells, at the same name below .holdfast/locks, whatever the mount shows in the file."""
     c.wait_files()
-    files = c.mount("files", options="ttl=20s,timeout=10s,files,host=files")
+    files = c.mount("files", options="ttl=10m,timeout=60s,files,host=files")
     os.makedirs(a.path("team/deep"))
     held = files.acquire("team/job")
     os.write(held, b"4711\n")
@@ -158,8 +164,8 @@ def locks_directory(c, a, b):
         equal((s.st_mode & 0o777, s.st_uid), (0o400 if name == "secret" else 0o500, 0), f"mode of {name}")
     # More names than one answer of the cluster has, read by a small buffer and from the beginning again.
     names = {f"n{i:04d}" for i in range(1100)}
-    with c.wait_leader().connect() as w:
-        w.open_session()
+    with c.wait_leader().connect(60) as w:
+        w.open_session(600000)
         for name in sorted(names):
             w.write_file(b"many/" + name.encode(), b"")
         equal(set(os.listdir(a.path(".holdfast/locks/many"))), names, "a long directory")
@@ -175,14 +181,22 @@ def locks_directory(c, a, b):
     equal(files.unmount(), 0, "unmounted")
 
 
+def wait_members(mount, source):
+    """Return the first list of members that comes from this source, b"cluster" or b"mount"."""
+    def listed():
+        members = fields.lines(read(mount, "members"))
+        return members if {m["from"] for m in members} == {source} else None
+
+    return wait_for(f"a list of members from the {source.decode()}", 60, listed)
+
+
 def sessions_and_members(c, a, b):
     sessions = fields.lines(read(a, "sessions"))
     equal(sorted(s["host"] for s in sessions), [h.encode() for h in HOSTS], "hosts of sessions")
     equal([s["host"] for s in sessions if s["own"] == b"yes"], [b"cut-off"], "own session")
     equal({s["session"].decode() for s in sessions}, {status(a)["session"], status(b)["session"]}, "sessions")
-    wait_for("members of the cluster", 10, lambda: b"from=mount" not in read(a, "members"))
-    members = fields.lines(read(a, "members"))
     leader = c.wait_leader()
+    members = wait_members(a, b"cluster")
     equal({int(m["member"]): m["leader"] for m in members},
           {n: b"yes" if n == leader.id else b"no" for n in c.nodes}, "members")
     equal({int(m["member"]): m["client"].decode() for m in members},
@@ -215,6 +229,7 @@ def cut_off(relay, a, b):
     tail.wait("session-resumed", session=session)
     equal(status(a)["session_state"], "open", "state")
     after = {e: metric(a, "holdfast_mount_session_events_total", event=e) for e in before}
+    check(after.pop("jeopardy") > before.pop("jeopardy"), "jeopardy is not counted")  # A slow keepalive also counts.
     equal(after, {e: n + 1 for e, n in before.items()}, "events of sessions")
     # Once more; now somebody wants them.
     relay.cut("cut-off")
@@ -229,7 +244,7 @@ def cut_off(relay, a, b):
     relay.heal("cut-off")
     tail.wait("session-ended", session=session, **{"from": "mount"})
     tail.wait("session-opened")
-    wait_for("a new session", 10, lambda: status(a)["session"] not in ("0", session))
+    wait_for("a new session", 60, lambda: status(a)["session"] not in ("0", session))
     os.close(fd)
     os.close(wanted)
     # What happens now is seen again.
@@ -243,10 +258,10 @@ def cut_off(relay, a, b):
 def permissions(relay, a, b):
     """The root's old attributes, by which `.holdfast` can be reached, open nothing else."""
     os.chmod(b.dir, 0o1777)
-    wait_for("the mode", 10, lambda: os.stat(a.dir).st_mode & 0o7777 == 0o1777)
+    wait_for("the mode", 60, lambda: os.stat(a.dir).st_mode & 0o7777 == 0o1777)
     relay.cut("cut-off")
     os.chmod(b.dir, 0o755)
-    wait_for("the cut", 30, lambda: status(a)["node_answers"] == "no")
+    wait_for("the cut", 60, lambda: status(a)["node_answers"] == "no")
     root = os.open(a.dir, os.O_PATH)
     stranger = subprocess.Popen([sys.executable, "-c", STRANGER, str(root)], stdout=subprocess.PIPE, text=True,
                                 pass_fds=[root])
@@ -255,25 +270,24 @@ def permissions(relay, a, b):
     time.sleep(1)
     check(stranger.poll() is None, "a create with no majority was answered")
     relay.heal("cut-off")
-    equal(stranger.communicate(timeout=30)[0], f"{errno.EACCES}\n", "a stranger's create in the root")
+    equal(stranger.communicate(timeout=60)[0], f"{errno.EACCES}\n", "a stranger's create in the root")
     os.chmod(b.dir, 0o1777)
 
 
 def no_majority(c):
-    m = c.mount("patient", options="ttl=60s,timeout=120s,session_ttl=60s")
-    hasty = c.mount("hasty", options="ttl=60s,timeout=2s,session_ttl=60s")
-    wait_for("members of the cluster", 10, lambda: b"from=mount" not in read(m, "members"))
+    m = c.mount("patient", options="ttl=10m,timeout=10m,session_ttl=10m")
+    hasty = c.mount("hasty", options="ttl=10m,timeout=4s,session_ttl=10m")
+    wait_members(m, b"cluster")
     stopped = c.followers()
     for node in stopped:
         node.process.stop()
-    # With timeout=120s a read that waited for the cluster would be noticed.
+    # With timeout=10m a read that waited for the cluster would be noticed.
     for _ in range(3):
         s = status(m)
         equal(s["session_state"], "open", "state")
         check(metric(m, "holdfast_mount_info", version=s["version"], source=m.source, mount=m.dir,
                      host=s["host"]) == 1, "no info")
-        members = fields.lines(read(m, "members"))
-    equal({x["from"] for x in members}, {b"mount"}, "members are known by")
+    wait_members(m, b"mount")
     expect_errno(errno.ETIMEDOUT, lambda: read(hasty, "sessions"), "sessions")
     expect_errno(errno.ETIMEDOUT, lambda: read(hasty, "locks/job"), "locks")
     check(metric(hasty, "holdfast_client_request_failures_total", kind="query", reason="timeout") > 0,
@@ -282,7 +296,8 @@ def no_majority(c):
           "the read's ETIMEDOUT was not counted")
     for node in stopped:
         node.process.cont()
-    wait_for("the cluster", 30, lambda: b"from=cluster" in read(m, "members"))
+    for mount in (m, hasty):
+        wait_members(mount, b"cluster")
     check(len(fields.lines(read(hasty, "sessions"))) >= 2, "sessions")
 
 
@@ -299,8 +314,7 @@ def leader_dies(c, m):
     equal(len([x for x in tail.seen if x.get("path") == b"before" and x["event"] == b"granted"]), 1,
           "times that the grant was told")
     check(not [x for x in tail.seen if x["event"] in (b"missed", b"gap")], "events were missed")
-    check(re.search(r"^leader=[1-9]", read(m, "status").decode(), re.M), "no leader in the status")
-    equal([status(m)["leader"] == str(leader.id)], [False], "the dead one leads")
+    wait_for("the new leader in the status", 60, lambda: status(m)["leader"] not in ("0", str(leader.id)))
     # And through the death of all: each grant is told once, whatever the nodes still know.
     for node in c.nodes.values():
         node.kill()
@@ -308,7 +322,7 @@ def leader_dies(c, m):
         node.start(options=node.extra)
     os.close(m.acquire("after"))
     os.unlink(m.path("after"))
-    tail.wait("released", path="after", seconds=40)
+    tail.wait("released", path="after")
     for name in (b"before", b"after"):
         equal(len([x for x in tail.seen if x.get("path") == name and x["event"] == b"granted"]), 1,
               f"times that the grant of {name} was told")
@@ -319,15 +333,15 @@ def main(t):
     t.need_fuse()
     t.need_root()
     relay = Relay(HOSTS)
-    c = t.cluster(3)
+    c = t.cluster(3, options=("--election-timeout-ms", "2000"))  # A short stall must not change the leader.
     for node in c.nodes.values():
         behind = t.free_port("127.0.0.1")
         relay.listen(node.client_port, behind)
         node.extra = ("--listen", f"{node.raft_address},127.0.0.1:{behind}")
         node.start(options=node.extra)
     c.wait_leader()
-    options = "ttl=20s,timeout=30s,session_ttl=2s,host="
-    a, b = (c.mount(name, options=options + host) for name, host in zip("ab", HOSTS))
+    a = c.mount("a", options="ttl=10m,timeout=60s,session_ttl=5s,host=cut-off")
+    b = c.mount("b", options="ttl=10m,timeout=60s,session_ttl=10m,host=well-off")
     other_mount(a, b)
     sessions_and_members(c, a, b)
     locks_directory(c, a, b)

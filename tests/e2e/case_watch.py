@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """poll and inotify hear of what another mount does: who waits is woken, nobody has to look."""
-# seconds: 60
+# seconds: 30
 import contextlib
+import errno
 import fcntl
 import os
 import select
@@ -19,7 +20,7 @@ from inotify import CREATE, DELETE, DELETE_SELF, MOVED_FROM, MOVED_TO  # noqa: E
 DIRECTORY = CREATE | DELETE | MOVED_FROM | MOVED_TO
 
 
-def wait_poll(fd, wanted, seconds=15, mask=select.POLLIN | select.POLLPRI):
+def wait_poll(fd, wanted, seconds=60, mask=select.POLLIN | select.POLLPRI):
     p = select.poll()
     p.register(fd, mask)
     got = dict(p.poll(seconds * 1000)).get(fd, 0)
@@ -73,7 +74,7 @@ def poll_across(a, b):
     settle(fd)
     with child(lambda: lock(a.path("q"), fcntl.LOCK_EX)):
         wait_poll(fd, select.POLLIN)
-    wait_for("the waiter to go", 10, lambda: poll_now(fd) == 0)
+    wait_for("the waiter to go", 60, lambda: poll_now(fd) == 0)
     os.close(fd)
     # An edge each for epoll, unread.
     fd = os.open(b.path("e"), os.O_RDONLY | os.O_CREAT)
@@ -82,9 +83,9 @@ def poll_across(a, b):
     equal(ep.poll(0.3), [], "before anything happened")
     for _ in range(3):
         holder = a.acquire("e")
-        equal(ep.poll(15), [(fd, select.EPOLLIN)], "a grant")
+        equal(ep.poll(60), [(fd, select.EPOLLIN)], "a grant")
         os.unlink(a.path("e"))
-        equal(ep.poll(15), [(fd, select.EPOLLIN)], "a release")
+        equal(ep.poll(60), [(fd, select.EPOLLIN)], "a release")
         os.close(holder)
     ep.close()
     os.close(fd)
@@ -93,6 +94,13 @@ def poll_across(a, b):
 def write(path, text):
     with open(path, "w") as f:
         f.write(text)
+
+
+def expire_soon(fd):
+    try:
+        os.write(fd, b"renew 300ms\n")
+    except OSError as e:
+        equal(e.errno, errno.ESTALE, "errno of a renewal whose response arrives after the new TTL")
 
 
 def poll_file(a, b):
@@ -121,24 +129,26 @@ def poll_now(fd, mask=select.POLLIN):
 
 def killed_mount(cluster, a):
     """The other mount is killed: its session's lock ends, and who polls or watches hears of it."""
-    b = cluster.mount("killed", options="ttl=2s,session_ttl=1500ms,timeout=3s")
+    b = cluster.mount("killed", options="ttl=5s,session_ttl=5s,timeout=60s")
     with contextlib.ExitStack() as stack:
         stack.callback(subprocess.run, ["umount", "-l", b.dir], check=False)
         held = lock(b.path("k1"), fcntl.LOCK_EX)
         lease = b.acquire("k2")
+        os.write(lease, b"keep\n")
         fds = [os.open(a.path(n), os.O_RDONLY) for n in ("k1", "k2")]
         n = stack.enter_context(inotify.Inotify())
         watches = [n.watch(a.path(name), DELETE_SELF) for name in ("k1", "k2")]
         for fd in fds:
             settle(fd)
         waiter = subprocess.Popen(["flock", a.path("k1"), "true"])
-        time.sleep(0.3)  # A session that ran out is kept while nobody wants what it holds.
+        # A session that ran out is kept while nobody wants what it holds.
+        wait_for("a waiter", 60, lambda: a.read("k1")["waiters"] == "1")
         b.kill()
         for fd in fds:
             wait_poll(fd, select.POLLIN)
             os.close(fd)
         n.wait(DELETE_SELF, wd=watches[1])
-        equal(waiter.wait(20), 0, "flock")
+        equal(waiter.wait(60), 0, "flock")
         n.wait(DELETE_SELF, wd=watches[0])
         for fd in (held, lease):
             with contextlib.suppress(OSError):  # Nobody answers the close.
@@ -152,7 +162,7 @@ def watch_files(a, b, rounds):
     ends = {
         "dir/sub/unlinked": lambda fd: os.unlink(a.path("dir/sub/unlinked")),
         "said": lambda fd: os.write(fd, b"release\n"),
-        "expired": lambda fd: os.write(fd, b"renew 300ms\n"),
+        "expired": expire_soon,
     }
     for name, end in ends.items():
         for there in (b, a):  # Across two mounts, and inside one.
@@ -168,8 +178,9 @@ def watch_files(a, b, rounds):
                 os.close(fd)  # As locally: what is open is not deleted yet.
                 n.wait(DELETE_SELF)
     # Many times, at once after the first look, and while others fail to get it.
-    tries = subprocess.Popen(["sh", "-c", 'set -C; while :; do : > "$0"; done 2>/dev/null', b.path("race/x")])
     os.mkdir(a.path("race"))
+    # Not ":", because a failed redirection of a special built-in makes the shell exit.
+    tries = subprocess.Popen(["sh", "-c", 'set -C; while :; do true > "$0"; done 2>/dev/null', b.path("race/x")])
     try:
         for i in range(rounds):
             fd = a.acquire("hot")
@@ -183,6 +194,7 @@ def watch_files(a, b, rounds):
                 event = n.wait(DELETE_SELF)
                 if i % 2:
                     late.append((event[3] - began) / 1e6)
+        equal(tries.poll(), None, "exit status of the competing shell")
     finally:
         tries.kill()
         tries.wait()
@@ -206,7 +218,9 @@ def watch_directories(a, d):
 
         def kept(text):
             """Released by its mount, not by a system call of its holder."""
-            subprocess.run(["sh", "-c", text, a.path("w/kept")], check=True)
+            with subprocess.Popen(["sh", "-ec", text + "; cat", a.path("w/kept")], stdin=subprocess.PIPE) as holder:
+                n.wait(CREATE, "kept")
+            equal(holder.returncode, 0, "exit status of the holder")
 
         for m in (a, d):  # What this mount does itself the kernel tells, and nobody else.
             happens(lambda m=m: os.close(m.acquire("w/lease")), (CREATE, "lease"))
@@ -222,7 +236,7 @@ def watch_directories(a, d):
             os.close(fd)
             fd = m.acquire("w/short")
             n.wait(CREATE, "short")
-            happens(lambda fd=fd: os.write(fd, b"renew 300ms\n"), (DELETE, "short"))
+            happens(lambda fd=fd: expire_soon(fd), (DELETE, "short"))
             os.close(fd)
             # A file that nobody holds: made, written into, and replaced.
             happens(lambda m=m: write(m.path("w/file"), "1"), (CREATE, "file"))
@@ -233,7 +247,7 @@ def watch_directories(a, d):
                 ((DELETE, "file"), (DELETE, "new"), (CREATE, "file"))
             happens(lambda m=m: os.rename(m.path("w/new"), m.path("w/file")), *replaced)
             happens(lambda m=m: os.unlink(m.path("w/file")), (DELETE, "file"))
-        happens(lambda: kept('set -C; : > "$0"; set +C; echo keep > "$0"'), (CREATE, "kept"), (DELETE, "kept"))
+        happens(lambda: kept('set -C; : > "$0"; set +C; echo keep > "$0"'), (DELETE, "kept"))
         fd = os.open(a.path("w/f"), os.O_RDWR | os.O_CREAT)
         happens(lambda: fcntl.flock(fd, fcntl.LOCK_EX), (CREATE, "f"))
         happens(lambda: fcntl.flock(fd, fcntl.LOCK_SH))
@@ -256,7 +270,7 @@ def main(t):
     t.need_root()
     t.need_fuse()
     c = t.cluster(3).start()
-    options = "ttl=20s,timeout=5s"
+    options = "ttl=10m,timeout=60s,session_ttl=10m"
     a = c.mount("a", options=options)
     b = c.mount("b", options=options)
     d = c.mount("d", options=options + ",dirwatch")

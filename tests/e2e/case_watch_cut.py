@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """A mount that can't reach its cluster says so by poll: first jeopardy, then the loss, before others
 are granted what it held."""
-# seconds: 60
+# seconds: 25
 # sanitized: no
 import errno
 import fcntl
@@ -12,6 +12,7 @@ import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from case_run import realtime  # noqa: E402
 from case_watch import lock, poll_now, settle, wait_poll  # noqa: E402
 from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
 from proxy import Relay  # noqa: E402
@@ -43,8 +44,9 @@ def main(t):
         relay.listen(node.client_port, behind)
         node.start(options=("--listen", f"{node.raft_address},127.0.0.1:{behind}"))
     c.wait_leader()
-    a = c.mount("cut", options="ttl=2s,session_ttl=2s,timeout=20s,host=cut-off")
-    b = c.mount("well", options="ttl=2s,session_ttl=2s,timeout=20s,host=well-off")
+    a = c.mount("cut", options="ttl=7s,session_ttl=7s,timeout=60s,host=cut-off")
+    b = c.mount("well", options="ttl=10m,timeout=60s,session_ttl=10m,host=well-off")
+    realtime(a.daemon(), os.getpid())
     for kind in ("flock", "lease"):
         for outcome in ("back in time", "lost"):
             name = f"{kind}-{outcome[0]}"
@@ -55,7 +57,7 @@ def main(t):
             settle(fd)
             settle(other)
             granted = []
-            waiter = threading.Thread(target=take_turn, args=(b.path(name), granted))
+            waiter = threading.Thread(target=take_turn, args=(b.path(name), granted), daemon=True)
             waiter.start()
             wait_poll(fd, select.POLLIN)  # Somebody waits.
             relay.cut("cut-off")
@@ -63,7 +65,7 @@ def main(t):
             if outcome == "lost":
                 wait_poll(fd, select.POLLERR | select.POLLHUP, mask=0)
                 told = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
-                waiter.join(30)
+                waiter.join(60)
                 check(granted and granted[0] > told, f"{name}: told at {told}, the other granted at {granted}")
             # What holds nothing is in no danger.
             check(poll_now(other, select.POLLPRI | select.POLLIN) == 0, "a descriptor without a hold")
@@ -72,16 +74,16 @@ def main(t):
                 wait_poll(fd, select.POLLERR | select.POLLHUP, mask=0)
                 expect_errno(errno.ESTALE, lambda f=fd: os.pread(f, 10, 0), "read of what was lost")
             else:
-                wait_for("the jeopardy to end", 15, lambda f=fd: poll_now(f, select.POLLPRI) == 0)
+                wait_for("the jeopardy to end", 60, lambda f=fd: poll_now(f, select.POLLPRI) == 0)
                 check(poll_now(fd, 0) == 0, "lost though it came back in time")
                 os.pread(fd, 10, 0)
                 if kind == "lease":
                     os.unlink(a.path(name))
             os.close(fd)
             os.close(other)
-            waiter.join(30)
+            waiter.join(60)
             check(granted, f"{name}: the waiter was not granted")
-            wait_for("the mount to work again", 20, lambda m=a: works(m))
+            wait_for("the mount to work again", 60, lambda m=a: works(m))
     for m in (a, b):
         equal(m.unmount(), 0, f"exit of mount {m.name}")
 

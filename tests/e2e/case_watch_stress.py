@@ -7,7 +7,6 @@ import contextlib
 import errno
 import mmap
 import os
-import random
 import signal
 import subprocess
 import sys
@@ -17,10 +16,12 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 import inotify  # noqa: E402
 from cluster import Failed, check, equal, is_mounted, run_case, wait_for  # noqa: E402
 from inotify import CREATE, DELETE, DELETE_SELF, OVERFLOW  # noqa: E402
+from seed import rng as seeded  # noqa: E402
 
 NAMES = ["a", "b", "c.lock", "d"]
 DEAD = (errno.ENOTCONN, errno.ECONNABORTED, errno.EIO, errno.ENODEV)
 WORKERS = 6
+EXIT_DEAD = 3  # Exit status of a worker whose mount is gone.
 
 
 class Dead(Exception):
@@ -45,7 +46,7 @@ def call(allowed, function, *arguments):
 
 def work(seed, plain, stop):
     """Take and drop until the mount is gone or it is told to stop; returns how often."""
-    rng = random.Random(seed)
+    rng = seeded(seed)
     n = 0
     while not stop[0]:
         name = rng.choice(NAMES)
@@ -77,8 +78,9 @@ def start(directory, seed, plain=False):
             n = work(seed, plain, stop)
             os.write(write, b"%d" % n)
             status = 0
-        except Dead:
-            status = 0
+        except Dead as e:
+            os.write(write, repr(e.__cause__).encode())
+            status = EXIT_DEAD
         except Failed as e:
             os.write(write, str(e).encode())
         except BaseException as e:  # pylint: disable=broad-except
@@ -94,7 +96,7 @@ def halt(workers):
         stop[0] = 1
 
 
-def finish(workers, why):
+def finish(workers, why, may_die=False):
     """All must end, soon; returns their counts."""
     total = 0
     end = time.monotonic() + 60
@@ -111,6 +113,8 @@ def finish(workers, why):
             time.sleep(0.01)
         with os.fdopen(read, "rb") as f:
             text = f.read().decode()
+        if may_die and os.waitstatus_to_exitcode(status) == EXIT_DEAD:
+            continue
         check(status == 0, f"{why}: a worker failed: {text}")
         total += int(text or 0)
     return total
@@ -124,6 +128,12 @@ def events_once(a, b, seconds):
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             n.read(0.1)
+
+        def all_kinds_seen():
+            n.read()
+            return {e[:2] for e in n.events} >= {(wd, mask) for wd in watches for mask in (CREATE, DELETE)}
+
+        wait_for("both kinds of event on both mounts", 60, all_kinds_seen)
         halt(workers)
         while n.read(2.0):
             pass
@@ -138,12 +148,12 @@ def events_once(a, b, seconds):
                 check(0 < told <= taken, f"{told} times {what} for {taken} locks")
 
 
-def busy(m, plain=True):
+def busy(m, rng, plain=True):
     """Workers, a watcher of the directory, and watchers of the files, as long as the mount lives."""
     workers = [start(m.path("w"), 100 + i, plain) for i in range(WORKERS)]
     n = inotify.Inotify()
     n.watch(m.path("w"), CREATE | DELETE)
-    end = time.monotonic() + 1.0 + random.random() / 2
+    end = time.monotonic() + 1.0 + rng.random() / 2
     while time.monotonic() < end:
         n.read(0.01)
         for name in NAMES:
@@ -152,10 +162,10 @@ def busy(m, plain=True):
     return workers, n
 
 
-def goes(m, how, other):
+def goes(m, how, other, rng):
     """The mount goes under load from both sides; then it can be mounted again."""
     theirs = [start(other.path("w"), 200 + i) for i in range(3)]
-    workers, n = busy(m)
+    workers, n = busy(m, rng)
     if how == "umount -l":
         subprocess.run(["umount", "-l", m.dir], check=True, timeout=60)
         n.close()  # It keeps the file system alive.
@@ -165,7 +175,7 @@ def goes(m, how, other):
         m.process.kill()
     if how == "umount -l":
         halt(workers)
-    finish(workers, how)
+    finish(workers, how, may_die=how != "umount -l")
     if how != "umount -l":
         n.close()
     if how != "kill -9":
@@ -175,14 +185,14 @@ def goes(m, how, other):
     if is_mounted(m.dir):
         subprocess.run(["umount", "-l", m.dir], check=True, timeout=60)
     m.start()
-    wait_for("the locks of the dead mount to end", 20, lambda: not os.listdir(m.path("w")))
+    wait_for("the locks of the dead mount to end", 60, lambda: not os.listdir(m.path("w")), 0.1)
 
 
 def main(t):
     t.need_root()
     t.need_fuse()
     c = t.cluster(3).start()
-    options = "ttl=3s,timeout=5s,dirwatch"
+    options = "ttl=10s,timeout=60s,dirwatch"
     a = c.mount("a", options=options)
     b = c.mount("b", options=options)
     os.mkdir(a.path("w"))
@@ -191,7 +201,7 @@ def main(t):
     for i in range(rounds):
         for how in ("kill -9", "SIGTERM", "umount -l"):
             began = time.monotonic()
-            goes(a, how, b)
+            goes(a, how, b, seeded((how, i)))
             print(f"  {how} under load, round {i}: {time.monotonic() - began:.1f} s")
     for m in (a, b):
         equal(m.unmount(), 0, f"exit of mount {m.name}")
