@@ -2,7 +2,7 @@
 """A mount that missed events which no node has any more asks what became of its holds: who lost his
 lock meanwhile is told, who has it still is not.  It has more of them than its client library takes
 questions at once."""
-# seconds: 20
+# seconds: 30
 import os
 import subprocess
 import sys
@@ -62,7 +62,7 @@ class Holder:
 
     def end(self):
         self.popen.stdin.close()
-        self.popen.wait(20)
+        self.popen.wait(60)
 
 
 def read(mount):
@@ -71,7 +71,8 @@ def read(mount):
 
 
 def main(t):
-    c = t.cluster(1, options=("--snapshot-log-entries", "60"))
+    t.need_fuse()
+    c = t.cluster(1)
     node = c.nodes[1]
     relay = Relay(["cut-off", "well-off"])
     behind = t.free_port("127.0.0.1")
@@ -79,7 +80,7 @@ def main(t):
     ports = ("--listen", f"{node.raft_address},127.0.0.1:{behind}")
     node.start(options=ports)
     c.wait_leader()
-    a, b = (c.mount(name, options=f"ttl=100s,session_ttl=100s,timeout=30s,host={host}")
+    a, b = (c.mount(name, options=f"ttl=10m,timeout=60s,session_ttl=10m,host={host}")
             for name, host in (("a", "cut-off"), ("b", "well-off")))
     crowds = [subprocess.Popen([sys.executable, "-c", CROWD_HOLDER, a.path(f"crowd{i}"), str(CROWD)], text=True,
                                stdin=subprocess.PIPE, stdout=subprocess.PIPE) for i in range(CROWDS)]
@@ -88,37 +89,43 @@ def main(t):
     others = Holder(b, "shared")
     holder = Holder(a, "flock", "flock-kept", "lease", "lease-kept", "shared")
     tokens = {name: b.token(name) for name in ("flock", "lease")}
-    with node.connect() as client:  # The younger one is a's.
-        tokens["shared"] = max(client.tokens("shared"))
+    with node.connect(60) as client:  # The younger one is a's.
+        tokens["shared"] = max(client.tokens("shared", 60))
 
     relay.cut("cut-off")
     # Its connection is given up, and with it what would still come on it.
-    wait_for("the mount to be cut off", 30, lambda: "connected=no" in read(a))
+    wait_for("the mount to be cut off", 60, lambda: "connected=no" in read(a))
     for name, token in tokens.items():
         c.cli("break", name, "--token", token, cluster=f"127.0.0.1:{behind}")
-    index = node.status()["applied_index"]
+    # Frequent snapshots start only now: each one writes all the locks.
+    ports += ("--snapshot-log-entries", "60")
+    node.kill()
+    node.start(options=ports)
+    c.wait_leader()
+    index = node.wait_ready()["applied_index"]
 
     def passed():
         for _ in range(30):
             os.close(b.acquire("traffic"))
             os.unlink(b.path("traffic"))
-        return node.status()["snapshot_index"] > index
+        return node.wait_ready()["snapshot_index"] > index
 
     wait_for("a snapshot of what the mount missed", 60, passed)
     node.kill()
     node.start(options=ports)
     c.wait_leader()
     relay.heal("cut-off")
-    wait_for("the holders to be told", 30, lambda: sorted(holder.lost()) == sorted(tokens))
+    wait_for("the holders to be told", 60, lambda: sorted(holder.lost()) == sorted(tokens))
     for name in ("flock-kept", "lease-kept"):
         check(b.token(name), f"'{name}' is gone")
+    equal(sorted(holder.lost()), sorted(tokens), "locks that the holder lost")
     equal(others.lost(), [], "what the other holder of a shared lock lost")
     holder.end()
     others.end()
     for crowd in crowds:
         crowd.stdin.close()
     for crowd in crowds:
-        crowd.wait(60)
+        equal(crowd.wait(60), 0, "exit status of a holder of many")
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """No thundering herd: a release wakes one waiter and costs the cluster one command and one grant,
 however many wait; and a mount that follows nothing costs it no events but those of its own session."""
-# seconds: 40
+# seconds: 30
 # sanitized: no
 import fcntl
 import os
@@ -15,6 +15,8 @@ import inotify  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 
 HANDOFFS = 1000
+# The counters are those of one leader, so a stall of the machine must not cause an election.
+STABLE_LEADER = ("--election-timeout-ms", "3000")
 EX, UN = fcntl.LOCK_EX, fcntl.LOCK_UN
 
 
@@ -54,7 +56,7 @@ class Waiters:
 
 def numbers(cluster):
     """Of the node that leads: status and metrics."""
-    s = wait_for("the leader's status", 10, lambda: cluster.wait_leader().status())
+    s = wait_for("the leader's status", 60, lambda: cluster.wait_leader().status())
     return dict(s["metrics"], waiters=s["waiters"], entries=s["entries"], commands=s["commands"])
 
 
@@ -64,7 +66,7 @@ def handoffs(cluster, mounts, n, rounds):
     fd = os.open(mounts[0].path(name), os.O_RDWR | os.O_CREAT)
     fcntl.flock(fd, EX)
     waiters = Waiters(mounts, name, n, rounds)
-    wait_for(f"{n} to wait", 60, lambda: numbers(cluster)["waiters"] == n)
+    wait_for(f"{n} to wait", 60, lambda: numbers(cluster)["waiters"] == n, 0.1)
     before = numbers(cluster)
     began = time.monotonic()
     os.close(fd)
@@ -123,12 +125,15 @@ def costs_nothing(cluster, a, b):
         fd = os.open(b.path("n"), os.O_RDWR | os.O_CREAT)
         poll = select.poll()
         poll.register(fd, select.POLLIN)
-        poll.poll(300)
+        equal(poll.poll(300), [], "poll of a free lock")
+        os.close(a.acquire("n"))
+        equal(poll.poll(60000), [(fd, select.POLLIN)], "poll after a grant")  # The mount now follows the path.
+        os.unlink(a.path("n"))
         followed = cost()
         check(followed >= nobody + cycles, f"{followed} events, {nobody} without a follower")
         os.close(fd)
         n.quiet(0.2)
-    wait_for("the mount to stop following", 30, lambda: cost() <= 2 * cycles + 20)
+    wait_for("the mount to stop following", 60, lambda: cost() <= 2 * cycles + 20, 2)
     print(f"  events for {cycles} cycles on another mount: {nobody}; {followed} while a descriptor is polled")
 
 
@@ -136,8 +141,8 @@ def main(t):
     t.need_root()
     t.need_fuse()
     threading.stack_size(256 * 1024)
-    c = t.cluster(3).start()
-    options = "ttl=20s,timeout=20s,session_ttl=20s"
+    c = t.cluster(3, options=STABLE_LEADER).start()
+    options = "ttl=10m,timeout=60s,session_ttl=10m"
     a = c.mount("a", options=options)
     b = c.mount("b", options=options)
     costs_nothing(c, a, b)

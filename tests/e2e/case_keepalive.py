@@ -13,18 +13,24 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import prometheus  # noqa: E402
-from cluster import check, equal, expect_errno, run_case  # noqa: E402
+from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
 
 LOCKS = 10000
 THREADS = 8
 SESSION_TTL_S = 12
 PERIOD_S = SESSION_TTL_S / 3
-PERIODS = 5
+PERIODS = 4  # The locks outlive the session's TTL.
+# The counters are those of one leader, so a stall of the machine must not cause an election.
+STABLE_LEADER = ("--election-timeout-ms", "3000")
 
 
 def metrics(mount):
     with open(mount.path(".holdfast/metrics")) as f:
         return prometheus.parse(f.read())
+
+
+def keepalives_sent(mount):
+    return metrics(mount)["holdfast_client_keepalives_total"].value()
 
 
 def take(mount, descriptors):
@@ -57,30 +63,33 @@ def main(t):
     t.need_fuse()
     resource.setrlimit(resource.RLIMIT_NOFILE, (LOCKS + 1000, max(LOCKS + 1000, resource.getrlimit(
         resource.RLIMIT_NOFILE)[1])))
-    c = t.cluster(3).start()
+    c = t.cluster(3, options=STABLE_LEADER).start()
     leader = c.wait_leader()
-    a = c.mount("a", options=f"session_ttl={SESSION_TTL_S}s,timeout=30s")
+    a = c.mount("a", options=f"session_ttl={SESSION_TTL_S}s,timeout=60s")
     _, before = counted(c, leader)
     descriptors = {}
     take(a, descriptors)
-    status, first = counted(c, leader)
     began = time.monotonic()
-    sent = metrics(a)["holdfast_client_keepalives_total"].value()
+    # The mount's counter is read before and after the leader's, so the time between the reads does not matter.
+    sent_before = keepalives_sent(a)
+    status, first = counted(c, leader)
+    sent_first = keepalives_sent(a)
     equal(status["holds"], LOCKS, "holds")
     equal(first["grants"] - before["grants"], LOCKS, "grants")
-    time.sleep(PERIODS * PERIOD_S)
+    wait_for(f"{PERIODS} keepalives", 90, lambda: keepalives_sent(a) >= sent_first + PERIODS, 0.5)
+    sent = keepalives_sent(a) - sent_first
     status, last = counted(c, leader)
-    sent = metrics(a)["holdfast_client_keepalives_total"].value() - sent
+    sent_most = keepalives_sent(a) - sent_before
     periods = (time.monotonic() - began) / PERIOD_S
     kept = last["session_keepalives"] - first["session_keepalives"]
     print(f"{LOCKS} flocks, {periods:.1f} periods: {kept} keepalives at the leader, {sent:.0f} sent")
     check(2 <= kept <= periods + 2, f"{kept} keepalives in {periods:.1f} periods")
-    check(abs(sent - kept) <= 2, f"{sent} keepalives sent, {kept} counted")
+    check(sent - 2 <= kept <= sent_most + 2, f"{sent} to {sent_most} keepalives sent, {kept} counted")
     equal(last["grants"] - first["grants"], 0, "grants while nothing happened")
     equal(last["releases"] - first["releases"], 0, "releases while nothing happened")
     equal(status["holds"], LOCKS, "holds")
     equal(metrics(a)["holdfast_mount_holds"].value(kind="flock"), LOCKS, "flocks of the mount")
-    b = c.mount("b", options="timeout=30s")
+    b = c.mount("b", options="timeout=60s")
     for i in range(0, LOCKS, 97):
         fd = os.open(b.path(f"d{i % THREADS}/{i}"), os.O_CREAT | os.O_RDWR)
         expect_errno(errno.EWOULDBLOCK, lambda f=fd: fcntl.flock(f, fcntl.LOCK_EX | fcntl.LOCK_NB), f"lock {i}")

@@ -4,6 +4,7 @@ callers get EIO; others see a pause, and keep what they hold."""
 # seconds: 5
 # sanitized: no
 import os
+import re
 import sys
 import threading
 import time
@@ -18,7 +19,7 @@ class Innocent(threading.Thread):
     """Looks for a file that is not there until it is told to stop."""
 
     def __init__(self, path):
-        super().__init__()
+        super().__init__(daemon=True)
         self.path = path
         self.enough = False
         self.n = 0
@@ -33,7 +34,7 @@ class Innocent(threading.Thread):
                 self.n += 1
             except OSError as e:
                 self.error = e
-            time.sleep(0.001)
+            time.sleep(0.002)
 
 
 def write(path, text):
@@ -57,7 +58,7 @@ def not_told_twice(t, c):
         os.unlink(b.path("again"))
         with open(until, "w", encoding="utf-8"):  # When the daemon is there.
             write(b.path("again"), "new")
-        wait_for("another daemon", 20, lambda: a.daemon() not in (None, daemon))
+        wait_for("another daemon", 60, lambda: a.daemon() not in (None, daemon))
         os.listdir(a.dir)
         with open(b.path("again"), encoding="utf-8") as f:
             equal(f.read(), "new", "the other file")
@@ -69,23 +70,22 @@ def main(t):
     c = t.cluster(1).start()
     c.wait_files()
     not_told_twice(t, c)
-    a = c.mount("a", options="ttl=20s,timeout=20s", env={
+    a = c.mount("a", options="ttl=10m,timeout=60s,session_ttl=10m", env={
         "LD_PRELOAD": t.program("deathio.so"), "DEATHIO_READ": "kills-at-once", "DEATHIO_WRITE": "kills-later"})
     held = a.acquire("held")
     innocents = [Innocent(a.path("none")) for _ in range(4)]
     for name in ("kills-at-once", "kills-later"):
         expect_errno(EIO, lambda n=name: os.stat(a.path(n)), name)
     before = [i.n for i in innocents]
-    time.sleep(0.1)
-    for i, n in zip(innocents, before):
+    wait_for("the other callers to continue", 60, lambda: all(i.n > n or i.error for i, n in zip(innocents, before)))
+    for i in innocents:
         i.enough = True
         i.join()
         check(i.error is None, f"somebody else: {i.error}")
-        check(i.n > n, "somebody else waits for ever")
     equal(a.try_acquire("held"), None, "what is held")
     os.write(held, b"release")
     os.close(held)
-    check(a.process.text().count("fails with EIO") == 2, "the log tells of both")
+    equal(len(re.findall(r" times=\d+ opcode=\d+ ", a.process.text())), 2, "log lines for failed requests")
 
 
 if __name__ == "__main__":

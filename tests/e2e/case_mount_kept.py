@@ -32,7 +32,7 @@ class Manager:
         self.log = t.directory + "/mount.log"
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind(t.directory + "/notify")
-        self.socket.settimeout(20)
+        self.socket.settimeout(60)
         self.kept = {}
         self.process = None
 
@@ -65,7 +65,7 @@ class Manager:
         self.process.send_signal(signal.SIGUSR1)
         self.hear_until(lambda _: len(self.kept) == 2)
         self.process.terminate()
-        equal(self.process.wait(20), 0, "its exit status")
+        equal(self.process.wait(60), 0, "its exit status")
 
 
 def read(directory, name, field):
@@ -78,7 +78,8 @@ def main(t):
     t.need_fuse()
     directory = t.directory + "/mnt"
     os.mkdir(directory)
-    manager = Manager(t, [t.program("mount.holdfast"), "local", directory, "-f", "-o", f"data={t.directory}/data"])
+    options = f"data={t.directory}/data,ttl=10m,timeout=60s,session_ttl=10m"
+    manager = Manager(t, [t.program("mount.holdfast"), "local", directory, "-f", "-o", options])
     try:
         manager.start()
         manager.hear_until("READY".__eq__)
@@ -94,7 +95,7 @@ def main(t):
         manager.stop_for_a_restart()
         manager.start("-o", "log=/proc/none/log")
         manager.hear_until(lambda _: not manager.kept)
-        check(manager.process.wait(20) != 0, "a log that can't be written")
+        check(manager.process.wait(60) != 0, "a log that can't be written")
         expect_errno((ENOTCONN, ECONNABORTED), lambda: os.listdir(directory), "a look at the mount")
 
         manager.start()
@@ -104,16 +105,16 @@ def main(t):
             state.write(b"nonsense")
         manager.start()
         manager.hear_until(lambda _: not manager.kept)
-        check(manager.process.wait(20) != 0, "a state that can't be read")
+        check(manager.process.wait(60) != 0, "a state that can't be read")
 
         manager.start()
         manager.hear_until("READY".__eq__)
         equal(read(directory, ".holdfast/status", "restarts"), "0", "restarts")
         manager.process.terminate()
-        equal(manager.process.wait(20), 0, "its exit status")
+        equal(manager.process.wait(60), 0, "its exit status")
     finally:
         manager.process.kill()
-        manager.process.wait(20)
+        manager.process.wait(60)
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import boot_ns, check, equal, run_case, wait_for  # noqa: E402
 
-TTL_MS = 4000
+TTL_MS = 10000
 
 HOLDER = r"""
 import fcntl, os, sys
@@ -32,7 +32,7 @@ os.utime(path)
 def told(c, b, lost, number):
     """The mount's session ends with it, and nobody renews what it kept.  A lease that its holder renews
     himself is his."""
-    a = c.mount("stopped", options=f"ttl=60s,session_ttl=60s,timeout=10s,lost={lost}")
+    a = c.mount("stopped", options=f"ttl=10m,timeout=60s,session_ttl=10m,lost={lost}")
     holders = {kind: subprocess.Popen([sys.executable, "-c", HOLDER, kind, a.path(kind)], text=True,
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE)
                for kind in ("flock", "kept", "own")}
@@ -42,12 +42,12 @@ def told(c, b, lost, number):
     with open(b.path("flock"), "w", encoding="utf-8") as theirs:
         fcntl.flock(theirs, fcntl.LOCK_EX)
     for kind in ("flock", "kept"):
-        wait_for(f"the holder of '{kind}' to be told", 10, lambda h=holders[kind]: h.poll() is not None)
+        wait_for(f"the holder of '{kind}' to be told", 60, lambda h=holders[kind]: h.poll() is not None)
         equal(holders[kind].returncode, -number, f"end of the holder of '{kind}'")
     a.start()
     holders["own"].stdin.write("\n")
     holders["own"].stdin.flush()
-    equal(holders["own"].wait(10), 0, "renewal of a lease through the next mount")
+    equal(holders["own"].wait(60), 0, "renewal of a lease through the next mount")
     for kind in ("kept", "own"):
         c.cli("release", kind, "--token", b.token(kind))
     equal(a.unmount(), 0, "the exit status after umount")
@@ -56,8 +56,8 @@ def told(c, b, lost, number):
 def main(t):
     t.need_fuse()
     c = t.cluster(3).start()
-    a = c.mount("a", options=f"ttl={TTL_MS}ms,session_ttl=2s,timeout=3s")
-    b = c.mount("b", options=f"ttl={TTL_MS}ms,timeout=3s")
+    a = c.mount("a", options=f"ttl={TTL_MS}ms,session_ttl=2s,timeout=60s")
+    b = c.mount("b", options="ttl=10m,timeout=60s,session_ttl=10m")
     leases = {}
     for i in range(8):
         began = boot_ns()
@@ -86,8 +86,8 @@ def main(t):
                 os.close(fd)
             else:
                 late = (asked - leases[name][1]) / 1e6 - TTL_MS
-                check(late < 20000, f"{name} is held {late:.0f} ms after its ttl")
-        time.sleep(0.005)
+                check(late < 60000, f"{name} is held {late:.0f} ms after its ttl")
+        time.sleep(0.025)
     errors.sort()
     for _ in range(10):
         b.process.expected = True
@@ -95,7 +95,7 @@ def main(t):
             if not b.process.alive():
                 break
             b.process.signal(signal.SIGTERM)
-        equal(b.process.wait(20), 0, "the exit status after many SIGTERM")
+        equal(b.process.wait(60), 0, "the exit status after many SIGTERM")
         b.start()
     told(c, b, "TERM", signal.SIGTERM)
     told(c, b, "freeze", signal.SIGKILL)

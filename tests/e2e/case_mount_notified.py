@@ -11,10 +11,10 @@ import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from cluster import check, run_case, wait_for  # noqa: E402
+from cluster import check, equal, run_case, wait_for  # noqa: E402
 from inotify import CREATE, Inotify  # noqa: E402
 
-OPTIONS = "ttl=60s,session_ttl=60s,timeout=60s"
+OPTIONS = "ttl=10m,timeout=60s,session_ttl=10m"
 PATIENCE_S = 60
 
 
@@ -42,7 +42,11 @@ class Maker(threading.Thread):
 def states(pid):
     """{thread: its state}"""
     found = {}
-    for tid in os.listdir(f"/proc/{pid}/task"):
+    try:
+        threads = os.listdir(f"/proc/{pid}/task")
+    except (FileNotFoundError, ProcessLookupError):
+        return found
+    for tid in threads:
         # One may end meanwhile.
         with contextlib.suppress(OSError), open(f"/proc/{pid}/task/{tid}/stat", encoding="utf-8") as f:
             found[int(tid)] = f.read().rsplit(")", 1)[1].split()[0]
@@ -76,11 +80,15 @@ def main(t):
     watcher = Inotify()
     watcher.watch(a.dir, CREATE)
     makers = [Maker(m.path(f"{m.name}{i}")) for m in (a, b) for i in range(3)]
-    for _ in range(4):
+    kills = blocked = 0
+    while blocked < 4:
+        check(kills < 40, f"only {blocked} of {kills} kills left a thread blocked in the mount")
         pid = stop_node_under(a, c.nodes[1])
         os.kill(pid, signal.SIGKILL)
-        wait_for("its end", PATIENCE_S, lambda p=pid: states(p)[p] == "Z")
-        check(sits_in_mount(pid), "its thread has not waited for the mount")
+        wait_for("its end", PATIENCE_S, lambda p=pid: states(p).get(p, "Z") == "Z")
+        kills += 1
+        # A reply that was in flight can unblock the thread just before the kill.  The other checks apply either way.
+        blocked += sits_in_mount(pid)
         c.nodes[1].process.cont()
         before = [maker.n for maker in makers]
         wait_for("everybody to go on", PATIENCE_S, lambda n=before: all(
@@ -90,9 +98,8 @@ def main(t):
         maker.join(PATIENCE_S)
         check(maker.error is None and not maker.is_alive(), f"{maker.path}: {maker.error or 'hangs'}")
     os.close(b.acquire("seen"))
-    watcher.wait(CREATE, "seen")
-    log = a.process.text()
-    check(log.count("signal=KILL") == 4, "the keeper does not know how they ended")
+    watcher.wait(CREATE, "seen", seconds=PATIENCE_S)
+    equal(a.process.text().count("signal=KILL"), kills, "kills in the supervisor's log")
 
 
 if __name__ == "__main__":

@@ -3,9 +3,8 @@
 begins: programs that lock through the mount see nothing but a pause.  The number that the lock protects is right, what
 is held all the time is never lost, whoever waits for it gets it, and no call fails or hangs.  Somebody watches the
 directory, so a thread of the dead may sit in the mount."""
-# seconds: 30
+# seconds: 15
 import os
-import random
 import shutil
 import subprocess
 import sys
@@ -15,11 +14,11 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from inotify import CREATE, Inotify  # noqa: E402
+from seed import rng  # noqa: E402
 
-SECONDS = 11
-DEATHS_MIN = 12  # However slow the machine is.
+BURSTS = 30  # Each has one to three kills.
 PATIENCE_S = 60
-OPTIONS = "ttl=60s,session_ttl=60s,timeout=60s"  # For so long another daemon may take to begin.
+OPTIONS = "ttl=10m,session_ttl=10m,timeout=60s"  # For so long another daemon may take to begin.
 
 # Add one to a number under the lock until there is the last file; then say how often, and what the longest round took.
 LOCKER = r"""
@@ -83,15 +82,21 @@ os.close(fd)
 
 def kill_daemons(mount):
     """Return: how many."""
-    n, end = 0, time.monotonic() + SECONDS
-    while time.monotonic() < end or n < DEATHS_MIN:
+    n, random = 0, rng("kills")
+    for _ in range(BURSTS):
         os.statvfs(mount.dir)  # The mount would end if none of them got to serve.
-        time.sleep(random.uniform(0.02, 0.6))
-        n += mount.kill_daemon()
+        time.sleep(random.uniform(0.02, 0.4))
+        wait_for("a daemon to kill", PATIENCE_S, mount.kill_daemon)
+        n += 1
         for _ in range(random.choice([0, 0, 1, 2])):
             time.sleep(random.choice([0, random.uniform(0, 0.01), random.uniform(0, 0.05)]))
             n += mount.kill_daemon()
     return n
+
+
+def has_counted(path):
+    with open(path, encoding="utf-8") as f:
+        return f.read() not in ("", "0")
 
 
 def start(*arguments):
@@ -132,6 +137,10 @@ def main(t):
             with open(count, "w", encoding="utf-8") as f:
                 f.write("0")
             lockers += [(kind, start(LOCKER, kind, m.path(kind), count, enough)) for m in (a, a, a, b)]
+        for kind in kinds:
+            wait_for(f"the first round with {kind}", PATIENCE_S, lambda k=kind: has_counted(os.path.join(counts, k)))
+        for kind in waiters:
+            wait_for(f"the waiter with {kind}", PATIENCE_S, lambda k=kind: b.read("held-" + k)["waiters"] == "1")
         n = kill_daemons(a)
         with open(enough, "w", encoding="utf-8"):
             pass
@@ -149,9 +158,9 @@ def main(t):
                     p.stdin.write("\n")
                     reap(p, f"{what} of {kind}")
         os.close(b.acquire("seen"))
-        watcher.wait(CREATE, "seen")
+        watcher.wait(CREATE, "seen", seconds=PATIENCE_S)
         os.unlink(b.path("seen"))
-        wait_for("nothing to be held", PATIENCE_S, lambda: not c.cli_json("ls")["locks"])
+        wait_for("nothing to be held", PATIENCE_S, lambda: not c.cli_json("ls")["locks"], 0.2)
         print(f"{n} times kill -9; rounds: {rounds}; longest: {worst:.2f} s")
     finally:
         shutil.rmtree(counts)
