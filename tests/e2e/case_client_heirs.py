@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """The process of a client is killed at random moments, and the next one goes on with its session: no lock has two
 holders, none is lost or left behind, and who waits keeps his place in the queue."""
-# seconds: 20
+# seconds: 12
 import os
 import signal
 import subprocess
@@ -10,6 +10,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
+from seed import SEED  # noqa: E402
 
 SECONDS = 8
 PATIENCE_S = 60
@@ -28,9 +29,8 @@ def finish(p, what):
 
 def check_chaos(t, c):
     seconds = float(t.arguments[0]) if t.arguments else SECONDS
-    p = start(t, c, "chaos", seconds)
-    end = time.monotonic() + seconds
-    while time.monotonic() < end - 3:  # The clients have to find the next leader, too.
+    p = start(t, c, "chaos", seconds, SEED)
+    for _ in range(int(seconds - 2) // 2):  # The clients have to find the next leader, too.
         time.sleep(2)
         leader = c.wait_leader()
         leader.kill()
@@ -47,6 +47,10 @@ def check_places(t, c):
     def waiters():
         return [w["owner"] for w in c.cli_json("show", "place")["waiters"]]
 
+    def children(p):
+        with open(f"/proc/{p.pid}/task/{p.pid}/children", encoding="utf-8") as f:
+            return set(f.read().split())
+
     holder = start(t, c, "wait", "place")
     equal(holder.stdout.readline(), "locked\n", "the first one")
     first = start(t, c, "wait", "place")
@@ -54,7 +58,9 @@ def check_places(t, c):
     second = start(t, c, "wait", "place")
     wait_for("the second one", PATIENCE_S, lambda: len(waiters()) == 2)
     for _ in range(5):
+        before = children(first)
         first.send_signal(signal.SIGUSR1)
+        wait_for("the next process of the first waiter", PATIENCE_S, lambda old=before: children(first) - old)
         equal(len(waiters()), 2, "those who wait")
     finish(holder, "the first holder")
     equal(first.stdout.readline(), "locked\n", "the one who was first in the queue")

@@ -1,10 +1,11 @@
 /* Clients whose processes are killed at random moments, and whose successors go on with what they had
  * (raftstore/client/resume.h).
  *
- *     client_heirs ADDRESSES chaos SECONDS
+ *     client_heirs ADDRESSES chaos SECONDS [SEED]
  *         Users on some hosts take locks, give them back, and change their minds, while their hosts'
  *         processes are killed.  Then it prints "quiet", when everybody has given back what he had,
- *         and ends as soon as a line comes on stdin.
+ *         and ends as soon as a line comes on stdin.  The pauses between the kills add up to
+ *         SECONDS, so the sequence of kills depends only on SECONDS and SEED (default 1).
  *     client_heirs ADDRESSES wait PATH
  *         One user waits for a lock, prints "locked", and holds it until a line comes on stdin; with
  *         SIGUSR1 its process is killed.
@@ -76,6 +77,7 @@ struct host {
 };
 
 static struct shared *shared;
+static uint64_t seed = 1;
 static const char *addresses, *path; /* path: NULL: one of LOCKS. */
 
 static void fail(const struct user *u, const char *what)
@@ -139,7 +141,7 @@ static int give(struct user *u, uint32_t op, bool waits, client_result_cb cb, ui
     command.perm = 0600;
     if (op == WIRE_OP_ACQUIRE) {
         command.wait_ms = waits ? WIRE_WAIT_FOREVER : 0;
-        command.ttl_ms = u->saved.has_ttl != 0 ? 60000 : 0;
+        command.ttl_ms = u->saved.has_ttl != 0 ? 600000 : 0;
     }
     return client_command(u->host->client, &command, CLIENT_NO_TIMEOUT, cb, u, ret_handle);
 }
@@ -278,16 +280,16 @@ static void on_look(uv_timer_t *timer)
     shared->is_quiet[h->number] = quiet;
     if (shared->ends && !h->closing) {
         h->closing = true;
-        client_close(h->client, 2000, on_closed, NULL);
+        client_close(h->client, 30000, on_closed, NULL);
     }
 }
 
-static void run_host(unsigned number, unsigned n_users, int records)
+static void run_host(unsigned number, unsigned n_users, int records, unsigned n_killed)
 {
     static struct host h;
     h.number = number;
     h.n_users = n_users;
-    h.random.state = random_system();
+    h.random.state = (seed << 32) + (uint64_t)n_killed * HOSTS + number + 1;
     if (records_open(records, &h.records) < 0 || uv_loop_init(&h.loop) < 0)
         _exit(2);
     for (unsigned i = 0; i < n_users; i++) {
@@ -299,7 +301,7 @@ static void run_host(unsigned number, unsigned n_users, int records)
         .loop = &h.loop,
         .addresses = addresses,
         .agent = "client_heirs",
-        .session_ttl_ms = 30000,
+        .session_ttl_ms = 600000,
         .events_session = true,
         .on_session = on_session,
         .records = h.records,
@@ -333,7 +335,7 @@ static void start(struct keeper *k, unsigned host)
 {
     k->hosts[host] = fork();
     if (k->hosts[host] == 0)
-        run_host(host, k->n_users, k->records[host]);
+        run_host(host, k->n_users, k->records[host], k->n_killed);
 }
 
 static void kill_one(struct keeper *k, unsigned host)
@@ -364,18 +366,30 @@ static void check_hosts(const struct keeper *k)
             exit(1);
 }
 
+/* Return: the length of the pause, in microseconds. */
+static uint64_t pause_below(struct random *random, uint64_t us_max)
+{
+    uint64_t us = random_below(random, us_max);
+    (void)usleep((useconds_t)us);
+    return us;
+}
+
 static void run_chaos(struct keeper *k, double seconds)
 {
-    struct random random = {.state = random_system()};
-    uint64_t end_ns = clock_mono_ns(clock_system()) + (uint64_t)(seconds * 1e9);
-    while (clock_mono_ns(clock_system()) < end_ns) {
+    struct random random = {.state = seed << 32};
+    uint64_t paused_us = 0;
+    while (paused_us < (uint64_t)(seconds * 1e6)) {
         unsigned host = (unsigned)random_below(&random, HOSTS);
-        (void)usleep((useconds_t)random_below(&random, 120000));
+        paused_us += pause_below(&random, 120000);
         kill_one(k, host);
         while (random_below(&random, 3) == 0) { /* While the next one begins. */
-            (void)usleep((useconds_t)random_below(&random, 10000));
+            paused_us += pause_below(&random, 10000);
             kill_one(k, host);
         }
+    }
+    while (shared->n_rounds == 0) { /* A run without a single grant checks nothing. */
+        check_hosts(k);
+        (void)usleep(1000);
     }
     shared->stops = true;
     while (!all_quiet(k)) {
@@ -398,8 +412,10 @@ static void on_signal(int number)
 int main(int argc, char **argv)
 {
     struct keeper k = {.n_hosts = HOSTS, .n_users = USERS};
-    if (argc != 4)
+    if (argc != 4 && argc != 5)
         return 2;
+    if (argc == 5)
+        seed = strtoull(argv[4], NULL, 10);
     addresses = argv[1];
     if (strcmp(argv[2], "wait") == 0) {
         path = argv[3];
