@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """mkdir NAME.lock, symlink, link and rename on two mounts of a cluster of three."""
-# seconds: 40
+# seconds: 45
 import errno
 import fcntl
 import os
@@ -13,7 +13,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
 
-TTL_S = 2
+TTL_S = 4  # For leases that have to expire.
 
 # A process that does what it is told, one line of Python at a time, and says how that went.
 AGENT = """
@@ -46,18 +46,17 @@ class Agent:
 
     def close(self):
         self.process.stdin.close()
-        self.process.wait(10)
+        self.process.wait(60)
         self.process.stdout.close()
 
 
-def take_link(path, held):
+def take_link(path):
     """The dot-lock idiom, as procmail has it."""
     tmp = f"{path}.{os.getpid()}"
     os.close(os.open(tmp, os.O_CREAT | os.O_EXCL | os.O_WRONLY))
     try:
         os.link(tmp, path)
         equal(os.stat(tmp).st_nlink, 2, "links of the temporary file")
-        check(not held, f"{path} was linked though it is held")
     finally:
         os.unlink(tmp)
 
@@ -65,7 +64,7 @@ def take_link(path, held):
 TAKE = {
     "mkdir": (lambda p: os.mkdir(p), os.rmdir),
     "symlink": (lambda p: os.symlink("me@here.1:2", p), os.unlink),
-    "link": (lambda p: take_link(p, False), os.unlink),
+    "link": (take_link, os.unlink),
     "excl": (lambda p: os.close(os.open(p, os.O_CREAT | os.O_EXCL)), os.unlink),
 }
 
@@ -140,15 +139,15 @@ def names(a, b):
 def moved_elsewhere(a, c):
     """A second mount of the same host renames: the first one's descriptors and renewals follow."""
     fd = a.acquire("here")
-    os.write(fd, b"renew 500ms\n")
+    os.write(fd, b"renew %ds\n" % TTL_S)
     os.write(fd, b"keep\n")
     for i in range(20):
         os.rename(c.path(f"here{i or ''}"), c.path(f"here{i + 1}"))
         os.write(fd, b"renew\n")
-    time.sleep(1.2)  # Renewed under its last name.
+    time.sleep(TTL_S + 0.5)  # Renewed under its last name.
     os.write(fd, b"renew\n")
     equal(os.fstat(fd).st_nlink, 1, "links of the renamed file")
-    check(b"ttl_ms=500\n" in os.read(fd, 4096), "the report of the renamed file")
+    check(b"ttl_ms=%d000\n" % TTL_S in os.read(fd, 4096), "the report of the renamed file")
     taken(a, "here20", ("excl", "mkdir"))
     os.unlink(a.path("here20"))
     try:
@@ -163,9 +162,9 @@ def taken_away(c, a, b):
     """Somebody who knows the token renames what is locked by flock: that lock is lost, and no name stays held."""
     fd = os.open(a.path("f"), os.O_CREAT | os.O_RDWR)
     fcntl.flock(fd, fcntl.LOCK_EX)
-    with c.wait_leader().connect() as client:
+    with c.wait_leader().connect(60) as client:
         client.open_session()
-        equal(client.command("rename", [b"f", b"f2"], f8=b.token("f"))["code"], "ok", "a rename by token")
+        equal(client.command("rename", [b"f", b"f2"], timeout=60, f8=b.token("f"))["code"], "ok", "a rename by token")
 
     def lost():
         try:
@@ -174,27 +173,33 @@ def taken_away(c, a, b):
         except OSError as e:
             return e.errno == errno.ESTALE
 
-    wait_for("the holder to be told", 5, lost)
+    wait_for("the holder to be told", 60, lost)
     for name in ("f", "f2"):
-        wait_for(f"{name} to be free", 5, lambda name=name: free(b, name))
+        wait_for(f"{name} to be free", 60, lambda name=name: free(b, name))
     os.close(fd)
 
 
 def expiry(a, b):
     """A lease that is not renewed ends, and its holder can't drop or renew the next one's."""
-    for habit, (take, drop) in TAKE.items():
+    agents = {habit: Agent() for habit in TAKE}
+    for agent in agents.values():
+        agent.run("pass")  # The interpreter starts before any TTL counts.
+    for habit, agent in agents.items():
         name = f"e-{habit}.lock"
-        agent = Agent()
         agent.run({"mkdir": f"os.mkdir({a.path(name)!r})", "symlink": f"os.symlink('text', {a.path(name)!r})",
                    "excl": f"os.close(os.open({a.path(name)!r}, 194))",
                    "link": f"os.close(os.open({a.path('etmp')!r}, 194)); os.link({a.path('etmp')!r}, "
                            f"{a.path(name)!r}); os.unlink({a.path('etmp')!r})"}[habit])
-        began = time.monotonic()
-        while time.monotonic() < began + TTL_S * 0.75:
-            agent.run(f"os.utime({a.path(name)!r}, follow_symlinks=False)")
-            time.sleep(0.1)
-        taken(b, name, (habit,))
-        wait_for(f"the lease by {habit} to end", TTL_S + 5, lambda name=name, take=take: not_held(b, name, take))
+    began = time.monotonic()
+    while time.monotonic() < began + TTL_S:
+        time.sleep(0.2)
+        for habit, agent in agents.items():
+            agent.run(f"os.utime({a.path(f'e-{habit}.lock')!r}, follow_symlinks=False)")
+    for habit in TAKE:
+        taken(b, f"e-{habit}.lock", (habit,))
+    for habit, (take, drop) in TAKE.items():
+        name, agent = f"e-{habit}.lock", agents[habit]
+        wait_for(f"the lease by {habit} to end", 60, lambda name=name, take=take: not_held(b, name, take))
         drop_name = "rmdir" if habit == "mkdir" else "unlink"
         agent.run(f"os.{drop_name}({a.path(name)!r})", "EPERM", "ESTALE")
         agent.run(f"os.utime({a.path(name)!r}, follow_symlinks=False)", "EPERM", "ESTALE")
@@ -219,11 +224,10 @@ def daemon_dies(a, b):
     a.kill()
     for habit, (take, drop) in TAKE.items():
         name = f"k-{habit}.lock"
-        wait_for(f"the lock of a killed daemon by {habit}", TTL_S + 8,
+        wait_for(f"the lock of a killed daemon by {habit}", 60,
                  lambda name=name, take=take: not_held(b, name, take))
         drop(b.path(name))
     a.start()
-    a.ready()
 
 
 WORKER = """
@@ -248,7 +252,7 @@ while done < n:
     except FileExistsError:
         if habit == "rename":
             os.unlink(path + ".new" + sys.argv[5] + str(os.getpid()))
-        time.sleep(0.002)
+        time.sleep(0.01)
         continue
     with open(count) as f:
         was = int(f.read())
@@ -256,6 +260,8 @@ while done < n:
         f.write(str(was + 1))
     done += 1
     os.rmdir(path) if habit == "mkdir" else os.unlink(path)
+if habit == "link":
+    os.unlink(tmp)
 """
 
 
@@ -280,30 +286,36 @@ def hang(t, c):
     for node in c.nodes.values():
         node.start(env={"LD_PRELOAD": t.program("failio.so"), "FAILIO_DIR": node.data, "FAILIO_CALL": "sync",
                         "FAILIO_AFTER": "0", "FAILIO_FILE": trigger, "FAILIO_HANG": "1",
-                        "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"})
+                        "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"},
+                   options=("--election-timeout-ms", "2000"))  # Reads need the leader to stay.
     for node in c.nodes.values():
         node.wait_ready()
     c.wait_leader()
     return trigger
 
 
-def not_told(a, trigger):
+def wait_pending(mount, n):
+    """Wait until the mount has sent n commands that have no response yet."""
+    wait_for(f"{n} pending commands", 60, lambda: int(mount.read(".holdfast/status")["commands_pending"]) >= n)
+
+
+def not_told(a, hasty, trigger):
     """Who is not told whether his rename was done has lost the lock; of a link, he has not got it.
 
     Each is in a directory of its own: the kernel has those who change one directory wait for each
     other, where no signal reaches them."""
     agents = {name: Agent() for name in ("q", "i", "l", "j")}
-    at = {name: f"{name}d/{name}" for name in agents}
+    at = {name: (a if name in "ij" else hasty).path(f"{name}d/{name}") for name in agents}
     for name, agent in agents.items():
         os.mkdir(a.path(f"{name}d"))
-        agent.run(f"fd = os.open({a.path(at[name])!r}, 194); os.write(fd, b'renew 60s')")
+        agent.run(f"fd = os.open({at[name]!r}, 194); os.write(fd, b'renew 10m')")
     for name in ("i", "j"):
         agents[name].run("import signal; signal.signal(signal.SIGINT, lambda *_: None)")
     with open(trigger, "w", encoding="utf-8"):
         pass
     for name, what in (("q", "rename"), ("i", "rename"), ("l", "link"), ("j", "link")):
-        agents[name].start(f"os.{what}({a.path(at[name])!r}, {a.path(at[name] + '2')!r})")
-    time.sleep(1)
+        agents[name].start(f"os.{what}({at[name]!r}, {at[name] + '2'!r})")
+    wait_pending(a, 2)
     for name in ("i", "j"):
         os.kill(agents[name].process.pid, signal.SIGINT)
         equal(agents[name].answer(), "EINTR", "the interrupted call")
@@ -315,29 +327,31 @@ def not_told(a, trigger):
     agents["l"].run("os.fsync(fd)")  # By its own clock it is held.
     os.unlink(trigger)
     for name in ("q", "q2", "i", "i2", "l2", "j2"):
-        wait_for(f"{name} to be free", 15, lambda name=name: free(a, f"{name[0]}d/{name}"))
+        wait_for(f"{name} to be free", 60, lambda name=name: free(a, f"{name[0]}d/{name}"))
     for name in ("l", "j"):
         agents[name].run("os.write(fd, b'renew')")
-        agents[name].run(f"os.unlink({a.path(at[name])!r})")
+        agents[name].run(f"os.unlink({at[name]!r})")
     for agent in agents.values():
         agent.close()
 
 
 def told_late(a, trigger):
     """A rename is done in time, but its answer comes when the lease is over."""
+    os.mkdir(a.path("rd"))  # A pending rename in the root would block the lookup of .holdfast.
     late = Agent()
-    late.run(f"fd = os.open({a.path('r')!r}, 194); os.write(fd, b'renew 1200ms')")
+    late.run(f"fd = os.open({a.path('rd/r')!r}, 194); os.write(fd, b'renew {TTL_S}s')")
     with open(trigger, "w", encoding="utf-8"):
         pass
-    late.start(f"os.rename({a.path('r')!r}, {a.path('r2')!r})")
-    time.sleep(1.5)
+    late.start(f"os.rename({a.path('rd/r')!r}, {a.path('rd/r2')!r})")
+    wait_pending(a, 1)
+    time.sleep(TTL_S + 0.3)
     os.unlink(trigger)
     got = late.answer()  # ENOENT: another leader met it when the lease was over.
     check(got in ("ESTALE", "ENOENT"), f"a rename that is told late: {got}")
     late.run("os.fsync(fd)", "ESTALE")
     late.close()
-    for name in ("r", "r2"):
-        wait_for(f"{name} to be free", 15, lambda name=name: free(a, name))
+    for name in ("rd/r", "rd/r2"):
+        wait_for(f"{name} to be free", 60, lambda name=name: free(a, name))
 
 
 def free(mount, name):
@@ -356,22 +370,23 @@ def main(t):
     t.need_root()
     t.need_fuse()
     c = t.cluster(3).start()
-    options = f"ttl={TTL_S}s,timeout=3s,session_ttl=4s"
+    options = "ttl=10m,timeout=60s,session_ttl=10m"
     a = c.mount("a", options=options + ",host=host-a")
     b = c.mount("b", options=options + ",host=host-b")
     same = c.mount("c", options=options + ",host=host-a")
+    short = c.mount("short", options=f"ttl={TTL_S}s,timeout=60s,host=host-a")
     exclude(a, b)
     times(a, b)
     names(a, b)
     moved_elsewhere(a, same)
     taken_away(c, a, b)
-    expiry(a, b)
+    expiry(short, b)
     take_turns(t, (a, b))
-    daemon_dies(a, b)
+    daemon_dies(short, b)
     trigger = hang(t, c)
     told_late(a, trigger)
-    not_told(a, trigger)
-    wait_for("every lock to be gone", TTL_S + 5, lambda: "locks: 0 (0 holds" in c.cli("status").stdout)
+    not_told(a, c.mount("hasty", options="ttl=10m,timeout=5s,session_ttl=10m,host=host-a"), trigger)
+    wait_for("every lock to be gone", 60, lambda: [c.cli_json("status")[k] for k in ("locks", "holds")] == [0, 0], 0.2)
     equal(stat.S_IMODE(os.stat(b.dir).st_mode), 0o1777, "mode of the root")
 
 

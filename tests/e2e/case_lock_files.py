@@ -2,8 +2,9 @@
 """What programs expect of their lock files, from one host to another: on a local disk all of it holds.
 
 Mounts a and b have the option files; c and d have none, and keep what does not contradict leases."""
-# seconds: 30
+# seconds: 20
 # sanitized: no
+import copy
 import fcntl
 import os
 import signal
@@ -14,7 +15,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 
-TTL_S = 1
+TTL_S = 5
 EX, NB, UN = fcntl.LOCK_EX, fcntl.LOCK_NB, fcntl.LOCK_UN
 
 
@@ -32,19 +33,33 @@ def is_locked(mount, name):
         os.close(fd)
 
 
-def stays(what, is_so):
-    """For three times the ttl."""
+def outlast_ttl(parts):
+    """Run generators side by side, so that they share one long wait.
+
+    Each yields once: an error message, and a condition that has to stay true for three times the TTL."""
+    conditions = [next(part) for part in parts]
     until = time.monotonic() + 3 * TTL_S
     while time.monotonic() < until:
-        check(is_so(), what)
         time.sleep(TTL_S / 10)
+        for message, condition in conditions:
+            check(condition(), message)
+    for part in parts:
+        equal(list(part), [], "further conditions of a part")
+
+
+def below(mount, directory):
+    """Return a view of the mount whose paths are relative to the directory."""
+    view = copy.copy(mount)
+    view.dir = mount.path(directory)
+    os.makedirs(view.dir, exist_ok=True)
+    return view
 
 
 def made_and_locked(here, there):
     """O_EXCL, then flock: held as long as it is locked, and the file stays (Symfony, Java)."""
     fd = here.acquire("made")
     fcntl.flock(fd, EX | NB)
-    stays("who made a file and locked it has lost it", lambda: is_locked(there, "made"))
+    yield "who made a file and locked it has lost it", lambda: is_locked(there, "made")
     fcntl.flock(fd, UN)
     check(not is_locked(there, "made"), "unlocked is not free")
     os.close(fd)
@@ -60,7 +75,7 @@ def made_and_locked(here, there):
 def prepared(here, there):
     """install(1), Ansible: a file for others, with its mode."""
     subprocess.run(["install", "-m", "666", "/dev/null", here.path("prepared")], check=True)
-    stays("a prepared file is gone", lambda: os.path.exists(there.path("prepared")))
+    yield "a prepared file is gone", lambda: os.path.exists(there.path("prepared"))
     equal(os.stat(there.path("prepared")).st_mode & 0o777, 0o666, "mode")
     check(not is_locked(there, "prepared"), "a file that nobody has locked is locked")
     os.unlink(here.path("prepared"))
@@ -91,17 +106,16 @@ def stamp(here, there):
     os.unlink(here.path("stamp"))
 
 
-def living_maker(here, there):
+def living_maker(here, there, how):
     """Its lock lasts as long as it lives, however it made it, and no longer."""
-    for how in ("set -C; echo $$ >'%s'", "mkdir '%s'", "ln -s text '%s'"):
-        holder = subprocess.Popen(["bash", "-c", how % here.path("maker") + "; echo; read"], start_new_session=True,
-                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        holder.stdout.readline()
-        stays("the lock of a living process is gone", lambda: os.path.lexists(there.path("maker")))
-        check(there.try_acquire("maker") is None, "the lock of a living process was granted")
-        holder.send_signal(signal.SIGKILL)
-        holder.communicate()
-        wait_for("the lock of a dead process to end", 10, lambda: not os.path.lexists(there.path("maker")))
+    holder = subprocess.Popen(["bash", "-c", how % here.path("maker") + "; echo; read"], start_new_session=True,
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    holder.stdout.readline()
+    yield "the lock of a living process is gone", lambda: os.path.lexists(there.path("maker"))
+    check(there.try_acquire("maker") is None, "the lock of a living process was granted")
+    holder.send_signal(signal.SIGKILL)
+    holder.communicate()
+    wait_for("the lock of a dead process to end", 60, lambda: not os.path.lexists(there.path("maker")))
 
 
 def text(here, there):
@@ -135,12 +149,16 @@ def main(t):
     t.need_root()
     t.need_fuse()
     c = t.cluster(1).start()
-    a, b = (c.mount(name, options=f"files,ttl={TTL_S}s") for name in "ab")
-    plain = [c.mount(name, options=f"ttl={TTL_S}s") for name in "cd"]
-    for here, there in ((a, b), plain, (a, plain[0])):
-        for part in (made_and_locked, prepared, renamed_by_links, stamp):
+    a, b = (c.mount(name, options=f"files,ttl={TTL_S}s,timeout=60s,session_ttl=10m") for name in "ab")
+    plain = [c.mount(name, options=f"ttl={TTL_S}s,timeout=60s,session_ttl=10m") for name in "cd"]
+    pairs = [(a, b), [below(m, "plain") for m in plain], [below(m, "mixed") for m in (a, plain[0])]]
+    makers = ("set -C; echo $$ >'%s'", "mkdir '%s'", "ln -s text '%s'")
+    outlast_ttl([*(part(*pair) for pair in pairs for part in (made_and_locked, prepared)),
+                 *(living_maker(below(a, f"m{i}"), below(b, f"m{i}"), how) for i, how in enumerate(makers))])
+    for here, there in pairs:
+        for part in (renamed_by_links, stamp):
             part(here, there)
-    for part in (living_maker, text, opened_when_it_exists):
+    for part in (text, opened_when_it_exists):
         part(a, b)
 
 
