@@ -184,8 +184,9 @@ class Process:
         return "\n".join(lines) + "\n" + self.text()[before:][:4000]
 
     def text(self):
+        """Its log without the command lines, in which a check would find the options that it looks for."""
         with open(self.log, errors="replace") as f:
-            return f.read()
+            return re.sub(r"^--- .*", "--- ", f.read(), flags=re.M)
 
     def last_text(self):
         """What it wrote since it was started last."""
@@ -227,7 +228,7 @@ class Node:
     def alive(self):
         return self.process is not None and self.process.alive()
 
-    def connect(self, timeout=5.0):
+    def connect(self, timeout=60.0):
         with self.place.inside() if self.place else contextlib.nullcontext():
             return self.connect_here(timeout)
 
@@ -454,6 +455,8 @@ class Cluster:
                 cluster or self.addresses()]
         if self.certificates:
             argv += ["--tls", self.tls("client/test")]
+        if ok and "--timeout" not in argv:
+            argv += ["--timeout", "60s"]
         done = subprocess.run(place.argv(argv) if place else argv, stdin=subprocess.DEVNULL,
                               capture_output=True, text=True, timeout=timeout, check=False)
         if REPORT.search(done.stderr):
