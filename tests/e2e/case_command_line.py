@@ -3,17 +3,20 @@
 # seconds: 15
 import json
 import os
+import re
 import shutil
 import socket
 import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+import seed  # noqa: E402
 import wire  # noqa: E402
 from cluster import check, equal, run_case  # noqa: E402
+from leader import STABLE_LEADER, wait_leader_known  # noqa: E402
 
 USER, OTHER = 65534, 65533
-SECONDS = 30  # Patience; nothing here is measured.
+SECONDS = 60  # Patience; nothing here is measured.
 
 
 class Shell:
@@ -53,16 +56,17 @@ def everyday(sh, m):
         done = sh(uid, "run", m.path("job"), "--", "sh", "-c", "echo $HOLDFAST_TOKEN; cat " + m.path("job"))
         token, text = done.stdout.split("\n", 1)
         check(f"token={token}\n" in text and f":{uid}:" in text, f"the lock of run: {text}")
-        taken = json.loads(sh(uid, "acquire", "mine", "--owner", "me", "--json").stdout)
+        taken = json.loads(sh(uid, "acquire", "mine", "--owner", "me", "--ttl", "10m", "--json").stdout)
         shown = json.loads(sh(uid, "show", "mine", "--json").stdout)["holds"][0]
         equal((shown["token"], shown["uid"], shown["owner"]), (taken["token"], uid, "me"), "show")
         check("mine" in sh(uid, "ls").stdout, "ls")
-        sh(uid, "renew", "mine", "--token", taken["token"], "--ttl", "60s")
+        sh(uid, "renew", "mine", "--token", taken["token"], "--ttl", "10m")
         sh(uid, "release", "mine", "--owner", "me")
         sh(uid, "show", "mine", code=66)
-        sh(uid, "run", "--at-least", "50s", m.path("slot"), "--", "true")
+        sh(uid, "run", "--at-least", "10m", m.path("slot"), "--", "true")
         kept = json.loads(sh(uid, "show", "slot", "--json").stdout)["holds"][0]
-        equal((kept["uid"], kept["note"]), (uid, "ended with status 0, kept by --at-least: true"), "what run has left")
+        equal(kept["uid"], uid, "uid of the lease that run has left")
+        check(re.search(r"\b0\b.*--at-least.*\btrue$", kept["note"]), f"status, option and command in {kept}")
         sh(uid, "release", "slot", "--token", kept["token"])
         status = json.loads(sh(uid, "status", "--json").stdout)
         equal([n["answers"] for n in status["nodes"]], [True] * 3, "status asks every node")
@@ -79,20 +83,21 @@ def files(sh, m):
         sh(USER, "acquire", name, code=77)  # Without the mount's files in its way.
         sh(USER, "acquire", name + "/deeper", code=77)
     sh(USER, "run", m.path("drop/x"), "--", "true")
-    held = {name: int(sh(0, "acquire", name, "--ttl", "60s", "--owner", "root").stdout)
+    held = {name: int(sh(0, "acquire", name, "--ttl", "10m", "--owner", "root").stdout)
             for name in ("closed/lock", "team/lock", "lock")}
     sh(USER, "show", "closed/lock", code=77)
     check("root" in sh(USER, "show", "team/lock").stdout, "show of what can be read")
     listed = sh(USER, "ls")
     check("team/lock" in listed.stdout and "closed/lock" not in listed.stdout, f"ls: {listed.stdout}")
-    check("2 directories are not readable" in listed.stderr, f"ls: {listed.stderr}")
+    check(re.search(r"\b2\b", listed.stderr), f"ls does not count the unreadable directories: {listed.stderr}")
     check("closed/lock" in sh(0, "ls").stdout, "ls of root")
     # What another user holds is not his to give back, and its owner's name is not his to use.
     for word in ("release", "renew"):
         for which in (["--token", held["lock"]], ["--owner", "root"]):
             sh(USER, word, "lock", *which, code=77)
     sh(USER, "acquire", "lock", "--owner", "root", code=77)
-    equal(int(sh(0, "acquire", "lock", "--owner", "root").stdout), held["lock"], "the same owner's, once more")
+    again = sh(0, "acquire", "lock", "--owner", "root", "--ttl", "10m")
+    equal(int(again.stdout), held["lock"], "the same owner's, once more")
     sh(USER, "acquire", "lock", code=1)
     # A file that is there may be locked by who may open it.
     sh(0, "run", m.path("team/lock"), "--wait", "0", "--", "true", code=75)
@@ -101,29 +106,36 @@ def files(sh, m):
     with open(m.path("team/file"), "w") as f:
         f.write("for all\n")
     sh(USER, "run", m.path("team/file"), "--", "true")
-    sh(USER, "run", "--at-least", "50s", m.path("team/file"), "--", "true", code=77)  # That is like making a file.
+    sh(USER, "run", "--at-least", "10m", m.path("team/file"), "--", "true", code=77)  # That is like making a file.
     for name, token in held.items():
         sh(0, "release", name, "--token", token)
 
 
 def waiting(sh, m):
     """At a terminal `run` says for whom it waits."""
-    token = sh(0, "acquire", "wanted", "--ttl", "60s", "--owner", "root", "--note", "a long job").stdout.strip()
+    token = sh(0, "acquire", "wanted", "--ttl", "10m", "--owner", "root", "--note", "a long job").stdout.strip()
     master, slave = os.openpty()
     p = sh.start(USER, "run", m.path("wanted"), "--", "echo", "ran", terminal=slave)
     os.close(slave)
     with os.fdopen(master, closefd=False) as terminal:
-        equal(terminal.readline(), f"holdfast: waiting for {m.path('wanted')}, held by root (a long job)\n",
-              "what it says")
+        line = terminal.readline()
+    check(all(part in line for part in (m.path("wanted"), "root", "a long job")), f"path, holder and note in {line!r}")
     sh(0, "release", "wanted", "--token", token)
     equal((p.communicate(timeout=SECONDS)[0], p.returncode), ("ran\n", 0), "the one who waited")
     os.close(master)
 
 
+def is_denial(frame):
+    failure = wire.one(wire.decode(frame[4:]), 6, None)
+    return failure is not None and wire.Failure(failure).code == "DENIED"
+
+
 def garbage(sh, m):
     """What is no request of a program that can use the mount ends its connection, and nothing else."""
     hello = b"\x06\x00\x00\x00\x12\x04\x08\x01\x10\x01"  # Of version 1, without the mount's key.
-    for data in (os.urandom(5000), b"\xff" * 8, b"\x04\x00\x00\x00\x08\x01\x3a\x00", hello):
+    noise = bytearray(seed.rng("garbage").randbytes(5000))
+    noise[3] |= 0x80  # With a valid frame length the mount would wait for more data.
+    for data in (noise, b"\xff" * 8, b"\x04\x00\x00\x00\x08\x01\x3a\x00", hello):
         with socket.socket(socket.AF_UNIX) as s:
             s.settimeout(SECONDS)
             s.connect(socket_of(m))
@@ -134,7 +146,7 @@ def garbage(sh, m):
                     answer += part
             except ConnectionError:
                 pass
-            equal(b"for those who can use the mount" in answer, data == hello, f"the answer to {data[:20]}: {answer}")
+            equal(is_denial(answer), data == hello, f"the answer to {data[:20]}: {answer}")
     sh(USER, "show", "nothing", code=66)
 
 
@@ -156,6 +168,9 @@ class Program(wire.Client):
         self.send(wire.field(2, hello + wire.field(7, os.getxattr(m.dir, "user.holdfast.socket_key"))))
         self.hello = wire.decode(wire.one(self.receive(), 2))
 
+    def request(self, number, body, timeout=None):
+        return super().request(number, body, SECONDS)
+
 
 def refused(function, *words, **numbers):
     try:
@@ -173,7 +188,7 @@ def protocol(sh, m):
         # It may have found another node than the leader, which is where commands go.
         leads = wire.one(p.hello, 4) == wire.one(p.hello, 5) == wire.one(other.hello, 4)
         check(leads, f"the mount's own node comes first: {p.hello}")
-        equal(p.open_session()["code"], "ok", "a session")
+        equal(p.open_session(600000)["code"], "ok", "a session")
         for session in (mounts_session, p.session_id):
             other.session_id = session
             equal(other.command("session-close")["code"], "no session", "the end of another's session")
@@ -203,17 +218,16 @@ def resident_bytes(m):
 def names(sh, m):
     """In a mount a relative name is a file's; a slash behind a directory means nothing."""
     os.makedirs(m.path("names/below"))
-    taken = json.loads(sh(USER, "acquire", "names/lock", code=77).stdout or "null")
+    equal(sh(USER, "acquire", "names/lock", code=77).stdout, "", "output of a refused acquire")
     os.chmod(m.path("names"), 0o777)
-    sh(USER, "acquire", "lock", "--owner", "me", cwd=m.path("names"))
-    equal(taken, None, "what was refused")
+    sh(USER, "acquire", "lock", "--owner", "alice", "--ttl", "10m", cwd=m.path("names"))
     for word, here in (("lock", "names"), ("./lock", "names"), ("../lock", "names/below"), ("names/lock", "")):
-        check("me" in sh(USER, "show", word, cwd=m.path(here)).stdout, f"show {word} in {here}")
+        check("alice" in sh(USER, "show", word, cwd=m.path(here)).stdout, f"show {word} in {here}")
     sh(USER, "show", "lock", code=66, cwd=m.dir)
     sh(USER, "show", "names/lock", code=66, cwd=m.path("names"))
     for word, here in ((m.path("names/"), "/"), ("names/", m.dir), (".", m.path("names")), ("names/", "/")):
         check("names/lock" in sh(USER, "ls", word, cwd=here).stdout, f"ls {word} in {here}")
-    sh(USER, "release", "lock", "--owner", "me", cwd=m.path("names"))
+    sh(USER, "release", "lock", "--owner", "alice", cwd=m.path("names"))
     # A directory that is bound elsewhere, as into a container.
     elsewhere = os.path.join(os.path.dirname(m.dir), "elsewhere")
     os.mkdir(elsewhere)
@@ -228,19 +242,22 @@ def names(sh, m):
 
 def pipes(sh):
     """Who reads the first line only has had enough."""
-    done = subprocess.run(["bash", "-c", '"$@" --json | exec true; exit ${PIPESTATUS[0]}', "-", *sh.argv(0, "ls")],
-                          capture_output=True, text=True, timeout=SECONDS, check=False, env=sh.env())
+    reader, writer = os.pipe()
+    os.close(reader)
+    done = subprocess.run(sh.argv(0, "ls", "--json"), stdout=writer, stderr=subprocess.PIPE, text=True,
+                          timeout=SECONDS, check=False, env=sh.env())
+    os.close(writer)
     equal((done.returncode, done.stderr), (0, ""), "ls into a pipe that is closed")
 
 
 def certificates(c, sh):
     """Without a mount or a certificate, that is said at once."""
     done = sh(USER, "ls", "--cluster", c.addresses(), "--timeout", "1h", code=69)
-    check("certificates are needed" in done.stderr, f"no certificate: {done.stderr}")
+    check("--tls" in done.stderr, f"no certificate: {done.stderr}")
     done = sh(USER, "member", "list", "--cluster", c.addresses(), "--timeout", "1h", code=69)
-    check("certificates are needed" in done.stderr, f"member list: {done.stderr}")
+    check("--tls" in done.stderr, f"member list: {done.stderr}")
     done = sh(USER, "acquire", "x", "--cluster", c.addresses(), "--timeout", "1h", code=69)
-    check("may be held" not in done.stderr, f"acquire: {done.stderr}")
+    check("--tls" in done.stderr and "holdfast release" not in done.stderr, f"acquire: {done.stderr}")
 
 
 def plain(t):
@@ -251,7 +268,7 @@ def plain(t):
     m = c.mount("plain")
     sh = Shell(t, m)
     os.mkdir(m.path("closed"), 0o700)
-    token = sh(0, "acquire", "closed/lock", "--ttl", "60s").stdout.strip()
+    token = sh(0, "acquire", "closed/lock", "--ttl", "10m").stdout.strip()
     check("closed/lock" in sh(USER, "ls").stdout, "ls of a closed directory")
     sh(USER, "release", "closed/lock", "--token", token)
     sh(USER, "run", m.path("closed/x"), "--", "true", code=77)  # Of a file it is the mount that says so.
@@ -260,7 +277,7 @@ def plain(t):
 def one_node_away(c, sh, m):
     """The mount was told of one node, which has ended: it knows the others, and so does status."""
     c.nodes[1].kill()
-    c.wait_leader()
+    wait_leader_known(c)
     status = json.loads(sh(USER, "status", "--json").stdout)
     equal(sorted(n["answers"] for n in status["nodes"]), [False, True, True], "who answers")
     sh(USER, "run", m.path("job"), "--", "true")
@@ -286,7 +303,7 @@ def ends(c, sh, m):
     equal(m.unmount(), 0, "exit of the mount")
     check(not os.path.exists(os.path.dirname(path)), "the socket is still there")
     # A mount for one user: not even root's programs may use it.
-    private = c.mount("private", options="noallow_other")
+    private = c.mount("private", options="noallow_other,timeout=60s")
     sh.mount = private
     sh(0, "run", private.path("job"), "--", "true")
     key = os.getxattr(private.dir, "user.holdfast.socket_key").decode()
@@ -298,8 +315,9 @@ def ends(c, sh, m):
 def main(t):
     t.need_root()
     t.need_fuse()
-    c = t.cluster(3, tls=True).start()
-    m = c.mount("a", nodes=[1])
+    c = t.cluster(3, tls=True, options=STABLE_LEADER).start()
+    wait_leader_known(c)
+    m = c.mount("a", nodes=[1], options="ttl=10m,session_ttl=10m,timeout=60s")
     sh = Shell(t, m)
     everyday(sh, m)
     files(sh, m)

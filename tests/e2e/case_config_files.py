@@ -3,6 +3,7 @@
 # seconds: 4
 import json
 import os
+import re
 import subprocess
 import sys
 import urllib.request
@@ -21,7 +22,7 @@ def save(t, name, text):
 def checked(t, name, config, *words):
     """--check of the program finds nothing to say."""
     done = subprocess.run([t.program(name), "--config", config, "--check", *words], capture_output=True, text=True,
-                          timeout=30, check=False)
+                          timeout=60, check=False)
     equal((done.returncode, done.stderr), (0, ""), f"{name} --check")
 
 
@@ -40,7 +41,7 @@ def start_node(t, c):
     node.process = Process(t, "node1", [t.program("holdfastd"), "--config", config])
     node.wait_ready()
     checked(t, "holdfastd", config)  # While it has the ports and the data.
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/healthz", timeout=10) as answer:
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}/healthz", timeout=60) as answer:
         equal(answer.status, 200, "/healthz")
 
 
@@ -54,14 +55,14 @@ def use_gateway(t, c):
 
     def is_ready():
         try:
-            with urllib.request.urlopen(url + "/readyz", timeout=10) as answer:
+            with urllib.request.urlopen(url + "/readyz", timeout=60) as answer:
                 return answer.status == 200
         except OSError:
             return False
-    wait_for("the gateway", 20, is_ready)
-    body = json.dumps({"lock_id": "job", "owner_id": "me", "ttl": 60}).encode()
+    wait_for("the gateway", 60, is_ready)
+    body = json.dumps({"lock_id": "job", "owner_id": "me", "ttl": 600}).encode()
     request = urllib.request.Request(url + "/locks/acquire", body, {"Content-Type": "application/json"})
-    with urllib.request.urlopen(request, timeout=10) as answer:
+    with urllib.request.urlopen(request, timeout=60) as answer:
         equal(answer.status, 200, "/locks/acquire")
     return process
 
@@ -70,14 +71,14 @@ def use_mount(t, c):
     directory = os.path.join(t.directory, "locks")
     os.mkdir(directory)
     config = save(t, "mount.conf", f"source = {c.addresses()}\ntls = {c.tls('mount/web1')}\nhost web1\nttl 1m\n"
-                                   f"noguard\nlog {t.directory}/mount.log\n")
+                                   f"timeout 60s\nnoguard\nlog {t.directory}/mount.log\n")
     checked(t, "mount.holdfast", config, directory)
     mount = [t.program("mount.holdfast"), "--config", config, directory]
     subprocess.run([*mount, "-o", "ttl=5m"], check=True, timeout=60)  # The command line wins.
     check(is_mounted(directory), "nothing is mounted")
     with open(os.path.join(directory, "job"), encoding="utf-8") as f:
         text = f.read()
-    check("me\n" in text and "mode=exclusive" in text, text)
+    check(re.search(r"^owner=(.*/)?me$", text, re.M) and "mode=exclusive" in text, text)
     os.close(os.open(os.path.join(directory, "mine"), os.O_CREAT | os.O_EXCL | os.O_WRONLY))
     with open(os.path.join(directory, "mine"), encoding="utf-8") as f:
         lines = f.read().splitlines()

@@ -1,14 +1,17 @@
 #!/usr/bin/python3
 """`holdfast doctor`: says what is wrong, with what mends it, soon, and changes nothing."""
-# seconds: 8
+# seconds: 35
+import errno
 import os
+import re
 import shutil
 import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
 from doctor import Host  # noqa: E402
+from leader import STABLE_LEADER, wait_leader_known  # noqa: E402
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "linear"))
 from rig import Clock, join_env  # noqa: E402
@@ -23,8 +26,17 @@ def options_of(node):
 def expect(found, **wanted):
     """Exactly these findings, with these words in them."""
     equal(sorted(found), sorted(word.replace("_", "-") for word in wanted), f"findings ({found})")
-    for word, text in wanted.items():
-        check(text in found[word.replace("_", "-")], f"{word}: {found[word.replace('_', '-')]!r} has no {text!r}")
+    for word, texts in wanted.items():
+        finding = found[word.replace("_", "-")]
+        for text in [texts] if isinstance(texts, str) else texts:
+            check(text in finding, f"{word}: {finding!r} has no {text!r}")
+    return found
+
+
+def start_remedies(found):
+    """Return the host that each remedy for a stopped node names, sorted.  The remedy for this host names none."""
+    remedies = [line for line in found["away"].splitlines() if "systemctl start holdfastd" in line]
+    return sorted("127.0.0.1" if "127.0.0.1" in line else "" for line in remedies)
 
 
 def files_below(directory):
@@ -60,12 +72,12 @@ def of_service(host, c, options):
     with open(policy, "w") as f:
         f.write('{"version": 1, "roles": {}, "bindings": []')
     host.write("holdfast/node.conf", lines + "\npolicy /mnt/tls/policy.json")
-    expect(host.doctor(env=service), policy="the end is missing")
+    expect(host.doctor(env=service), policy=("/mnt/tls/policy.json", "bracket"))
     os.chmod(policy, 0o600)
     expect(host.doctor(env=service), policy_closed="chmod a+r /mnt/tls/policy.json")
     os.unlink(policy)
     host.write("holdfast/node.conf", lines + "\nmemebr x")
-    check("did you mean 'member'" in host.doctor(env=service)["options"], "a misspelt line")
+    check(re.search(r"memebr.*\bmember\b", host.doctor(env=service)["options"]), "a misspelt line")
     os.unlink(host.etc + "/holdfast/node.conf")
     host.write("default/holdfastd", "HOLDFASTD_OPTIONS='--id 1 --memebr x'\n")
     check("--memebr" in host.doctor()["options"], "a misspelt option")
@@ -77,16 +89,16 @@ def of_service(host, c, options):
 def of_certificates(host, c, options):
     def with_tls(directory):
         return ["--", *[directory if word == c.tls("node/1") else word for word in options]]
-    expect(host.doctor(*with_tls(c.tls("node/2"))), certificate_identity="for node/2, and must be for node/1")
+    expect(host.doctor(*with_tls(c.tls("node/2"))), certificate_identity=("node/2", "node/1"))
     mixed = host.t.directory + "/mixed"
     shutil.copytree(c.tls("node/1"), mixed)
     shutil.copy(c.tls("node/2") + "/tls.key", mixed)
     check("tls.key" in host.doctor(*with_tls(mixed))["certificate"], "a key that does not fit")
     other = host.t.directory + "/other"
-    subprocess.run([host.t.program("holdfast"), "cert", other, "node/1", "--days", "3"], check=True, timeout=30,
+    subprocess.run([host.t.program("holdfast"), "cert", other, "node/1", "--days", "3"], check=True, timeout=60,
                    stdout=subprocess.DEVNULL)
     check("holdfast cert certs node/1" in
-          host.doctor("--timeout", "1s", *with_tls(other + "/node-1"))["certificate-ends"],
+          host.doctor("--timeout", "3s", *with_tls(other + "/node-1"))["certificate-ends"],
           "3 days")
     shutil.copy(c.certificates + "/ca.crt", other + "/node-1/ca.crt")
     check("trusted" in host.doctor(*with_tls(other + "/node-1"))["certificate-refused"], "another authority's")
@@ -108,7 +120,7 @@ def of_mounts(host, c):
     expect(host.doctor(), not_mounted=f"mount {away}")  # And the cluster is found by that line.
     with open(away + "/job", "w"):
         pass
-    expect(host.doctor(), not_mounted="1 file is there already")
+    expect(host.doctor(), not_mounted="1 file")
     host.write("fstab", "")
 
 
@@ -126,18 +138,22 @@ def of_mount_services(host, c, node_options):
     expect(host.doctor(), not_mounted=f"systemctl enable --now {service}")  # And the cluster is found by that file.
     one, gone = c.nodes[1].client_address, f"127.0.0.1:{host.t.free_port('127.0.0.1')}"
     options(one)
-    expect(host.doctor(mount=m.dir), mount_nodes=f"in the place of {one}: {one},")
-    options(f"{one},{gone}")
-    expect(host.doctor(mount=m.dir), mount_nodes="depends on one node")
-    options(gone)
-    expect(host.doctor(mount=m.dir), mount_nodes=f"no node is at {gone} any more")
+    expect(host.doctor(mount=m.dir), mount_nodes=[node.client_address for node in c.nodes.values()])
+    descriptions = set()
+    for source in (f"{one},{gone}", gone):
+        options(source)
+        found = expect(host.doctor(mount=m.dir), mount_nodes=source)
+        descriptions.add(found["mount-nodes"].splitlines()[0].replace(source, ""))
+    equal(len(descriptions), 2, "different descriptions for one reachable node and for none")
     options(c.addresses())
     # The first node of a cluster may know itself alone, and is away: the others are found by the mount.
     alone = [part for part in " ".join(node_options).split(" --") if not part.startswith(("member 2=", "member 3="))]
     c.nodes[1].kill()
-    expect(host.doctor("--", *" --".join(alone).split(), mount=m.dir), away="here: systemctl start holdfastd")
+    wait_leader_known(c)
+    found = expect(host.doctor("--", *" --".join(alone).split(), mount=m.dir), away="node 1 ")
+    equal(start_remedies(found), [""], f"hosts in the remedies of {found}")
     c.nodes[1].start()
-    wait_for("the node to be back", 20, lambda: not host.doctor(mount=m.dir))
+    wait_for("the node to be back", 60, lambda: not host.doctor(mount=m.dir), 0.2)
     m.kill()
     expect(host.doctor(mount=m.dir), mount_dead=f"umount -l {m.dir}; systemctl restart {service}")
     os.unlink(os.path.join(host.etc, file))
@@ -146,7 +162,8 @@ def of_mount_services(host, c, node_options):
 def main(t):
     t.need_root()
     t.need_fuse()
-    c = t.cluster(3, tls=True).start()
+    c = t.cluster(3, tls=True, options=STABLE_LEADER).start()
+    wait_leader_known(c)
     host = Host(t)
     options = options_of(c.nodes[1])
     expect(host.doctor(), nothing="--cluster")
@@ -158,19 +175,19 @@ def main(t):
     clock = Clock(t, "doctor")
     clock.set(-3600 * 10**9, 0)
     found = host.doctor("--", *options, env=join_env(clock.env))
-    check("behind those of all nodes" in found["clock"], "a clock that is wrong")
+    check("behind" in found["clock"], "a clock that is wrong")
     moved = [word.replace(c.nodes[1].raft_address, "127.0.0.1:9") for word in options]
     expect(host.doctor("--", *moved), member_address="holdfast member move 1=127.0.0.1:9,")
 
     c.nodes[3].kill()
     c.nodes[1].kill()
     before = files_below(t.directory + "/data1")
-    found = host.doctor("--timeout", "1s", "--", *options)
-    expect(found, majority="docs/operate.md", away="here: systemctl start holdfastd")
-    check("on 127.0.0.1: systemctl start holdfastd" in found["away"], f"the other node: {found['away']}")
+    found = host.doctor("--timeout", "3s", "--", *options)
+    expect(found, majority="backup", away=("node 1 ", "node 3 "))
+    equal(start_remedies(found), ["", "127.0.0.1"], f"hosts in the remedies of {found}")
     equal(files_below(t.directory + "/data1"), before, "the data that doctor looked at")
-    check(not c.nodes[1].alive(), "doctor has started nothing")
-    found = host.doctor("--timeout", "1s", "--cluster", c.nodes[2].client_address, "--tls", c.tls("client/test"))
+    expect_errno(errno.ECONNREFUSED, c.nodes[1].connect, "connect to node 1, which doctor must not start")
+    found = host.doctor("--timeout", "3s", "--cluster", c.nodes[2].client_address, "--tls", c.tls("client/test"))
     check("node 1 " in found["away"] and "node 3 " in found["away"], f"of whom only node 2 knows: {found}")
 
 

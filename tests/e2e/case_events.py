@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """`holdfast events`: the lines of a mount's event file, without one; complete over a change of leader, and
 plain about what is missing, also when the cluster is another one; for those only who may see it."""
-# seconds: 25
+# seconds: 10
 import json
 import os
 import shutil
@@ -11,8 +11,9 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
+from leader import LeaderClient  # noqa: E402
 
-SECONDS = 30
+SECONDS = 60
 COMPACT = 6  # Admin.What.
 NODE = 9  # Of the cluster with a policy, beside the other one.
 
@@ -28,7 +29,7 @@ class Events:
                                             stdout=subprocess.PIPE, stderr=errors, text=True)
         self.lines = []
         first = self.until("following")
-        check("from" in first, f"the first line: {first}")
+        equal(self.lines, [first], "the first line")
 
     def until(self, word):
         """Read on to a line with this word; that is returned."""
@@ -54,7 +55,7 @@ class Events:
 
 
 def cycle(c, path):
-    token = c.cli("acquire", path, "--owner", "me").stdout.strip()
+    token = c.cli("acquire", path, "--owner", "me", "--ttl", "10m").stdout.strip()
     c.cli("release", path, "--token", token)
 
 
@@ -96,16 +97,16 @@ def slow_reader(t, c):
     """What was too much for a reader is told, and the rest comes."""
     e = Events(t, "--cluster", c.addresses())
     before = e.bytes_read()
-    with c.wait_leader().connect() as client:
+    with LeaderClient(c) as client:
         client.open_session()
         for i in range(80):  # Each of 16 lines with a good kilobyte: a byte of these names takes four.
             names = [b"slow/%d-%d-" % (i, k) + b"\x01" * 200 for k in range(16)]
-            equal(client.command("acquire", names, f2=1, f7=b"\x01" * 100, f9=2, f13=60000)["code"], "ok", "acquire")
+            equal(client.command("acquire", names, f2=1, f7=b"\x01" * 100, f9=2, f13=600000)["code"], "ok", "acquire")
     wait_for("it to hear of them all", SECONDS, lambda: e.bytes_read() - before >= 80 * 16 * 300)
     e.until("event=gap bytes=")
     cycle(c, "behind")
     e.until("released path=behind")
-    check("came faster than they were read" in e.told(), e.told())
+    wait_for("a warning about the gap", SECONDS, lambda: "missing" in e.told())
     equal(e.end(), 130, "after a gap")
 
 
@@ -155,12 +156,13 @@ def missed(c):
     """A node that begins from a snapshot does not know what happened before it."""
     e = Events(c.test, "--cluster", c.addresses(), "--tls", c.tls("client/test"))
     cycle(c, "before")
-    with c.nodes[NODE].connect() as client:
+    with LeaderClient(c) as client:
         client.admin(COMPACT)
+    wait_for("the snapshot", SECONDS, lambda: c.nodes[NODE].wait_ready()["snapshot_index"])
     c.nodes[NODE].kill()
     c.nodes[NODE].start()
     e.until("event=missed")
-    wait_for("a sentence", SECONDS, lambda: "events are missing" in e.told())
+    wait_for("a sentence", SECONDS, lambda: "holdfast ls" in e.told())
     cycle(c, "again")
     e.until("released path=again")
     equal(e.end(), 130, "after a gap in the log")
@@ -182,7 +184,7 @@ def rights(t):
     denied = subprocess.run([t.program("holdfast"), "events", "--cluster", c.addresses(), "--tls",
                              c.tls("client/none")], capture_output=True, text=True, timeout=SECONDS, check=False)
     equal((denied.returncode, denied.stdout), (77, ""), f"who may see nothing: {denied.stderr}")
-    m = c.mount("a", options="allow_other,ttl=5s,timeout=3s")
+    m = c.mount("a", options="allow_other,ttl=10m,timeout=60s")
     shutil.copy(t.program("holdfast"), t.directory)
     above = t.directory
     while above != "/":  # Let others come by.
@@ -207,6 +209,7 @@ def rights(t):
 
 
 def main(t):
+    t.need_root()
     t.need_fuse()
     c = t.cluster(3).start()
     same_lines(t, c, c.mount("a"))

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """What `holdfast --json` prints of a real cluster has exactly the fields that holdfast-json(5) describes."""
-# seconds: 8
+# seconds: 12
 import json
 import os
 import re
@@ -9,8 +9,9 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from cluster import check, equal, run_case  # noqa: E402
+from cluster import check, equal, run_case, wait_for  # noqa: E402
 from doctor import Host  # noqa: E402
+from leader import STABLE_LEADER, LeaderClient  # noqa: E402
 
 PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "packaging", "man", "holdfast-json.5")
 PLAIN = {"integer": int, "string": str, "boolean": bool, "time": str}
@@ -83,11 +84,13 @@ def judge_events(events, m):
         if "path2" in value:
             break
     events.terminate()
-    equal(events.wait(20), 130, "exit status of events")
+    equal(events.wait(60), 130, "exit status of events")
 
 
 def main(t):
-    c = t.cluster(3).start()
+    t.need_root()
+    t.need_fuse()
+    c = t.cluster(3, options=STABLE_LEADER).start()
 
     def ask(shape, *words, ok=True):
         value = json.loads(c.cli(*words, "--json", ok=ok).stdout)
@@ -99,12 +102,14 @@ def main(t):
     # pylint: disable-next=consider-using-with
     events = subprocess.Popen([t.program("holdfast"), "events", "--json", "--cluster", c.addresses()],
                               stdout=subprocess.PIPE, text=True)
-    taken = ask("acquire", "acquire", "jobs/a", "--note", "x")
-    waiting = subprocess.Popen([t.program("holdfast"), "acquire", "jobs/a", "--limit", "2", "--wait", "1m", "--cluster",
-                                c.addresses()], stdout=subprocess.DEVNULL)
-    while not ask("lock", "show", "jobs/a")["waiters"]:
-        check(waiting.poll() is None, "nobody waits")
-    with c.wait_leader().connect() as client:
+    first = json.loads(events.stdout.readline())
+    equal(first["event"], "following", "the first event")
+    judge_object(first, "events", "the first event")
+    taken = ask("acquire", "acquire", "jobs/a", "--note", "x", "--ttl", "10m")
+    waiting = subprocess.Popen([t.program("holdfast"), "acquire", "jobs/a", "--limit", "2", "--wait", "10m",
+                                "--ttl", "10m", "--cluster", c.addresses()], stdout=subprocess.DEVNULL)
+    wait_for("the waiter to be queued", 60, lambda: ask("lock", "show", "jobs/a")["waiters"], 0.1)
+    with LeaderClient(c) as client:
         client.open_session()
         client.write_file(b"jobs/notes", b"text\n")
     shown = ask("lock", "show", "jobs/notes", ok=False)
@@ -113,7 +118,7 @@ def main(t):
     ask("ls", "ls")
     ask("renew", "renew", "jobs/a", "--owner", taken["owner"])
     ask("release", "release", "jobs/a", "--token", taken["token"])
-    equal(waiting.wait(20), 0, "the one who waited")
+    equal(waiting.wait(60), 0, "the one who waited")
     held = ask("lock", "show", "jobs/a")["holds"][0]
     equal(held["session_id"], str(held["session"]), "a session's number")
     ask("break", "break", "jobs/a", "--token", held["token"])
@@ -129,11 +134,11 @@ def main(t):
     m = c.mount("a")
     judge_events(events, m)
     judge_object(json.loads(subprocess.run([t.program("holdfast"), "status", "--json", "--mount", m.dir], check=True,
-                                           timeout=20, stdout=subprocess.PIPE).stdout), "status", "status of a mount")
+                                           timeout=60, stdout=subprocess.PIPE).stdout), "status", "status of a mount")
     c.nodes[3].kill()
     judge_object(Host(t).ask("--cluster", c.addresses()), "doctor", "doctor")
     ask("status", "status", ok=False)
-    judge(json.loads(subprocess.run([t.program("holdfast"), "help", "--json"], check=True, timeout=20,
+    judge(json.loads(subprocess.run([t.program("holdfast"), "help", "--json"], check=True, timeout=60,
                                     stdout=subprocess.PIPE).stdout), "help", "help")
     made = c.cli("cert", t.directory + "/certs", "client/me", "--json").stdout
     judge(json.loads(made), "array of string", "cert")

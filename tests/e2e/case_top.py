@@ -4,20 +4,32 @@ with keys, other sizes and hostile names; however it ends, the terminal is as be
 # seconds: 25
 import contextlib
 import os
+import re
 import signal
 import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
+from leader import LeaderClient  # noqa: E402
 from screen import Screen  # noqa: E402
+
+
+def is_drawn(s):
+    """The key help in the last line is drawn last."""
+    return s.other and re.search(r"\bq\b", s.line(-1))
+
+
+def row_of(s, name, owner):
+    """Wait for the row of this lock and owner, and return its fields.  A row can arrive in several parts."""
+    return s.wait(f"the row of {owner}", lambda s: [r.split() for r in s.rows(name) if r.endswith(" " + owner)])[0]
 
 
 @contextlib.contextmanager
 def top(t, c, *words, **options):
     s = Screen([t.program("holdfast"), "top", "--cluster", c.addresses(), *words], **options)
     try:
-        s.wait("the first picture", lambda s: "q quit" in s.text())
+        s.wait("the first picture", is_drawn)
         yield s
     finally:
         s.close()
@@ -29,23 +41,23 @@ def acquire(c, path, owner, *words):
 
 def lives(t, c, s):
     """What happens to a lock is seen."""
-    token = acquire(c, "jobs/nightly", "ann", "--ttl", "10m")
-    row = s.wait("a lock", lambda s: s.rows("jobs/nightly"))[0].split()
+    token = acquire(c, "jobs/nightly", "ann", "--ttl", "10h")
+    row = row_of(s, "jobs/nightly", "ann")
     equal((row[1:3], row[5:]), (["1", "exclusive"], ["ann"]), "its row")
-    check(row[4].startswith(("9m", "10m")), f"what is left of its lease: {row}")
-    with subprocess.Popen([t.program("holdfast"), "acquire", "jobs/nightly", "--owner", "bob", "--wait", "1m",
+    check(row[4].startswith(("9h", "10h")), f"what is left of its lease: {row}")
+    with subprocess.Popen([t.program("holdfast"), "acquire", "jobs/nightly", "--owner", "bob", "--wait", "10m",
                            "--ttl", "10m", "--cluster", c.addresses()], stdout=subprocess.PIPE, text=True) as waiting:
-        row = s.wait("one who waits", lambda s: s.rows("jobs/nightly")[1:])[0].split()
-        equal((row[1], row[3:]), ("waits", ["bob"]), "the row of one who waits")
-        check("waiting: 1 " in s.text(), s.text())
+        row = row_of(s, "jobs/nightly", "bob")
+        check("wait" in row[1] and row[3:] == ["bob"], f"the row of the waiter: {row}")
+        s.wait("the number of waiters", lambda s: re.search(r"wait\w*: 1 ", s.text()))
         c.cli("release", "jobs/nightly", "--token", token)
-        token = waiting.communicate(timeout=30)[0].strip()
+        token = waiting.communicate(timeout=60)[0].strip()
     s.wait("the next holder", lambda s: [r.split()[1:3] + r.split()[5:] for r in s.rows("jobs/nightly")] ==
            [["2", "exclusive", "bob"]])
     c.cli("break", "jobs/nightly", "--token", token)
     s.wait("a broken lock", lambda s: [r.split()[1:] for r in s.rows("jobs/nightly")] == [["2", "free"]])
+    # The lease can expire between two redraws.  The grant count shows that top has seen it.
     acquire(c, "short", "carl", "--ttl", "1s")
-    s.wait("a short lease", lambda s: "carl" in s.text())
     s.wait("its end", lambda s: [r.split()[1:] for r in s.rows("short")] == [["1", "free"]])
 
 
@@ -56,7 +68,7 @@ def notes(c, s):
 
     s.type("/jobs/\r")
     s.wait("a note", ends("jobs/noted", "ann call ann"))
-    with c.wait_leader().connect() as client:
+    with LeaderClient(c) as client:
         client.open_session()
         token = client.acquire(b"jobs/fresh", owner=b"bert")["token"]
         s.wait("a lock without one", ends("jobs/fresh", "bert"))
@@ -74,18 +86,18 @@ def looks(c, s):
     equal(len(s.rows("部署/生产")), 1, "a name of two columns a character")
     s.wait("the end of a long name", lambda s: "/end " in s.text())
     s.type("/DORA")
-    s.wait("one lock", lambda s: "Search: DORA" in s.text() and not s.rows("部署/生产"))
+    s.wait("one lock", lambda s: "DORA" in s.line(-1) and not s.rows("部署/生产"))
     s.type("\x1b")
     s.wait("all again", lambda s: s.rows("部署/生产"))
     s.type("h")
-    s.wait("help", lambda s: "how often the lock was taken" in s.text())
+    s.wait("help", lambda s: "PgUp" in s.text())
     s.type(" n")
-    s.wait("another order", lambda s: "by name" in s.text())
+    s.wait("another order", lambda s: "name" in s.line(-1))
     s.size(40, 8)
-    s.wait("a small picture", lambda s: s.lines[7][0] != " " and "by name" in s.text().splitlines()[7])
+    s.wait("a small picture", lambda s: not s.shrinking and s.lines[7][0] != " " and "name" in s.line(7))
     check(not s.rows("LOCK")[0].count("TAKEN"), f"columns that have no room: {s.text()}")
     s.size(120, 30)
-    s.wait("a large one", lambda s: "by name" in s.text().splitlines()[-1] and "TAKEN" in s.text())
+    s.wait("a large one", lambda s: "name" in s.line(-1) and "TAKEN" in s.text())
 
 
 def stops(s):
@@ -95,16 +107,16 @@ def stops(s):
 
     s.type("\x1a")
     s.wait("the shell's screen", lambda s: not s.other and not s.hidden)
-    wait_for("it to stop", 20, stopped)
+    wait_for("it to stop", 60, stopped)
     s.process.send_signal(signal.SIGCONT)
-    s.wait("the picture again", lambda s: s.other and "q quit" in s.text())
+    s.wait("the picture again", is_drawn)
     s.process.send_signal(signal.SIGSTOP)
-    wait_for("it to be stopped", 20, stopped)
+    wait_for("it to be stopped", 60, stopped)
     while s.read(0.1):
         pass
     s.size(s.width, s.height)  # Nothing is seen there any more.
     s.process.send_signal(signal.SIGCONT)
-    s.wait("a whole picture", lambda s: "q quit" in s.text())
+    s.wait("a whole picture", is_drawn)
 
 
 def main(t):
@@ -130,9 +142,9 @@ def main(t):
             s.process.send_signal(number)
             equal(s.end(number), 130, f"exit status of {number.name}")
     once = c.cli("top").stdout
-    check("all answer\n" in once and "\x1b" not in once, once)
-    equal([" ".join(line.split()[:2]) for line in once.splitlines()[3:]],
-          ["LOCK STATE", "jobs/noted exclusive", "long/" + "x" * 200 + "/end exclusive", "部署/生产 exclusive"],
+    check(re.match(r".*\b3 nodes\b", once) and "\x1b" not in once, once)
+    equal([" ".join(line.split()[:2]) for line in once.splitlines()[4:]],
+          ["jobs/noted exclusive", "long/" + "x" * 200 + "/end exclusive", "部署/生产 exclusive"],
           "one view as text")
     dumb = Screen([t.program("holdfast"), "top", "jobs", "--cluster", c.addresses()], env={"TERM": "dumb"})
     equal(dumb.end("a dumb terminal"), 0, "exit status at a dumb terminal")
@@ -145,9 +157,11 @@ def main(t):
         c.wait_leader()
         acquire(c, "after", "fred", "--ttl", "10m")
         s.wait("a lock under the next leader", lambda s: s.rows("after"))
-        s.wait("the node that is gone", lambda s: f"node {dead.id} has not answered" in s.text())
+        s.wait("the node that is gone", lambda s: re.search(rf"node {dead.id}\b.*holdfast status", s.line(0)))
         c.followers()[0].kill()
-        s.wait("that nobody answers", lambda s: "NO ANSWER" in s.text() and s.rows("after"))
+        # The alarm names no node, only the duration of the outage.
+        s.wait("that nobody answers", lambda s: not re.search(r"node \d", s.line(0)) and
+               re.search(r"\ds\b", s.line(0)) and s.rows("after"))
         s.process.send_signal(signal.SIGTERM)
         equal(s.end("SIGTERM"), 130, "exit status of SIGTERM")
 

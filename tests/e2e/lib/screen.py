@@ -30,6 +30,8 @@ class Screen:
     def __init__(self, argv, width=100, height=24, env=None):
         self.master, slave = os.openpty()
         self.slave = slave  # Kept, to look at its settings when the program has ended.
+        self.width = width
+        self.shrinking = False  # Output for the previous width can arrive until the program clears the screen.
         self.size(width, height)
         self.before = termios.tcgetattr(slave)
         self.pending = b""
@@ -42,6 +44,7 @@ class Screen:
                                         stderr=slave, env=environment)
 
     def size(self, width, height):
+        self.shrinking = self.shrinking or width < self.width
         self.width, self.height = width, height
         self.lines = [[" "] * width for _ in range(height)]
         self.row = self.column = 0
@@ -63,7 +66,7 @@ class Screen:
         elif wide == 0:
             self.lines[self.row][max(self.column - 1, 0)] += character
         elif self.column + wide > self.width:
-            if self.other:
+            if self.other and not self.shrinking:
                 raise Failed(f"line {self.row} is too long: {self.text()}")
         else:
             self.lines[self.row][self.column:self.column + wide] = [character] + [""] * (wide - 1)
@@ -79,6 +82,7 @@ class Screen:
         elif word == "K":
             self.lines[self.row][self.column:] = [" "] * (self.width - self.column)
         elif word == "2J":
+            self.shrinking = False
             self.lines = [[" "] * self.width for _ in range(self.height)]
         elif word in ("?1049h", "?1049l"):
             self.other = letter == "h"
@@ -121,11 +125,14 @@ class Screen:
     def text(self):
         return "\n".join("".join(line).rstrip() for line in self.lines)
 
+    def line(self, number):
+        return "".join(self.lines[number]).strip()
+
     def rows(self, name):
         """The lines that begin with this word, without their blanks."""
         return [" ".join(line.split()) for line in self.text().splitlines() if line.split()[:1] == [name]]
 
-    def wait(self, what, function, seconds=30):
+    def wait(self, what, function, seconds=60):
         """Until function(self) is true of the screen; that is returned."""
         end = time.monotonic() + seconds
         while not (found := function(self)):
@@ -134,7 +141,7 @@ class Screen:
             self.read(0.2)
         return found
 
-    def end(self, what, seconds=30):
+    def end(self, what, seconds=60):
         """It ends by itself; the terminal must be as it was.  Return: its exit status."""
         end = time.monotonic() + seconds
         while self.process.poll() is None:
@@ -152,6 +159,6 @@ class Screen:
     def close(self):
         if self.process.poll() is None:
             self.process.send_signal(signal.SIGKILL)
-            self.process.wait(20)
+            self.process.wait(60)
         os.close(self.master)
         os.close(self.slave)
