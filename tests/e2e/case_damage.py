@@ -4,13 +4,15 @@ that names the file; the cluster goes on; `holdfast member replace` brings the n
 # seconds: 30
 import glob
 import os
-import random
 import shutil
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
+from leader import LeaderClient  # noqa: E402
 from load import Load  # noqa: E402
+import seed  # noqa: E402
+import wire  # noqa: E402
 
 
 def files(node, pattern):
@@ -39,7 +41,7 @@ def flip_in(path, needle, rng):
 
 def refuses(node, path, what):
     node.start()
-    code = node.process.wait(15)
+    code = node.process.wait(60)
     text = node.process.last_text()
     equal(code, 3, f"exit code with {what}: {text[-600:]}")
     names = {os.path.basename(path), os.path.basename(path).removesuffix("-wal")}
@@ -66,32 +68,33 @@ def contents(path):
 
 def with_snapshot(c):
     """Have every node write an image."""
-    with c.wait_leader().connect() as w:
+    with LeaderClient(c) as w:
         w.admin(6)  # COMPACT
     for node in c.nodes.values():
-        if node.status()["snapshot_index"] == 0:
-            with node.connect() as w:
+        if node.wait_ready()["snapshot_index"] == 0:
+            with node.connect(60) as w:
                 try:
-                    w.admin(6)
-                except Exception:  # pylint: disable=broad-except
-                    pass  # A follower may send us to the leader.
-    wait_for("a snapshot", 15, lambda: any(files(n, "snapshot-*.db") for n in c.nodes.values()))
+                    w.admin(6, timeout=60)
+                except wire.Failure as e:
+                    equal(e.code, "NOT_LEADER", f"snapshot on node {node.id}")  # A follower may send us to the leader.
+    wait_for("a snapshot", 60, lambda: any(files(n, "snapshot-*.db") for n in c.nodes.values()))
 
 
 def main(t):
-    rng = random.Random(int.from_bytes(os.urandom(4), "little"))
+    rng = seed.rng("damage")
     c = t.cluster(3).start()
     load = Load(c)
     load.write(100)
     with_snapshot(c)
     load.write(100)
+    in_snapshot, in_log = list(load.tokens)[50::100]
     c.wait_digests_equal()
     with_image = [n for n in c.nodes.values() if files(n, "snapshot-*.db")]
     followers = [n for n in with_image if n is not c.wait_leader()]
     node = (followers or with_image)[0]
     # A follower applies what is committed before its own disk has it.
-    wait_for("the log on the follower's disk", 15, lambda: any(
-        b"disk150" in contents(path) for path in files(node, "log-*")))
+    wait_for("the log on the follower's disk", 60, lambda: any(
+        in_log in contents(path) for path in files(node, "log-*")))
     node.kill()
     load.write(20)
     backup = Backup(node)
@@ -107,8 +110,8 @@ def main(t):
     check(tried >= 3, f"only {tried} files found in {os.listdir(node.data)}")
 
     flipped = 0
-    for pattern, needle in (("log-*.db", b"disk150"), ("log-*.db-wal", b"disk150"),
-                            ("snapshot-*.db", b"disk50")):
+    for pattern, needle in (("log-*.db", in_log), ("log-*.db-wal", in_log),
+                            ("snapshot-*.db", in_snapshot)):
         for path in files(node, pattern):
             if flip_in(path, needle, rng):
                 refuses(node, path, f"a bit flipped in {os.path.basename(path)}")
@@ -129,10 +132,10 @@ def main(t):
     new.joining = True
     new.data = node.data + ".new"
     new.start()
-    done = c.cli("member", "replace", 1 if node.id != 1 else 2,
-                 f"5={c.nodes[1 if node.id != 1 else 2].raft_address},127.0.0.1:9", "--timeout", "2s",
-                 ok=False)
-    check(done.returncode != 0 and "still speaks" in done.stderr,
+    living = c.nodes[1 if node.id != 1 else 2]
+    done = c.cli("member", "replace", living.id, f"5={living.raft_address},127.0.0.1:9", ok=False)
+    # A later step would also fail, but its error names the new node.
+    check(done.returncode == 1 and f"node {living.id} " in done.stderr and "node 5" not in done.stderr,
           f"a living node was replaced at its own address: {done.stderr}")
     c.cli("member", "replace", node.id, new.member)
     del c.nodes[node.id]

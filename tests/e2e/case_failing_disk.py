@@ -1,12 +1,13 @@
 #!/usr/bin/python3
 """A write or a sync that fails, at a follower and at the leader: the node says which file and
 ends with exit code 4; the others go on; started again on a good disk it is as good as new."""
-# seconds: 25
+# seconds: 15
 import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
 from load import Load  # noqa: E402
 
 
@@ -26,8 +27,8 @@ def prepare(t, c, node, call):
 def fail(c, load, node, call, trigger):
     with open(trigger, "w"):
         pass
-    wait_for("the failure", 15, lambda: (load.write(5), not node.alive())[1])
-    equal(node.process.wait(5), 4, f"exit code of node {node.id} after a failing {call}")
+    wait_for("the failure", 60, lambda: (load.write(5), not node.alive())[1])
+    equal(node.process.wait(60), 4, f"exit code of node {node.id} after a failing {call}")
     text = node.process.last_text()
     check(node.data in text, f"the message names no file in {node.data}: {text[-800:]}")
     load.write(10)
@@ -37,7 +38,7 @@ def fail(c, load, node, call, trigger):
 
 
 def main(t):
-    c = t.cluster(3).start()
+    c = t.cluster(3, options=STABLE_LEADER).start()
     load = Load(c)
     load.write(20)
     for call in ("sync", "write"):
@@ -46,12 +47,9 @@ def main(t):
         # The leader: restart a node with the library, and make it lead.
         node = c.followers()[-1]
         trigger = prepare(t, c, node, call)
-        for _ in range(30):
-            leader = c.wait_leader()
-            if leader is node:
-                break
-            c.cli("leader", "transfer", node.id, ok=False)
-        check(c.wait_leader() is node, f"node {node.id} could not be made leader")
+        c.wait_digests_equal()
+        c.cli("leader", "transfer", node.id)
+        wait_for(f"node {node.id} to lead", 60, lambda: c.leader() is node)
         fail(c, load, node, call, trigger)
     for node in c.nodes.values():
         load.verify(node)

@@ -2,6 +2,7 @@
 """A read on a follower is never older than an acknowledged write, leader changes or not."""
 # seconds: 30
 # sanitized: no
+import itertools
 import os
 import sys
 import time
@@ -23,10 +24,10 @@ class Writer:
         self.connection = None
         self.session_id = 0
         self.seq = 0
-        self.persist(lambda w: w.open_session(60000))
+        self.persist(lambda w: w.open_session(600000))
 
     def persist(self, function):
-        end = time.monotonic() + 20
+        end = time.monotonic() + 60
         while time.monotonic() < end:
             try:
                 if self.connection is None:
@@ -40,12 +41,12 @@ class Writer:
                     self.connection.close()
                 self.connection = None
                 time.sleep(0.02)
-        raise Failed("no write was answered for 20 s")
+        raise Failed("no write was answered for 60 s")
 
     def acquire(self):
         self.seq += 1
         seq = self.seq
-        r = self.persist(lambda w: w.acquire(PATH, b"writer", 60000, seq=seq))
+        r = self.persist(lambda w: w.acquire(PATH, b"writer", 600000, seq=seq))
         equal(r["code"], "ok", "acquire")
         return r["token"]
 
@@ -92,12 +93,15 @@ def native(c):
     readers = [Reader(n) for n in c.nodes.values()]
     last = 0
     restart = None
-    for i in range(WRITES // 2):
-        if i and i % (WRITES // 2 // (KILLS + 1)) == 0:
+    for i in itertools.count():
+        if i >= WRITES // 2 and min(r.reads for r in readers) > WRITES // 4:
+            break
+        check(i < WRITES * 10, f"too few reads were answered: {[r.reads for r in readers]}")
+        if 0 < i < WRITES // 2 and i % (WRITES // 2 // (KILLS + 1)) == 0:
             restart = c.wait_leader()
             restart.kill()
         elif restart is not None and not restart.alive() and i % 20 == 0:
-            restart.start()
+            restart.start().wait_ready()
         token = writer.acquire()
         check(token > last, f"token {token} after {last}")
         last = token
@@ -110,14 +114,13 @@ def native(c):
         if not node.alive():
             node.start()
     reads = [r.reads for r in readers]
-    print(f"{WRITES} writes, reads per node {reads}, not answered {[r.refused for r in readers]}")
-    check(min(reads) > WRITES // 4, f"too few reads were answered: {reads}")
+    print(f"{2 * i} writes, reads per node {reads}, not answered {[r.refused for r in readers]}")
 
 
 def through_mounts(c, n):
     """The same with create/unlink on one mount and stat/read on another."""
-    a = c.mount("a", options="ttl=30s,timeout=8s")
-    b = c.mount("b", options="ttl=30s,timeout=8s")
+    a = c.mount("a")
+    b = c.mount("b")
     for i in range(n):
         if i == n // 2:
             victim = c.wait_leader()
@@ -134,11 +137,11 @@ def through_mounts(c, n):
 
 
 def main(t):
+    t.need_fuse()
     c = t.cluster(3).start()
     native(c)
     c.wait_digests_equal()
-    if os.path.exists("/dev/fuse"):
-        through_mounts(c, 400)
+    through_mounts(c, 400)
 
 
 if __name__ == "__main__":

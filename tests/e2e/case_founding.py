@@ -3,9 +3,11 @@
 empty one while the third, which has it, is away.  Until then options can be corrected."""
 # seconds: 20
 import os
+import re
 import shutil
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import telemetry  # noqa: E402
@@ -14,24 +16,35 @@ from cluster import check, equal, run_case, wait_for  # noqa: E402
 
 def no_leader(nodes):
     """Many elections long."""
-    for _ in range(30):
+    end = time.monotonic() + 2
+    while time.monotonic() < end:
         for node in nodes:
-            s = node.status(0.2)
-            check(s is None or s["leader_id"] == 0, f"node {node.id}: {s}")
+            equal(node.wait_ready()["leader_id"], 0, f"leader of node {node.id}")
+        time.sleep(0.05)
 
 
-def in_log(node, *words):
-    wait_for(f"{words} in the log of node {node.id}", 20, lambda: any(
-        all(word in line for word in words) for line in node.process.last_text().splitlines()))
+def logged_reasons(node):
+    """Return the why= and remedy= fields of the node's warnings."""
+    return re.findall(r'level=warn .* why="(.*)" remedy="(.*)"$', node.process.last_text(), re.M)
 
 
-def waits_for(node, *words):
+def names_exactly(text, nodes):
+    return [n for n in nodes[0].cluster.nodes.values() if n.raft_address in text] == nodes
+
+
+def in_log(node, missing, why="", remedy=""):
+    """Wait for a warning that names exactly the missing nodes and has these keywords in its fields."""
+    wait_for(f"node {node.id} to log the nodes {[n.id for n in missing]}", 60, lambda: any(
+        names_exactly(w, missing) and why in w and remedy in r for w, r in logged_reasons(node)))
+
+
+def waits_for(node, missing, why="", remedy=""):
     """Its status, and its log says the same."""
     def told():
         s = node.status()
-        return s and all(word in s["reason"] for word in words)
-    wait_for(f"node {node.id} to name {words}", 20, told)
-    in_log(node, "can't work", *words)
+        return s and names_exactly(s["reason"], missing) and why in s["reason"] and remedy in s["reason"]
+    wait_for(f"node {node.id} to name the nodes {[n.id for n in missing]}", 60, told)
+    in_log(node, missing, why, remedy)
 
 
 def fresh(t):
@@ -43,19 +56,20 @@ def fresh(t):
     one.start(options=("--http", f"127.0.0.1:{port}"))
     two.member = right
     two.start()
-    waits_for(two, "waits for", "node 1", "another cluster", "node 3")
-    check("--member" in two.status()["reason"], "no remedy for options that differ")
-    check("node 3 at" in telemetry.wait_status(port, "/readyz", 503), "/readyz")
+    waits_for(two, [one, three], why="node 1", remedy="--member")
+    check("node 3" in telemetry.wait_status(port, "/readyz", 503, 60), "/readyz")
     one.kill()
     one.start(options=("--http", f"127.0.0.1:{port}"))
-    waits_for(two, "waits for node 3 at " + three.raft_address)
+    waits_for(two, [three])
     done = c.cli("status", cluster=c.addresses(1, 2), ok=False)
-    check("waits for node 3 at" in done.stdout, f"status: {done.stdout}")
+    check(three.raft_address in done.stdout, f"status: {done.stdout}")
     no_leader((one, two))
     three.start()
     c.wait_leader()
-    telemetry.wait_status(port, "/readyz", 200)
-    wait_for("the end in its log", 20, lambda: "works again" in two.process.last_text())
+    telemetry.wait_status(port, "/readyz", 200, 60)
+    # The recovery is logged as a warning whose only field is node=.
+    wait_for("the end in its log", 60, lambda: re.search(r'level=warn msg="[^"]*" node=2$',
+                                                         two.process.last_text(), re.M))
     return c
 
 
@@ -69,12 +83,12 @@ def wiped(c):
     for node in (one, two):
         shutil.rmtree(node.data)
         node.start()
-    waits_for(one, "waits for node 3")
+    waits_for(one, [three])
     no_leader((one, two))
     three.start()
     for node in (one, two):
-        equal(node.process.wait(20), 4, f"exit status of node {node.id}, which has forgotten its votes")
-    check(three.status()["last_index"] > 1, "node 3 has lost its log")
+        equal(node.process.wait(60), 4, f"exit status of node {node.id}, which has forgotten its votes")
+    check(three.wait_ready()["last_index"] > 1, "node 3 has lost its log")
     three.kill()
 
 
@@ -92,16 +106,16 @@ def foreign(t):
     """One has the certificate of another authority."""
     c = t.cluster(3, tls=True)
     other = os.path.join(t.directory, "other")
-    subprocess.run([t.program("holdfast"), "cert", other, "node/3"], check=True, timeout=30,
+    subprocess.run([t.program("holdfast"), "cert", other, "node/3"], check=True, timeout=60,
                    stdout=subprocess.DEVNULL)
     right = c.tls("node/3")
     os.rename(right, right + "-right")
     shutil.copytree(os.path.join(other, "node-3"), right)
     for node in c.nodes.values():
         node.start()
-    one, _, three = c.nodes.values()
-    waits_for(one, "node 3 at", "a certificate is refused")
-    in_log(three, "can't work", "a certificate is refused")
+    one, two, three = c.nodes.values()
+    waits_for(one, [three], why="certificate")
+    in_log(three, [one, two], why="certificate")
     three.kill()
     shutil.rmtree(right)
     os.rename(right + "-right", right)

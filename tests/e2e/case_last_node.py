@@ -16,7 +16,9 @@ def main(t):
     t.need_fuse()
     c = t.cluster(3).start()
     last = c.wait_leader()
-    a = c.mount("a", nodes=[last.id], options="ttl=3s,session_ttl=3s,timeout=10s")
+    # With one node down, a commit requires the entry to be on the disk of the last node.
+    next(node for node in c.nodes.values() if node is not last).kill()
+    a = c.mount("a", nodes=[last.id], options="ttl=10m,session_ttl=3s,timeout=60s")
     long = a.acquire("long")
     os.write(long, b"renew 10m")
     token = a.token("long")

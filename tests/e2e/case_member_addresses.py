@@ -4,6 +4,7 @@ at once, with the remedy: by the command that asks for it, and by the node that 
 clock is off."""
 # seconds: 20
 import os
+import re
 import struct
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 
-WAITED_LONG = 25  # s; members' commands give up after 60, if nothing is final before.
+WAITED_LONG = 55  # s; members' commands give up after 60, if nothing is final before.
 
 
 def move(c, node):
@@ -24,12 +25,12 @@ def move(c, node):
 
 
 def reason(node, *words):
-    return wait_for(f"node {node.id} to say {words}", 20, lambda: all(
+    return wait_for(f"node {node.id} to say {words}", 60, lambda: all(
         word in (node.status() or {"reason": ""})["reason"] for word in words))
 
 
 def in_log(node, *words):
-    wait_for(f"{words} in the log of node {node.id}", 20, lambda: any(
+    wait_for(f"{words} in the log of node {node.id}", 60, lambda: any(
         all(word in line for word in words) for line in node.process.last_text().splitlines()))
 
 
@@ -48,17 +49,21 @@ def wrong_clock(c, ahead_s):
 
 
 def moved(c):
+    c.wait_digests_equal()  # The follower must have recorded its address.
     node, other = c.followers()
     node.kill()
+    old_address = node.raft_address
     move(c, node)
     clock, env = wrong_clock(c, 3600)
     node.start(env=env)
-    in_log(node, "clock is off", "seconds=3")  # 3600, or one less.
+    wait_for("the clock warning", 60, lambda: re.search(r"level=warn .* seconds=3[56]\d\d ", node.process.last_text()))
     set_clock(clock, 0)
-    in_log(node, "clock is right again")
+    # The recovery is logged as a warning whose only field is node=.
+    wait_for("the end of the clock warning", 60, lambda: re.search(
+        rf'seconds=3(?s:.*)level=warn msg="[^"]*" node={node.id}$', node.process.last_text(), re.M))
     command = f"holdfast member move {node.member}"
-    reason(node, "the others look for this node at", command)
-    in_log(node, "can't work", command)
+    reason(node, old_address, command)
+    in_log(node, "why=", old_address, command)
     c.cli(*command.split()[1:], cluster=other.client_address)
     c.wait_digests_equal()
     # The others still have the old address among their options.
@@ -67,13 +72,13 @@ def moved(c):
     node.member = f"{node.id}=127.0.0.1:1,127.0.0.1:2"
     other.start()
     node.member = right
-    in_log(other, "--member is not what", "127.0.0.1:1,127.0.0.1:2", node.raft_address)
+    in_log(other, "option=", "recorded=", "127.0.0.1:1,127.0.0.1:2", node.raft_address)
     # First the command, then the node; and the leader's own.
     leader = c.wait_leader()
     cluster = c.addresses()
     move(c, leader)
     done = c.cli("member", "move", leader.member, cluster=cluster)
-    check("hears nothing" in done.stderr or c.leader() is None or leader is not c.leader(),
+    check(leader.raft_address in done.stderr or leader is not c.leader(),
           f"no word about a node that is not there: {done.stderr}")
     leader.kill()
     leader.start()
@@ -89,18 +94,18 @@ def not_there(c):
     c.nodes.pop(4)
     done = c.cli("member", "replace", 3, new.member, ok=False)
     equal(done.returncode, 1, f"replace by a node that is not there: {done.stderr}")
-    check("--join" in done.stderr and "node 4 does not answer" in done.stderr, done.stderr)
+    check("--join" in done.stderr and "node 4" in done.stderr, done.stderr)
     members = {m["id"] for m in c.cli_json("member", "list")["members"]}
     equal(members, {1, 2, 3}, "members after that")
     done = c.cli("member", "add", new.member)
-    check("hears nothing of node 4" in done.stderr, f"add: {done.stderr!r}")
+    check(new.raft_address in done.stderr and "--join" in done.stderr, f"add: {done.stderr!r}")
     c.nodes[4] = new
     new.start()
     c.wait_digests_equal()
     c.nodes.pop(4)
     c.cli("member", "remove", 4)
-    reason(new, "no member any more")
-    in_log(new, "can't work", "no member any more")
+    reason(new, "member", "--join")
+    in_log(new, "why=", "remedy=", "--join")
     new.process.end()
 
 
@@ -109,15 +114,14 @@ def no_majority(c):
     one, two, three = c.nodes.values()
     two.kill()
     three.kill()
-    reason(one, "out of reach", "node 2 at", "node 3 at", "connection refused", "2 of 3 voters are needed")
+    reason(one, two.raft_address, three.raft_address, "connection refused", "2 of 3")
     commands = (("member", "remove", 2), ("snapshot", "save", os.path.join(c.test.directory, "s.db")),
                 ("member", "list"))
     with ThreadPoolExecutor() as pool:
         answers = pool.map(lambda words: c.cli(*words, ok=False, timeout=WAITED_LONG), commands)
     for words, done in zip(commands, answers):
         equal(done.returncode, 69, f"{words}: {done.stderr}")
-        check("2 of 3 voters don't answer (node 2, node 3)" in done.stderr and "Restore" in done.stderr,
-              done.stderr)
+        check(all(word in done.stderr.lower() for word in ("2 of 3", "node 2", "node 3", "restore")), done.stderr)
 
 
 def main(t):

@@ -1,17 +1,19 @@
 #!/usr/bin/python3
 """Membership while it is used: 1 -> 3 nodes, transfer, demote, remove."""
-# seconds: 25
+# seconds: 15
 import os
 import sys
 import threading
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import boot_ns, check, equal, run_case, wait_for  # noqa: E402
+from leader import STABLE_LEADER, LeaderClient  # noqa: E402
 from load import Load  # noqa: E402
 
 
 class Steady(threading.Thread):
-    """Load without a pause; remembers the longest time without a success."""
+    """Continuous load; remembers the longest time without a success."""
 
     def __init__(self, c):
         super().__init__(daemon=True)
@@ -28,17 +30,19 @@ class Steady(threading.Thread):
                 now = boot_ns()
                 self.gap_ms = max(self.gap_ms, (now - last) / 1e6)
                 last = now
+                time.sleep(0.02)
         except Exception as e:  # pylint: disable=broad-except
             self.error = e
 
     def finish(self):
         self.stopping = True
-        self.join(30)
+        self.join(60)
+        check(not self.is_alive(), "the load is stuck")
         check(self.error is None, f"the load failed: {self.error}")
 
 
 def members(c):
-    with c.wait_leader().connect() as w:
+    with LeaderClient(c) as w:
         return w.members()
 
 
@@ -54,12 +58,13 @@ def grow(c, number):
 
 
 def main(t):
-    c = t.cluster(1).start()
+    c = t.cluster(1, options=STABLE_LEADER).start()
     steady = Steady(c)
     steady.start()
+    wait_for("the first grant", 60, lambda: steady.load.tokens)
     # Down to no voter at all: refused.
-    check(c.cli("member", "demote", 1, ok=False).returncode != 0, "the only voter could be demoted")
-    check(c.cli("member", "remove", 1, ok=False).returncode != 0, "the only voter could be removed")
+    check(c.cli("member", "demote", 1, ok=False).returncode == 1, "the only voter could be demoted")
+    check(c.cli("member", "remove", 1, ok=False).returncode == 1, "the only voter could be removed")
     grow(c, 2)
     grow(c, 3)
     grow(c, 4)
@@ -69,8 +74,8 @@ def main(t):
     # Leadership goes where it is sent.
     for number in (2, 3, 1):
         c.cli("leader", "transfer", number)
-        wait_for(f"node {number} to lead", 10, lambda: c.leader() is c.nodes[number])
-    check(c.cli("leader", "transfer", 99, ok=False).returncode != 0, "leadership was given to nobody")
+        wait_for(f"node {number} to lead", 60, lambda: c.leader() is c.nodes[number])
+    check(c.cli("leader", "transfer", 99, ok=False).returncode == 1, "leadership was given to nobody")
 
     # Demote and promote again; remove for good.
     c.cli("member", "demote", 4)
@@ -83,16 +88,10 @@ def main(t):
 
     # The leader itself: leadership goes first, whoever does it.
     leader = c.wait_leader()
-    done = c.cli("member", "remove", leader.id, ok=False)
-    if done.returncode == 0:
-        check(leader.id not in members(c), f"node {leader.id} is still a member")
-        print("removing the leader: transferred, then removed")
-        c.nodes.pop(leader.id).process.end()
-        node = grow(c, 5)
-        node.joining = False
-    else:
-        check("transfer" in done.stderr + done.stdout,
-              f"refused, but not told what to do: {done.stdout}{done.stderr}")
+    c.cli("member", "remove", leader.id)
+    check(leader.id not in members(c), f"node {leader.id} is still a member")
+    c.nodes.pop(leader.id).process.end()
+    grow(c, 5).joining = False
     steady.finish()
     print(f"{len(steady.load.tokens)} grants meanwhile, longest gap {steady.gap_ms:.0f} ms")
     c.wait_digests_equal()
@@ -107,14 +106,14 @@ def main(t):
     # Two of three are needed now, and the dead one is not.
     done = c.cli("member", "check", leader.id, ok=False)
     equal(done.returncode, 1, f"a node that is needed: {done.stderr}")
-    check(f"node {leader.id} is needed" in done.stderr, f"the reason: {done.stderr}")
+    check(f"node {leader.id} " in done.stderr, f"the reason: {done.stderr}")
     c.cli("member", "check", victim.id)
 
     victim.start()
     c.wait_digests_equal()
     for number in c.nodes:
-        wait_for(f"the others to do without node {number}", 20,
-                 lambda n=number: c.cli("member", "check", n, ok=False).returncode == 0)
+        wait_for(f"the others to do without node {number}", 60,
+                 lambda n=number: c.cli("member", "check", n, ok=False).returncode == 0, 0.2)
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@ In a network and with files of its own: the name servers are the test's.
 # seconds: 15
 import ctypes
 import os
+import shutil
 import socket
 import struct
 import subprocess
@@ -13,12 +14,13 @@ import sys
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+import prometheus  # noqa: E402
+from cluster import Missing, equal, run_case, wait_for  # noqa: E402
 
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 GOOD, SILENT = "127.0.0.62", "127.0.0.61"
 # So long getaddrinfo() takes with the silent one: far longer than anything that is waited for here.
-OPTIONS = "options timeout:30 attempts:3\n"
+OPTIONS = "options timeout:30 attempts:5\n"
 
 
 def answer(server, answered):
@@ -40,10 +42,12 @@ class NameServers:
     def __init__(self, t):
         """Enter the network of their own."""
         t.need_root()
+        if not shutil.which("ip"):
+            raise Missing("iproute2", "e2e")
         if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS | CLONE_NEWNET) != 0:
             raise OSError(ctypes.get_errno(), "unshare")
-        subprocess.run(["mount", "--make-rprivate", "/"], check=True, timeout=20)
-        subprocess.run(["ip", "link", "set", "lo", "up"], check=True, timeout=20)
+        subprocess.run(["mount", "--make-rprivate", "/"], check=True, timeout=60)
+        subprocess.run(["ip", "link", "set", "lo", "up"], check=True, timeout=60)
         self.directory = t.directory
         self.sockets = {}
         for host in (GOOD, SILENT):
@@ -56,7 +60,7 @@ class NameServers:
         self.write("nsswitch.conf", "hosts: files dns\n")
         for name in ("resolv.conf", "hosts", "nsswitch.conf"):
             subprocess.run(["mount", "--bind", os.path.join(self.directory, name), "/etc/" + name], check=True,
-                           timeout=20)
+                           timeout=60)
 
     def write(self, name, text):
         with open(os.path.join(self.directory, name), "w") as f:
@@ -66,7 +70,7 @@ class NameServers:
         self.write("resolv.conf", f"nameserver {server}\n{OPTIONS}")
 
     def wait_silent_asked(self, name):
-        self.sockets[SILENT].settimeout(20)
+        self.sockets[SILENT].settimeout(60)
         while name not in self.sockets[SILENT].recv(512):
             pass
 
@@ -74,30 +78,32 @@ class NameServers:
 def leader_dies(c, names):
     """The mount goes on with the next one, which it has never spoken to, and keeps its lock."""
     names.answered.clear()  # Nodes asked for their own.
-    mount = c.mount("a", options="timeout=20s")
+    mount = c.mount("a", options="ttl=10m,session_ttl=60s,timeout=60s")
     lock = mount.acquire("held")
     token = mount.token("held")
     leader = c.wait_leader()
     # They are looked up while all is well.
-    wait_for("all names to be known", 20, lambda: {f"node{i}" for i in c.nodes} <= names.answered)
+    wait_for("all names to be known", 60, lambda: {f"node{i}" for i in c.nodes} <= names.answered)
     names.use(SILENT)
     leader.kill()
     with open(mount.path("another"), "x"):
         pass
     equal(mount.token("held"), token, "the lock's token")
     os.close(lock)
-    check("lost" not in mount.process.text(), "no session was lost")
+    with open(mount.path(".holdfast/metrics"), encoding="ascii") as f:
+        events = prometheus.parse(f.read())["holdfast_mount_session_events_total"]
+    equal(events.value(event="lost"), 0, "lost sessions")
 
 
 def programs_end(t, c, names):
     """Who never got an address says so when his time is up, and ends."""
-    done = c.cli("member", "list", "--timeout", "500ms", cluster="new.test:7100", ok=False)
+    done = c.cli("member", "list", "--timeout", "3s", cluster="new.test:7100", ok=False)
     equal(done.returncode, 69, f"exit status of holdfast: {done.stderr}")
     names.wait_silent_asked(b"new")
     where = os.path.join(t.directory, "never")
     os.mkdir(where)
     done = subprocess.run([t.program("mount.holdfast"), "new.test:7100", where, "-f", "-o", "timeout=500ms"],
-                          capture_output=True, timeout=30, check=False)
+                          capture_output=True, timeout=60, check=False)
     equal(done.returncode, 32, f"exit status of mount.holdfast: {done.stderr}")
 
 

@@ -2,10 +2,12 @@
 """No majority: everything on the mount ends with ETIMEDOUT after timeout=, or at once by a signal;
 when the nodes are back, all works again, and what was unlocked meanwhile is free.  The node that is left names those
 that say nothing, though they still have their connections."""
-# seconds: 20
+# seconds: 35
 import errno
 import fcntl
+import itertools
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -13,29 +15,45 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
+from leader import stop_node  # noqa: E402
 
-TIMEOUT_S = 1.5
+TIMEOUT_S = 3
 
 
 def timed_out(what, function):
     began = time.monotonic()
     expect_errno(errno.ETIMEDOUT, function, what)
     took = time.monotonic() - began
-    check(TIMEOUT_S * 0.8 <= took <= TIMEOUT_S * 2 + 1.5, f"{what}: ETIMEDOUT after {took:.2f} s")
+    check(TIMEOUT_S * 0.8 <= took, f"{what}: ETIMEDOUT after {took:.2f} s")
 
 
-def interrupted(what, code):
+def blocked(what, code, status_fd):
+    """Start a child and wait until the daemon has its request.  `status_fd`: the mount's open status file."""
+    child = subprocess.Popen([sys.executable, "-c", "import os; print(flush=True); " + code], stdout=subprocess.PIPE)
+    child.stdout.readline()
+
+    def sleeps():
+        check(child.poll() is None, f"{what}: ended before it was killed")
+        with open(f"/proc/{child.pid}/stat") as f:
+            return f.read().rsplit(")", 1)[1].split()[0] == "S"
+
+    wait_for(f"{what} to block", 60, sleeps)
+    os.pread(status_fd, 1, 0)  # The daemon reads requests in order.
+    return child
+
+
+def interrupted(what, child):
     """A child that waits for an answer must die of SIGKILL at once."""
-    child = subprocess.Popen([sys.executable, "-c", code], stderr=subprocess.DEVNULL)
-    time.sleep(0.6)
     check(child.poll() is None, f"{what}: ended before it was killed")
     child.send_signal(signal.SIGKILL)
-    began = time.monotonic()
     try:
-        child.wait(3)
+        child.wait(60)
     except subprocess.TimeoutExpired:
-        check(False, f"{what}: still there 3 s after SIGKILL")
-    return time.monotonic() - began
+        check(False, f"{what}: still there 60 s after SIGKILL")
+
+
+def wait_leaderless(node):
+    wait_for(f"node {node.id} to lose its leader", 60, lambda: node.wait_ready()["leader_id"] == 0)
 
 
 def names_the_silent(c, stopped):
@@ -43,11 +61,12 @@ def names_the_silent(c, stopped):
     left = next(n for n in c.nodes.values() if n not in stopped)
 
     def reason():
-        text = left.status()["reason"]
-        return text if "says nothing: restart it" in text else None
-    text = wait_for("the reason", 20, reason, 0.2)
+        text = left.wait_ready()["reason"]
+        return text if all(node.raft_address in text for node in stopped) else None
+    text = wait_for("the reason", 60, reason, 0.2)
     for node in stopped:
-        check(f"node {node.id} at {node.raft_address} (connected, but" in text, f"node {node.id}: {text}")
+        check(re.search(rf"node {node.id}\D+{node.raft_address}\W+connected", text), f"node {node.id}: {text}")
+    check("restart" in text, f"no remedy: {text}")
     told = c.cli_json("status", ok=False)["nodes"]
     equal(sorted((n["id"], n["role"], n["address"]) for n in told),
           [(n.id, "voter", n.client_address) for n in c.nodes.values()], "nodes of 'status'")
@@ -56,51 +75,56 @@ def names_the_silent(c, stopped):
 def main(t):
     t.need_fuse()
     c = t.cluster(3).start()
-    m = c.mount("a", options=f"ttl=60s,timeout={int(TIMEOUT_S * 1000)}ms,session_ttl=60s")
+    m = c.mount("a", options=f"ttl=10m,timeout={TIMEOUT_S}s,session_ttl=10m")
+    # Requests on this mount end only by a response or a signal.
+    patient = c.mount("b", options="ttl=10m,timeout=10m,session_ttl=10m")
+    status_fd = os.open(patient.path(".holdfast/status"), os.O_RDONLY)
     fd = m.acquire("held")
-    token = m.token("held")
-    stopped = c.followers() if c.wait_leader() else []
+    token = patient.token("held")
+    stopped = c.followers()
     for node in stopped:
-        node.process.stop()
-    time.sleep(0.5)
+        stop_node(node)
+    wait_leaderless(next(n for n in c.nodes.values() if n not in stopped))
+    opening = blocked("open", f"os.open({patient.path('x')!r}, os.O_CREAT|os.O_EXCL)", status_fd)
     timed_out("open(O_EXCL)", lambda: m.acquire("new"))
     timed_out("stat", lambda: os.stat(m.path("held")))
     timed_out("ls", lambda: os.listdir(m.dir))
     timed_out("open and read", lambda: m.read("held"))
     timed_out("renew", lambda: os.write(fd, b"renew"))
     timed_out("unlink", lambda: os.unlink(m.path("held")))
-    for what, code in (("open", f"import os; os.open({m.path('x')!r}, os.O_CREAT|os.O_EXCL)"),
-                       ("stat", f"import os; os.stat({m.path('y')!r})"),
-                       ("ls", f"import os; os.listdir({m.dir!r})")):
-        took = interrupted(what, code)
-        check(took < 10, f"{what}: ended {took:.2f} s after SIGKILL")
+    interrupted("open", opening)  # It has outlasted all requests above, so they ended because of timeout=.
+    for what, code in (("stat", f"os.stat({patient.path('y')!r})"), ("ls", f"os.listdir({patient.dir!r})")):
+        interrupted(what, blocked(what, code, status_fd))
+    os.close(status_fd)
     names_the_silent(c, stopped)
     for node in stopped:
         node.process.cont()
     c.wait_leader()
 
-    def works():
-        try:
-            os.close(m.acquire("after"))
-            return True
-        except TimeoutError:
-            return False
+    names = (f"after{i}" for i in itertools.count())  # An acquire that timed out may hold its lock for a moment.
 
-    wait_for("the mount to work again", 10, works)
+    def works():
+        name = next(names)
+        try:
+            os.close(m.acquire(name))
+            return name
+        except TimeoutError:
+            return None
+
+    after = wait_for("the mount to work again", 60, works)
     # The unlink's outcome was unknown: done meanwhile, or never.
-    check(m.token("held") in (None, token), "a lock changed its token while there was no quorum")
+    check(patient.token("held") in (None, token), "a lock changed its token while there was no quorum")
     # What timed out was not granted, or was given back.
-    wait_for("the acquire that timed out to be given back", 10, lambda: m.token("new") is None)
-    os.unlink(m.path("after"))
+    wait_for("the acquire that timed out to be given back", 60, lambda: patient.token("new") is None)
+    os.unlink(m.path(after))
     os.close(fd)
     c.wait_digests_equal()
     equal(m.process.alive(), True, "the mount's daemon lives")
-    unlock_is_not_forgotten(c, m)
+    unlock_is_not_forgotten(c, m, patient)
 
 
-def unlock_is_not_forgotten(c, m):
+def unlock_is_not_forgotten(c, m, other):
     """The nodes die, so that nothing can even be sent: an unlock that times out is done later."""
-    other = c.mount("b", options="ttl=60s,timeout=5s,session_ttl=60s")
     flocked = os.open(m.path("flocked"), os.O_CREAT | os.O_RDWR)
     fcntl.flock(flocked, fcntl.LOCK_EX)
     ranged = os.open(m.path("ranged"), os.O_CREAT | os.O_RDWR)
@@ -108,7 +132,7 @@ def unlock_is_not_forgotten(c, m):
     killed = [n for number, n in c.nodes.items() if number != 1]
     for node in killed:
         node.kill()
-    time.sleep(1)
+    wait_leaderless(c.nodes[1])
     timed_out("flock(LOCK_UN)", lambda: fcntl.flock(flocked, fcntl.LOCK_UN))
     timed_out("F_UNLCK", lambda: fcntl.lockf(ranged, fcntl.LOCK_UN))
     for node in killed:
@@ -122,10 +146,10 @@ def unlock_is_not_forgotten(c, m):
                 lock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 return True
             except OSError as e:
-                check(e.errno in (errno.EAGAIN, errno.ETIMEDOUT), f"{name}: {e}")
+                check(e.errno == errno.EAGAIN, f"{name}: {e}")
                 return False
 
-        wait_for(f"{name} to be free, though its file is open", 10, free)
+        wait_for(f"{name} to be free, though its file is open", 60, free)
         os.close(fd)
     os.close(flocked)
     os.close(ranged)

@@ -8,7 +8,7 @@ import shutil
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from cluster import check, run_case  # noqa: E402
+from cluster import check, run_case, wait_for  # noqa: E402
 
 ROUNDS = 40
 
@@ -20,9 +20,10 @@ def session_ids(mount):
 def main(t):
     t.need_fuse()
     c = t.cluster(1).start()
-    b = c.mount("b", options="ttl=20s,session_ttl=60s,timeout=5s")  # The first session.
-    a = c.mount("a", options="ttl=20s,session_ttl=2s,timeout=5s")
+    b = c.mount("b", options="ttl=10m,session_ttl=10m,timeout=60s")  # The first session.
+    a = c.mount("a", options="ttl=10m,session_ttl=10m,timeout=60s")
     os.close(b.acquire("old"))
+    n_old = len(wait_for("the session of a", 60, lambda: session_ids(a)))
     b.process.stop()  # It sleeps while the world changes.
     node = c.nodes[1]
     node.kill()
@@ -30,7 +31,7 @@ def main(t):
     node.start()
     node.wait_ready()
     os.close(a.acquire("new"))  # a's session is the first one of the new cluster.
-    new = session_ids(a)[-1]
+    new = wait_for("the new session of a", 60, lambda: session_ids(a)[n_old:])[0]
     check(new not in session_ids(b), f"a's new session has the id that b's old one had: {new}")
     b.process.cont()
     for i in range(ROUNDS):

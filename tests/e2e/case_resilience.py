@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """A cluster in trouble: nodes that are silent are left alone and found again, one kind of load does
 not starve another, repetitions are bounded, and what is too much is refused while the rest goes on."""
-# seconds: 40
+# seconds: 50
 # sanitized: no
 import concurrent.futures
 import fcntl
@@ -16,6 +16,7 @@ import prometheus  # noqa: E402
 import telemetry  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway, problem  # noqa: E402
+from leader import STABLE_LEADER, stop_node  # noqa: E402
 from proxy import Relay  # noqa: E402
 
 
@@ -23,7 +24,7 @@ class Watched:
     """Three nodes, each with a relay before it that can cut the gateway off from it alone."""
 
     def __init__(self, t):
-        self.cluster = t.cluster(3)
+        self.cluster = t.cluster(3, options=STABLE_LEADER)
         self.relays, self.ports = {}, {}
         for node in self.cluster.nodes.values():
             behind, self.ports[node.id] = t.free_port("127.0.0.1"), t.free_port("127.0.0.1")
@@ -32,7 +33,10 @@ class Watched:
             node.start(options=("--listen", f"{node.raft_address},127.0.0.1:{behind}",
                                 "--http", f"127.0.0.1:{self.ports[node.id]}"))
         self.cluster.wait_leader()
-        self.gateway = Gateway(self.cluster, options=("--no-auth", "--timeout", "4s")).wait_ready()
+        self.gateway = self.new_gateway("1", "60s")
+
+    def new_gateway(self, name, timeout):
+        return Gateway(self.cluster, name, options=("--no-auth", "--timeout", timeout)).wait_ready(60)
 
     def cut(self, node):
         self.relays[node.id].cut("holdfast-gateway")
@@ -53,39 +57,44 @@ class Watched:
     def opened(self, node):
         return self.client()["holdfast_client_breaker_opened_total"].value(node=node.client_address)
 
+    def retries(self):
+        return self.client()["holdfast_client_retries_total"].value()
+
     def reads(self, n=100):
-        """So many reads, a few at a time: (status, seconds) of each."""
-        def one(i):
-            began = time.monotonic()
-            return self.gateway.get(f"/locks/some/{i}").status, time.monotonic() - began
+        """So many reads, a few at a time: the set of their statuses."""
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
-            return list(pool.map(one, range(n)))
+            return set(pool.map(lambda i: self.gateway.get(f"/locks/some/{i}", timeout=90).status, range(n)))
+
+    def reads_avoid(self, what):
+        """A read that is sent to a silent node has to be retried on another node."""
+        before = self.retries()
+        equal(self.reads(100), {404}, "reads of the others")
+        retries = self.retries() - before
+        check(retries < 30, f"each read pays for the {what} node: {retries} retries of 100 reads")
 
     def asked(self):
         """Linearizable reads that the nodes were asked for by clients."""
         total = 0
         for node in self.cluster.nodes.values():
-            got = telemetry.try_get(self.ports[node.id], "/metrics")
-            if got is not None:
-                total += prometheus.parse(got[1])["holdfast_node_reads_total"].value()
+            text = telemetry.get(self.ports[node.id], "/metrics", timeout=60)[2]
+            total += prometheus.parse(text)["holdfast_node_reads_total"].value()
         return total
 
 
 def cut_off_leader(w):
     """The gateway can't reach the leader; the cluster has no trouble."""
     g, leader = w.gateway, w.cluster.wait_leader()
-    equal(w.breaker(leader), "closed", "before")
+    impatient = w.new_gateway("2", "4s")
+    wait_for("the breaker to be closed", 60, lambda: w.breaker(leader) == "closed")
     w.cut(leader)
-    equal({s for s, _ in w.reads(8)}, {404}, "reads while it is found out")
-    check(w.breaker(leader) != "closed", "the breaker of the node that is cut off")
-    took = w.reads()
-    equal({s for s, _ in took}, {404}, "reads of the others")
-    check(sum(s for _, s in took) < 100 * 0.3,
-          f"each read pays for the silent node: {sorted(s for _, s in took)[-10:]}")
-    problem(g.acquire("cut/x", "me"), 503, "no-majority", "an acquire without the leader")
+    equal(w.reads(8), {404}, "reads while it is found out")
+    wait_for("the breaker of the node that is cut off", 60, lambda: w.breaker(leader) != "closed")
+    w.reads_avoid("silent")
+    problem(impatient.acquire("cut/y", "me"), 503, "no-majority", "an acquire without the leader")
+    equal(impatient.process.end(), 0, "a clean end")
     w.heal(leader)
-    wait_for("the breaker to close", 30, lambda: w.breaker(leader) == "closed")
-    wait_for("acquires to work", 20, lambda: g.acquire("cut/x", "me").status == 200)
+    wait_for("the breaker to close", 60, lambda: w.breaker(leader) == "closed")
+    wait_for("acquires to work", 60, lambda: g.acquire("cut/x", "me", ttl=600).status == 200)
     equal(g.release("cut/x", "me").status, 200, "release")
 
 
@@ -93,52 +102,50 @@ def stopped_leader(w):
     """SIGSTOP: others lead; the stopped one is looked after, and closed when it goes on."""
     g, leader = w.gateway, w.cluster.wait_leader()
     before = w.opened(leader)
-    leader.process.stop()
-    wait_for("the next leader", 20, lambda: g.acquire("stop/x", "me").status == 200)
+    stop_node(leader)
+    wait_for("the next leader", 60, lambda: g.acquire("stop/x", "me", ttl=600).status == 200)
     equal(g.release("stop/x", "me").status, 200, "release")
-    took = w.reads()
-    equal({s for s, _ in took}, {404}, "reads of the others")
-    check(sum(s for _, s in took) < 100 * 0.3,
-          f"each read pays for the stopped node: {sorted(s for _, s in took)[-10:]}")
-    wait_for("attempts at the stopped node to fail", 20, lambda: w.opened(leader) >= before + 2)
+    w.reads_avoid("stopped")
+    wait_for("attempts at the stopped node to fail", 60, lambda: w.opened(leader) >= before + 2)
     leader.process.cont()
-    wait_for("the breaker to close", 40, lambda: w.breaker(leader) == "closed")
+    wait_for("the breaker to close", 60, lambda: w.breaker(leader) == "closed")
 
 
 def without_a_leader(w):
     """Nobody leads for some seconds: what is asked does not multiply."""
-    g = w.gateway
+    equal(w.gateway.process.end(), 0, "a clean end")
+    g = w.gateway = w.new_gateway("3", "4s")
     stopped = w.cluster.followers()
-    retries, asked, calls = w.client()["holdfast_client_retries_total"].value(), w.asked(), 0
+    began = time.monotonic()
+    retries, asked, calls = w.retries(), w.asked(), 0
     for node in stopped:
-        node.process.stop()
-    end = time.monotonic() + 6
+        stop_node(node)
     with concurrent.futures.ThreadPoolExecutor(100) as pool:
-        while time.monotonic() < end:
+        for _ in range(2):
             for answer in pool.map(lambda i: g.get(f"/locks/none/{i}"), range(100)):
                 problem(answer, 503, "no-majority", "a read without a majority")
                 calls += 1
-    now = w.client()
-    retries = now["holdfast_client_retries_total"].value() - retries
+    retries = w.retries() - retries
     left = [n for n in w.cluster.nodes.values() if n not in stopped]
     equal(len(left), 1, "nodes that run")
     for node in stopped:
         node.process.cont()
     w.cluster.wait_leader()
     asked = w.asked() - asked
+    allowance = 100 * (1 + (time.monotonic() - began) // 10)  # The retry budget is renewed every 10 s.
     print(f"{calls} calls without a leader: {retries:.0f} retries, {asked:.0f} requests at the nodes")
-    check(retries <= 0.2 * calls + 100, f"{retries} retries of {calls} calls")
-    check(asked <= 1.2 * calls + 100, f"{asked} requests of {calls} calls")
-    wait_for("reads to work", 20, lambda: {s for s, _ in w.reads(8)} == {404})
+    check(retries <= 0.2 * calls + allowance, f"{retries} retries of {calls} calls")
+    check(asked <= 1.2 * calls + allowance, f"{asked} requests of {calls} calls")
+    wait_for("reads to work", 60, lambda: w.reads(8) == {404})
 
 
 def flood(t, c):
     """A flood of reads, and one of acquires, many times what fits: a mount's flocks and its session
     go on, leases are renewed, and nobody holds what another one holds."""
-    m = c.mount("m", options="session_ttl=10s,timeout=30s")
+    m = c.mount("m", options="session_ttl=10s,timeout=60s")
     held = os.open(m.path("held"), os.O_CREAT | os.O_RDWR)
     fcntl.flock(held, fcntl.LOCK_EX)
-    term = c.wait_leader().status(5)["term"]
+    term = c.wait_leader().wait_ready()["term"]
     loads = [subprocess.Popen([t.program("holdfast-bench"), "--json", "--no-baseline", "--seconds", "4",
                                "--timeout", "20000", "--cluster", c.addresses(), "--clients",
                                clients, "--inflight", inflight, mode], stdout=subprocess.PIPE, text=True)
@@ -166,7 +173,7 @@ def flood(t, c):
     os.close(held)
     lost = prometheus.parse(open(m.path(".holdfast/metrics"), encoding="ascii").read())
     equal(lost["holdfast_mount_session_events_total"].value(event="lost"), 0, "losses of the session")
-    print(f"{cycles} flocks meanwhile; term {term} before, {c.wait_leader().status(5)['term']} after")
+    print(f"{cycles} flocks meanwhile; term {term} before, {c.wait_leader().wait_ready()['term']} after")
     equal(m.unmount(), 0, "exit of the mount")
 
 

@@ -7,10 +7,10 @@ import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+from cluster import boot_ns, check, equal, run_case, wait_for  # noqa: E402
 from restored import Believer, flock, restore, told  # noqa: E402
 
-TTL_S = 3
+TTL_S = 10  # The sessions must survive until the nodes are killed, and expire during the restore.
 
 
 def move_away(c, suffix):
@@ -24,7 +24,7 @@ def main(t):
     t.need_root()
     t.need_fuse()
     c = t.cluster(3).start()
-    options = f"ttl={TTL_S}s,session_ttl={TTL_S}s,timeout=10s"
+    options = f"ttl=10m,session_ttl={TTL_S}s,timeout=60s"
     a, b = (c.mount(name, options=f"{options},host={name}") for name in "ab")
     first = c.nodes[1]
     backup = os.path.join(t.directory, "backup.db")
@@ -48,31 +48,35 @@ def main(t):
     # What must not be done is refused.
     done = restore(first, backup)
     equal(done.returncode, 1, "exit of a restore into the directory of a running node")
-    check("in use" in done.stderr, done.stderr)
+    check(first.data + "/LOCK" in done.stderr, done.stderr)
 
     os.write(released, b"release")
     unknown = flock(a, "unknown")
     tokens = [a.token(name) for name in ("long", "known", "unknown")]
     believer = Believer(unknown)
+    wait_for("the holder to check its lock", 60, lambda: believer.until_ns)
     for node in c.nodes.values():
         node.kill()
     done = restore(first, backup)
     equal(done.returncode, 1, "exit of a restore over a cluster")
-    check("belongs to a cluster" in done.stderr, done.stderr)
+    check(first.data in done.stderr and f"node {first.id}" in done.stderr, done.stderr)
     done = restore(first, first.data + "/LOCK")
     equal(done.returncode, 3, "exit of a restore from what is no backup")
 
     for attempt in (1, 2):
         move_away(c, f"-old{attempt}")
         for node in c.nodes.values():
-            done = restore(node, backup, "--restore-wait", f"{TTL_S}s" if node is first else "0")
+            done = restore(node, backup, "--restore-wait", f"{TTL_S}s" if node is first and attempt == 1 else "0")
             equal(done.returncode, 0, f"exit of restore: {done.stderr}")
+        restored_ns = boot_ns()
         for node in c.nodes.values():
             node.start()
         c.wait_leader()
-        theirs = wait_for("the lock on the other mount", 20, lambda: flock(b, "unknown"))
+        theirs = wait_for("the lock on the other mount", 60, lambda: flock(b, "unknown"))
         if attempt == 1:
-            check(believer.until_ns != 0 and told(unknown), "the first holder was not told")
+            believer.join(60)
+            check(believer.was_told and told(unknown), "the first holder was not told")
+            check(believer.until_ns < restored_ns, "the first holder's lock was still valid after the restore")
         check(told(known), "the holder of a flock from before was not told")
         check(b.token("unknown") > max(tokens), f"{b.token('unknown')} came after {tokens}")
         tokens.append(b.token("unknown"))

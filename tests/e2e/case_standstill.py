@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Nodes that stand still for longer than their time-outs, since they are stopped or their disks hang, cause no
 election: the leader stays, and nobody stands."""
-# seconds: 18
+# seconds: 25
 # sanitized: no
 import os
 import sys
@@ -10,10 +10,11 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import equal, run_case  # noqa: E402
+from leader import LeaderClient, stop_node  # noqa: E402
 from load import Load  # noqa: E402
 
-ELECTION_MS = 1000
-LONG_S = 2.5  # A time-out is drawn between one and two of the above.
+ELECTION_MS = 2000
+LONG_S = 4.5  # A time-out is drawn between one and two of the above.
 
 
 def elections(c):
@@ -30,13 +31,13 @@ def hang(t, c, load):
         node.start(env={"LD_PRELOAD": t.program("failio.so"), "FAILIO_DIR": node.data, "FAILIO_CALL": "sync",
                         "FAILIO_AFTER": "0", "FAILIO_FILE": trigger, "FAILIO_HANG": "1",
                         "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"})
-    leader = c.wait_leader()
     load.write(300)
+    c.wait_digests_equal()
     before = elections(c)
-    with leader.connect() as w:
-        w.open_session(60000)
+    with LeaderClient(c) as w:
+        w.open_session()
         results = []
-        writer = threading.Thread(target=lambda: results.append(w.acquire(b"late", b"me", 60000, timeout=30)))
+        writer = threading.Thread(target=lambda: results.append(w.acquire(b"late", b"me")))
         with open(trigger, "w", encoding="ascii"):
             pass
         try:
@@ -45,7 +46,7 @@ def hang(t, c, load):
             equal(results, [], "what was acknowledged while there was no disk")
         finally:
             os.unlink(trigger)
-            writer.join(30)
+            writer.join(60)
     equal([r["code"] for r in results], ["ok"], "the write, with the disks there again")
     equal(elections(c), before, "terms and elections after the disks hung")
 
@@ -55,9 +56,10 @@ def main(t):
     c.wait_leader()
     load = Load(c)
     load.write(20)
+    c.wait_digests_equal()
     for follower in c.followers():
         before = elections(c)
-        follower.process.stop()
+        stop_node(follower)
         time.sleep(LONG_S)
         follower.process.cont()
         load.write(20)

@@ -3,12 +3,12 @@
 refused, with a clear message; `holdfast member replace` brings it back under a new id."""
 # seconds: 12
 import os
-import re
 import shutil
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from cluster import check, run_case, wait_for  # noqa: E402
+from cluster import check, equal, run_case, wait_for  # noqa: E402
+from leader import stop_node  # noqa: E402
 from load import Load  # noqa: E402
 import wire  # noqa: E402
 
@@ -16,28 +16,33 @@ import wire  # noqa: E402
 def refused(node):
     """What the node says about having been wiped."""
     lines = node.process.last_text().splitlines()
-    return [x for x in lines if "level=error" in x and re.search("wiped or exchanged|new id", x)]
+    return [x for x in lines if "level=error" in x and "remedy=" in x and "--join" in x]
 
 
 def main(t):
     c = t.cluster(3).start()
     load = Load(c)
     load.write(50)
+    c.wait_digests_equal()
     victim = c.wait_leader()
     victim.kill()
     c.wait_leader()
     load.write(20)
     shutil.rmtree(victim.data)
     victim.start()
-    text = wait_for("a word about the wiped node", 15, lambda: refused(victim))
-    print(text[-1][:400])
+
+    def has_exited():
+        s = victim.status()
+        check(s is None or s["state"] != "leader", "the wiped node leads")
+        return not victim.alive()
+
+    wait_for("the wiped node to exit", 60, has_exited)
+    equal(victim.process.wait(60), 4, "exit status of the wiped node")
+    check(refused(victim), f"the wiped node logged no remedy: {victim.process.last_text()}")
     others = [n for n in c.nodes.values() if n is not victim]
 
     # With it and one other the cluster would have a majority, of which one has forgotten: none.
-    others[0].process.stop()
-    for _ in range(20):
-        s = victim.status(0.2)
-        check(s is None or s["state"] != "leader", "the wiped node leads")
+    stop_node(others[0])
     try:
         with others[1].connect(1.0) as w:
             tokens = w.tokens(b"disk0", timeout=1.0)
@@ -48,12 +53,6 @@ def main(t):
     load.write(20)
     c.wait_digests_equal(nodes=others)
 
-    if victim.alive():
-        victim.kill()
-    else:
-        victim.process.expected = True
-        code = victim.process.popen.returncode
-        check(code in (3, 4), f"the wiped node ended with {code}")
     new = c.add_node(4)
     new.joining = True
     new.start()

@@ -1,8 +1,10 @@
 """What the cases about lost, restored and replaced data share."""
+import errno
 import fcntl
 import os
 import subprocess
 import threading
+import time
 
 from cluster import boot_ns
 
@@ -35,7 +37,9 @@ def told(fd):
     try:
         os.fsync(fd)
         return False
-    except OSError:
+    except OSError as e:
+        if e.errno != errno.ESTALE:
+            raise
         return True
 
 
@@ -46,11 +50,14 @@ class Believer(threading.Thread):
         super().__init__(daemon=True)
         self.fd = fd
         self.until_ns = 0  # When he last believed it.
+        self.was_told = False
         self.start()
 
     def run(self):
         while True:
             now = boot_ns()
             if told(self.fd):
+                self.was_told = True
                 return
             self.until_ns = now
+            time.sleep(0.01)
