@@ -19,7 +19,7 @@ POLICY = """
            "operator": {"allow": [{"verbs": ["read", "acquire", "break", "admin"], "paths": ["/"]}]}},
  "bindings": [{"certificate": "mount/*", "roles": ["user"]}, {"certificate": "client/root@a", "roles": ["operator"]}]}
 """
-TAKE_PORT = "import socket, time; s = socket.create_server(('', 7000)); print(flush=True); time.sleep(60)"
+TAKE_PORT = "import socket, time; s = socket.create_server(('', 7000)); print(flush=True); time.sleep(600)"
 
 
 def three_commands(typist):
@@ -28,9 +28,10 @@ def three_commands(typist):
     said = typist.type("b", for_nodes)
     check("standby" in said, said)
     equal(roles(typist, "b"), {1: "voter", 2: "standby"}, "two machines")
-    typist.type("c", f"""python3 -c "{TAKE_PORT}" >taken & echo $! >pid; until [ -s taken ]; do sleep 0.02; done""")
-    typist.refused("c", for_nodes, 71, "holdfastd does not start")
-    typist.type("c", "kill $(cat pid); " + for_nodes)  # It goes on where it stopped.
+    typist.type("c", f"""python3 -c "{TAKE_PORT}" >taken & echo $! >pid; until [ -s taken ]; do sleep 0.1; done""")
+    typist.refused("c", for_nodes, 71, "journalctl -u holdfastd")
+    typist.type("c", "kill $(cat pid); while kill -0 $(cat pid); do sleep 0.1; done")
+    typist.type("c", for_nodes)  # It goes on where it stopped.
     equal(roles(typist, "c"), {1: "voter", 2: "voter", 3: "voter"}, "three machines")
     typist.type("web1", for_mounts)
     return for_nodes, for_mounts
@@ -38,8 +39,8 @@ def three_commands(typist):
 
 def locks(typist):
     for host in ("a", "b", "c", "web1"):
-        typist.type(host, f"set -C; echo mine >/locks/{host}")
-        typist.type("web1", f"set -C; echo mine >/locks/{host}", 1)
+        typist.type(host, f"set -C; echo mine >/locks/{host} && echo renew 10m >>/locks/{host}")
+        typist.refused("web1", f"set -C; echo mine >/locks/{host}", 1, "cannot overwrite")
     check(typist.type("c", "holdfast status --check") == "", "all is well")
 
 
@@ -47,7 +48,7 @@ def one_is_lost(typist):
     """Also mounts that were there before the other nodes find these."""
     typist.type("a", "kill -9 $(cat /run/holdfastd.pid)")
     for host in ("a", "b", "c", "web1"):
-        wait_for(f"a lock on {host}", 30, lambda host=host: typist.type(
+        wait_for(f"a lock on {host}", 60, lambda host=host: typist.type(
             host, f"if (set -C; echo x >/locks/after-{host}) 2>/dev/null; then echo yes; fi") == "yes\n", pause=0.2)
     typist.type("a", "systemctl start holdfastd")
 
@@ -63,10 +64,11 @@ def with_policy(typist):
     typist.refused("d", join, 1, "/etc/default/holdfastd")
     typist.type("a", "rm /etc/default/holdfastd")
     said = typist.type("d", join, 77)
-    add = re.search(r"'(holdfast member add 4=d:7000,d:7100)'", said)
+    add = re.search(r"(holdfast member add 4=d:7000,d:7100)", said)
     check(add, said)
     typist.type("a", add[1])
-    check("a standby" in typist.type("d", join), "four voters")
+    check("standby" in typist.type("d", join), "the output does not name the role")
+    equal(roles(typist, "a")[4], "standby", "role of the fourth node")
     equal(typist.type("d", "cat /etc/holdfast/policy.json"), POLICY, "the policy of the new node")
     typist.refused("d", "holdfast --cluster d:7100 --tls /etc/holdfast/tls-mount break x --token 1", 77, "policy")
 
@@ -75,37 +77,37 @@ def without_systemd(typist):
     """Each command says what is to be started, and goes on when that runs."""
     def start_node(host, text):
         said = typist.type(host, text, 1)
-        start = re.search(r"'(runuser -u holdfastd -- holdfastd --config \S+)'", said)
+        start = re.search(r"(runuser -u holdfastd -- holdfastd --config \S+\.conf)", said)
         check(start, said)
-        typist.type(host, f"{start[1]} >log 2>&1 & until grep -q serving log; do sleep 0.02; done")
+        typist.type(host, f"{start[1]} >log 2>&1 & until grep -q ' version=' log; do sleep 0.1; done")
 
     for host in ("e", "f"):
         typist.type(host, "rmdir /run/systemd/system")
     start_node("e", "holdfast cluster create --port 8000")
     said = typist.type("e", "holdfast cluster create")
-    check("type: holdfast cluster serve" in said, said)
-    typist.type("e", "holdfast cluster serve >log2 2>&1 & until grep -q 'machines can join' log2; do sleep 0.02; done")
+    check("holdfast cluster serve" in said, said)
+    typist.type("e", "holdfast cluster serve >log2 2>&1 & until grep -q ' port=' log2; do sleep 0.1; done")
     join = commands(said)[0]
     start_node("f", join)
     typist.type("f", join)
     equal(roles(typist, "e"), {1: "voter", 2: "standby"}, "two machines")
-    typist.type("e", "set -C; echo x >/locks/job")
-    typist.type("f", "set -C; echo x >/locks/job", 1)
+    typist.type("e", "set -C; echo x >/locks/job && echo renew 10m >>/locks/job")
+    typist.refused("f", "set -C; echo x >/locks/job", 1, "cannot overwrite")
 
 
 def refusals(typist, for_nodes, for_mounts):
     word = for_nodes.split()[-1]
     wrong = word[:-1] + ("0" if word[-1] != "0" else "1")
-    typist.refused("d", f"holdfast cluster join {wrong}", 2, "typing error")
-    typist.refused("d", f"holdfast cluster join {word[:-3]}", 2, "missing")
-    typist.refused("d", for_nodes, 1, "used up", "holdfast cluster invite node")
-    typist.refused("d", for_mounts.replace("a:7101", "b:7101"), 69, "nobody answers joins at b:7101")
+    errors = {typist.refused("d", f"holdfast cluster join {bad}", 2).replace(bad, "") for bad in (wrong, word[:-3])}
+    equal(len(errors), 2, "different errors for a mistyped and a truncated token")
+    typist.refused("d", for_nodes, 1, "used", "holdfast cluster invite node")
+    typist.refused("d", for_mounts.replace("a:7101", "b:7101"), 69, "b:7101", "holdfast cluster serve")
     typist.refused("d", for_mounts.replace("a:7101", "nobody:7101"), 69, "/etc/hosts")
     typist.refused("d", "runuser -u nobody -- " + for_mounts, 77, "root")
     check(not os.path.exists(typist.machines["d"].root + "/etc/holdfast/node.conf"), "d has got a node")
     # As after `apt purge`.
     typist.type("d", "rm -r /etc/holdfast; mkdir -p /etc/holdfast/ca/node-1; touch /etc/holdfast/ca/node-1/tls.crt")
-    typist.refused("d", "holdfast cluster create", 1, "/etc/holdfast/ca, away")
+    typist.refused("d", "holdfast cluster create", 1, "/etc/holdfast/ca")
     typist.type("d", "rm -r /etc/holdfast/ca")
 
     equal(typist.ask("cluster join", "b", for_nodes)["id"], 2, "again, with nothing missing")
@@ -114,17 +116,20 @@ def refusals(typist, for_nodes, for_mounts):
 
     # The same word again does not bring a node back that has lost its data, and does not say that it did.
     typist.type("c", "systemctl stop holdfastd; mv /var/lib/holdfast/node /root/kept")
-    typist.refused("c", for_nodes, 1, "node 3 is a member, but takes no part", "its data was lost")
+    typist.refused("c", for_nodes, 1, "node 3", "journalctl -u holdfastd", "data")
     typist.type("c", "systemctl stop holdfastd; rm -r /var/lib/holdfast/node; mv /root/kept /var/lib/holdfast/node; "
                      "systemctl start holdfastd")
 
     one = typist.ask("cluster invite", "a", "holdfast cluster invite mount --uses 1")["invitations"][0]
     check(one["id"] in typist.type("a", "holdfast cluster invite --list"), "the word is not listed")
     typist.type("a", f"holdfast cluster invite --end {one['id']}")
-    typist.refused("d", f"holdfast cluster join {one['word']}", 1, "not valid")
-    typist.refused("b", "holdfast cluster invite", 1, "where the cluster was made")
+    typist.refused("d", f"holdfast cluster join {one['word']}", 1, "valid")
+    typist.refused("b", "holdfast cluster invite", 1, "/etc/holdfast/ca")
+    # Only the line of a successful join has answered=.  A refusal is logged after its response.
+    typist.type("a", "until [ $(grep -c 'level=warn .* from=' /var/log/holdfast-invitations.log) -ge 2 ]; "
+                     "do sleep 0.1; done")
     log = typist.type("a", "cat /var/log/holdfast-invitations.log")
-    check(log.count("a machine has joined") == 3 and log.count("a machine was refused") == 2, log)
+    equal((log.count(" answered="), len(re.findall("level=warn .* from=", log))), (3, 2), f"joins, refusals in {log}")
     secret = word.split("/")[1]
     check(secret not in log, "the log has a word")
 

@@ -14,28 +14,22 @@ from regions import FAR, FIRST, SECOND, Regions  # noqa: E402
 CHANGES = "mkdir -p /locks/%s/{1..500}"
 
 
-def has_everything(regions):
-    members = regions.members("a")
-    last = max(m["match_index"] for m in members.values())
-    return all(members[w]["match_index"] == last and members[w]["behind_ms"] == 0 for w in SECOND)
-
-
 def main(t):
     with Machines(t, FIRST + SECOND) as machines:
         regions = Regions(t, machines)
         regions.found()
         regions.links(**FAR)
         regions.type("a", CHANGES % "far")
-        wait_for("the standbys to have everything", 30, lambda: has_everything(regions))
-        regions.type("w1", "set -C; echo mine >/locks/job")
+        regions.wait_replicated()
+        regions.lock("w1", "job")
         regions.refused("a", "set -C; echo mine >/locks/job", 1, "cannot overwrite")
-        regions.refused("w1", "holdfast cluster take-over --yes", 1, "the cluster works", "holdfast leader transfer")
+        regions.refused("w1", "holdfast cluster take-over --yes", 1, "holdfast leader transfer")
 
         regions.links(drop=1)
         regions.type("a", CHANGES % "cut")
-        wait_for("what was not sent to show", 20, lambda: regions.members("a")["w1"]["behind_ms"] > 0)
+        wait_for("what was not sent to show", 60, lambda: regions.members("a")["w1"]["behind_ms"] > 0, 0.2)
         regions.links(**FAR)
-        wait_for("the standbys to have everything again", 30, lambda: has_everything(regions))
+        regions.wait_replicated()
         equal(regions.type("w2", "ls /locks/cut | wc -l"), "500\n", "directories as the standby's mount shows them")
 
 

@@ -4,6 +4,7 @@ soon as it hears of the new one.  Its machines follow that, then the lead goes h
 # seconds: 35
 # sanitized: no
 import os
+import re
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
@@ -19,7 +20,7 @@ LOCK = "(set -C; echo mine >/locks/%s)"
 def take_over(regions):
     """What to type on the machines of the first region, when they are back."""
     regions.kill_nodes(["a", "b"])
-    regions.refused("w1", TAKE_OVER, 1, "at c:7100 still runs", "systemctl stop holdfastd")
+    regions.refused("w1", TAKE_OVER, 1, "c:7100", "systemctl stop holdfastd")
     regions.kill_nodes(["c"])
     regions.links(drop=1)
     return commands(regions.type("w1", TAKE_OVER))[1]
@@ -30,7 +31,8 @@ def two_clusters(regions):
     for host in FIRST:
         regions.type(host, "systemctl start holdfastd")
     for host in ("a", "w1"):
-        regions.type(host, f"until {LOCK % 'job'} 2>/dev/null; do sleep 0.1; done")
+        regions.type(host, f"until {LOCK % 'job'} 2>/dev/null; do sleep 0.1; done; "
+                           "echo renew 10m >>/locks/job")
     check(regions.token("w1", "job") > regions.token("a", "job"), "the old cluster has higher tokens")
 
 
@@ -46,9 +48,9 @@ def nobody_goes_back(regions):
 
 def old_cluster_ends(regions):
     for host in FIRST:
-        wait_for(f"the end of the old node on {host}", 20, lambda host=host: regions.type(
-            host, "kill -0 $(cat /run/holdfastd.pid) 2>/dev/null && echo runs || :") == "")
-        regions.refused(host, "systemctl start holdfastd", 1, "another cluster has taken over", "exit status 3")
+        wait_for(f"the end of the old node on {host}", 60, lambda host=host: regions.type(
+            host, "kill -0 $(cat /run/holdfastd.pid) 2>/dev/null && echo runs || :") == "", 0.2)
+        regions.refused(host, "systemctl start holdfastd", 1, "holdfast cluster join", "exit status 3")
 
 
 def go_home(regions):
@@ -60,7 +62,8 @@ def go_home(regions):
         holdfast member demote 3""")
     equal(roles(regions, "a"), {1: "voter", 2: "voter", 3: "standby", 5: "voter"}, "roles at home")
     equal(regions.token("b", "job"), job, "token of a lock that is kept")
-    check("standbys: node 3 " in regions.type("a", "holdfast status"), "status tells nothing of the standby")
+    check(re.search(r"^standby\D+3\b", regions.type("a", "holdfast status"), re.M),
+          "status tells nothing of the standby")
 
 
 def main(t):

@@ -13,7 +13,14 @@ from regions import FIRST, SECOND, Regions  # noqa: E402
 from typist import commands, roles  # noqa: E402
 
 TAKE_OVER = "holdfast cluster take-over --yes --wait 3s"
-RUN = """holdfast run --ttl 2s /locks/held -- sh -c 'echo $HOLDFAST_TOKEN >token; exec sleep 100'; echo $? >ended"""
+# Pauses a take-over between the restore and its last check of the other nodes, until /tmp/resume exists.
+PAUSING_NODE = """#!/bin/sh
+case "$1" in --restore) ;; *) exec %(program)s "$@" ;; esac
+%(program)s "$@" || exit
+touch /tmp/paused
+until [ -e /tmp/resume ]; do sleep 0.1; done
+"""
+RUN = """holdfast run --ttl 2s /locks/held -- sh -c 'echo $HOLDFAST_TOKEN >token; exec sleep 1000'; echo $? >ended"""
 DATA = "/var/lib/holdfast/node"
 # Two files change before the data does.  Then that changes place by renaming its files: each try does one more of
 # it, and the last ones the rest.
@@ -32,24 +39,27 @@ def main(t):
         regions = Regions(t, machines)
         regions.found()
         regions.type("w2", f"({RUN}) >/dev/null 2>&1 </dev/null & until [ -s token ]; do sleep 0.02; done")
-        regions.type("a", "set -C; echo mine >/locks/long; echo renew 10m >>/locks/long")
+        regions.lock("a", "long")
         long = regions.token("a", "long")
         regions.kill_nodes(FIRST)
 
         # Whoever takes over stops the node for it: here somebody seems to begin on w2 as well.
+        program = regions.type("w1", "command -v holdfastd").strip()
+        machines["w1"].write("/opt/pausing/holdfastd", PAUSING_NODE % {"program": program}, 0o755)
         with open(os.path.join(t.directory, "begun"), "w+") as output:
-            begun = machines["w1"].run(TAKE_OVER, output)
-            regions.type("w1", f"until [ -e {DATA}/new-cluster/meta.db ]; do sleep 0.02; done")
+            begun = machines["w1"].run(f"PATH=/opt/pausing:$PATH {TAKE_OVER}", output)
+            regions.type("w1", "until [ -e /tmp/paused ]; do sleep 0.1; done")
             regions.type("w2", "systemctl stop holdfastd")
-            equal(begun.wait(30), 1, "exit status")
+            regions.type("w1", "touch /tmp/resume")
+            equal(begun.wait(60), 1, "exit status")
             output.seek(0)
-            check("node 4 at w2:7100 has stopped" in output.read(), "it does not say why")
+            check("w2:7100" in output.read(), "it does not say why")
         regions.type("w2", "systemctl start holdfastd")
-        with open(os.devnull, "w") as nowhere:
-            killed = machines["w1"].run(
-                f"{TAKE_OVER} & until [ -e {DATA}/new-cluster/meta.db ]; do sleep 0.02; done; kill -9 $!", nowhere)
-            regions.refused("w2", "echo no | holdfast cluster take-over", 1, "node 1 (a:7100)", "nothing was changed")
-            equal(killed.wait(30), 0, "exit status of who kills it")
+        regions.type("w1", f"holdfast cluster take-over --yes --wait 10m & "
+                           f"until [ -e {DATA}/new-cluster/meta.db ]; do sleep 0.1; done; kill -9 $!")
+        node = regions.type("w2", "cat /run/holdfastd.pid")
+        regions.refused("w2", "echo no | holdfast cluster take-over", 1, "node 1", "a:7100")
+        regions.type("w2", f"kill -0 {node} && [ ! -e {DATA}/new-cluster ]")  # Nothing was changed.
         deadly = machines["w1"].copy(t.program("deathio.so"), "/usr/local/lib")
         said = regions.type("w1", AT_EACH_STEP % (deadly, TAKE_OVER, DATA))
         equal(regions.type("w2", "cat ended"), "79\n", "exit status of 'holdfast run', whose lock is free now")

@@ -2,8 +2,8 @@
 import json
 import re
 
-from cluster import check, equal
-from typist import Typist, commands, roles
+from cluster import check, equal, wait_for
+from typist import Typist, commands
 
 FIRST, SECOND = ["a", "b", "c"], ["w1", "w2"]
 FAR = {"delay_us": 100000, "jitter_us": 10000, "loss": 5000}  # 200 ms there and back; one of 200 packets is lost.
@@ -24,9 +24,10 @@ class Regions(Typist):
         word = commands(self.type("a", "holdfast cluster invite node --uses 9"))[0]
         self.type("b", word)
         for host in SECOND:
-            check("gets no vote by itself" in self.type(host, word + " --standby"), "it may get a vote")
+            check("standby" in self.type(host, word + " --standby"), "the output does not name the role")
         self.type("c", word)
-        equal(sorted(roles(self, "a").values()), ["standby"] * 2 + ["voter"] * 3, "roles")
+        equal({host: member["role"] for host, member in self.members("a").items()},
+              {**dict.fromkeys(FIRST, "voter"), **dict.fromkeys(SECOND, "standby")}, "roles")
 
     def members(self, host):
         """By the names of their machines."""
@@ -36,6 +37,24 @@ class Regions(Typist):
     def token(self, host, path):
         return int(re.search(r"^token=(\d+)$", self.type(host, f"cat /locks/{path}"), re.M)[1])
 
+    def lock(self, host, path):
+        """Take a lease that outlasts the test."""
+        self.type(host, f"set -C; echo mine >/locks/{path} && echo renew 10m >>/locks/{path}")
+
+    def wait_replicated(self):
+        """Wait until the standbys have the leader's whole log."""
+        def has_everything():
+            members = self.members("a")
+            last = max(m["match_index"] for m in members.values())
+            return all(members[w]["match_index"] == last and members[w]["behind_ms"] == 0 for w in SECOND)
+        wait_for("the standbys to have everything", 60, has_everything, 0.2)
+
     def kill_nodes(self, hosts):
+        """Kill the leader last.  A short-lived successor could leave the standbys with different logs."""
+        if len(hosts) > 1:
+            self.wait_replicated()
+            leader = json.loads(self.type("a", "holdfast status --json"))["leader"]
+            members = self.members("a")
+            hosts = sorted(hosts, key=lambda host: members[host]["id"] == leader)
         for host in hosts:
             self.type(host, "kill -9 $(cat /run/holdfastd.pid)")

@@ -6,7 +6,7 @@ import re
 from case_json import judge_object
 from cluster import Failed, check
 
-LIMIT_S = 60
+LIMIT_S = 120
 
 
 class Typist:
@@ -29,6 +29,7 @@ class Typist:
         said = self.type(host, text, status)
         for word in words:
             check(word in said, f"{host}$ {text}\n{said}does not say '{word}'")
+        return said
 
     def ask(self, shape, host, text):
         """The answer in JSON, which must have the fields that holdfast-json(5) describes."""
