@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/mount.h>
 #include <linux/openat2.h>
 #include <pthread.h>
 #include <sched.h>
@@ -98,14 +99,37 @@ static int change(int directory, int to, const struct notice *n)
     return mknodat(directory, name, S_IFREG | 0600, 0);
 }
 
+/* The thread's descriptor for the root directory of the mount. */
+struct mount_root {
+    int fd;        /* -1: closed. */
+    bool is_clone; /* Of a detached bind mount, which does not make the mount busy. */
+};
+
+/* umount(2) fails with EBUSY while a descriptor refers to the mount, so use a detached bind mount.
+ * Creating one requires CAP_SYS_ADMIN; without it, open the mount point itself.
+ *
+ * Return: 0 or a positive errno. */
+static int mount_root_open(struct mount_root *root, const char *dir)
+{
+    root->fd = (int)syscall(SYS_open_tree, AT_FDCWD, dir, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+    root->is_clone = root->fd >= 0;
+    if (!root->is_clone)
+        root->fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    return root->fd < 0 ? errno : 0;
+}
+
+static void mount_root_close(struct mount_root *root)
+{
+    if (root->fd >= 0)
+        (void)close(root->fd);
+    root->fd = -1;
+}
+
 /* Return: 0 or a positive errno; ENOTCONN: what is at the mount point is not our mount. */
-static int replay(const struct notifier *t, const struct notice *n)
+static int replay(const struct notifier *t, int root, const struct notice *n)
 {
     struct stat st;
     int error = 0, directory = -1, to = -1;
-    int root = open(t->dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (root < 0)
-        return errno;
     if (fstatat(root, t->secret, &st, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT) == 0 ||
         errno != NOTIFIER_YES)
         error = ENOTCONN;
@@ -119,7 +143,6 @@ static int replay(const struct notifier *t, const struct notice *n)
         (void)close(to);
     if (directory >= 0)
         (void)close(directory);
-    (void)close(root);
     return error;
 }
 
@@ -131,18 +154,18 @@ static void forget_last(struct notifier *t, struct notice *n)
         HASH_DEL(t->last_of_path, n);
 }
 
-/* Wait for the next one.  Return: NULL: it is over. */
-static struct notice *take(struct notifier *t)
+/* Return: the next notice; NULL if the thread must stop, or if none is queued and !wait. */
+static struct notice *take(struct notifier *t, bool wait)
 {
     (void)pthread_mutex_lock(&t->mutex);
-    while (!t->stop && TAILQ_EMPTY(&t->queue) && TAILQ_EMPTY(&t->probes))
+    while (wait && !t->stop && TAILQ_EMPTY(&t->queue) && TAILQ_EMPTY(&t->probes))
         (void)pthread_cond_wait(&t->more, &t->mutex);
     struct notice *n = t->stop ? NULL : TAILQ_FIRST(&t->queue);
     if (n != NULL) {
         TAILQ_REMOVE(&t->queue, n, link);
         t->n_queued--;
         forget_last(t, n);
-    } else if (!t->stop) {
+    } else if (!t->stop && !TAILQ_EMPTY(&t->probes)) {
         n = TAILQ_FIRST(&t->probes);
         TAILQ_REMOVE(&t->probes, n, link);
         t->n_probes--;
@@ -209,16 +232,33 @@ static void rest(uint64_t us)
     (void)nanosleep(&pause, NULL);
 }
 
+/* An open bind mount keeps the file system, and so the daemon, alive after an unmount.  Close it
+ * before waiting. */
+static struct notice *next_notice(struct notifier *t, struct mount_root *root)
+{
+    struct notice *n = take(t, false);
+    if (n != NULL)
+        return n;
+    mount_root_close(root);
+    return take(t, true);
+}
+
 static void *run(void *arg)
 {
     struct notifier *t = arg;
+    struct mount_root root = {.fd = -1};
     struct notice *n;
     int wake_fd, unfit = be_alone(t, &wake_fd);
     t->thread_id = (pid_t)syscall(SYS_gettid);
-    for (unsigned i = 1; (n = take(t)) != NULL; i++) {
+    for (unsigned i = 1; (n = next_notice(t, &root)) != NULL; i++) {
         bool probe = n->type == NOTICE_PROBE;
         in_mount = true;
-        n->error = unfit != 0 ? unfit : replay(t, n);
+        n->error = unfit == 0 && root.fd < 0 ? mount_root_open(&root, t->dir) : unfit;
+        if (n->error == 0)
+            n->error = replay(t, root.fd, n);
+        /* Closing a bind mount waits for an RCU grace period, so a burst of notices shares one. */
+        if (!root.is_clone || n->error == ENOTCONN || i % NOTIFIER_BURST == 0)
+            mount_root_close(&root);
         in_mount = false;
         finish(t, n, wake_fd);
         if (probe)

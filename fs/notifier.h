@@ -17,10 +17,13 @@
  *   write(2) to /dev/fuse, as FUSE_NOTIFY_DELETE is one, would hold that reference itself.)
  * - A process that dies of a fault does not wait for the thread: it leaves no core then.
  *
- * Why it touches nothing else: before each change the mount point is opened anew, as a path only,
- * and a secret name is looked up in it, for which our loop alone has the right answer; the change
- * goes through that same descriptor, never across a mount point or a symbolic link; then it is
- * closed, so that umount(8) finds the mount busy for no longer than that. */
+ * Why it touches nothing else: the mount point is opened as a path only, and before each change
+ * a secret name is looked up in it, for which our loop alone has the right answer; the change
+ * goes through that same descriptor, never across a mount point or a symbolic link.
+ *
+ * Effect on umount(2): the descriptor refers to a detached bind mount, so the mount itself is busy
+ * only during open_tree(2), which sends no FUSE request.  A daemon without CAP_SYS_ADMIN cannot
+ * create a bind mount, and keeps the mount busy for the duration of each change. */
 #ifndef HOLDFAST_FS_NOTIFIER_H
 #define HOLDFAST_FS_NOTIFIER_H
 
