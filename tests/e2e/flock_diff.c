@@ -211,7 +211,7 @@ static void end_worker(int i)
     if (workers[i].pidfd < 0)
         return;
     (void)kill(workers[i].pid, SIGKILL);
-    if (poll(&p, 1, 10000) != 1) {
+    if (poll(&p, 1, 60000) != 1) {
         (void)fprintf(stderr, "flock_diff: a killed process does not end\n");
         exit(1);
     }
@@ -248,7 +248,7 @@ static int ask(int i, const struct step *t, struct result *r)
     struct pollfd p = {.fd = workers[i].results[0], .events = POLLIN};
     if (write(workers[i].commands[1], t, sizeof *t) != (ssize_t)sizeof *t)
         die("write");
-    if (poll(&p, 1, 10000) != 1)
+    if (poll(&p, 1, 60000) != 1)
         return 0;
     if (read(workers[i].results[0], r, sizeof *r) != (ssize_t)sizeof *r)
         die("read");

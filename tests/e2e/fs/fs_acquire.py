@@ -1,6 +1,7 @@
 """open(O_CREAT|O_EXCL) and its neighbours."""
 import os
 import subprocess
+import time
 
 from mountlib import acquire, fails, in_child, say, show, take
 
@@ -62,8 +63,8 @@ def test_directory_in_the_way(m):
         acquire(p)
     with fails("EISDIR"):
         os.open(p, os.O_CREAT | os.O_WRONLY)
+    take(m.path("directory2"))
     with fails("ENOTDIR"):
-        take(m.path("directory2"))
         acquire(m.path("directory2", "x"))
     os.unlink(m.path("directory2"))
     os.rmdir(p)
@@ -123,7 +124,7 @@ def test_mode_owner_and_times(m):
     st = os.stat(p)
     assert st.st_mode & 0o7777 == 0o640 and (st.st_uid, st.st_gid) == (0, 0)
     assert st.st_size == 0 and st.st_nlink == 1
-    assert abs(st.st_mtime - os.stat("/proc/self").st_mtime) < 60
+    assert abs(st.st_mtime - time.time()) < 60
     os.unlink(p)
 
 

@@ -4,11 +4,10 @@ import os
 import signal
 import socket
 import subprocess
-import time
 
-from mountlib import NOBODY, Helper, acquire, fails, in_child, say, show, take
+from mountlib import NOBODY, Helper, acquire, fails, in_child, say, show, take, wait_until
 
-OPTIONS = "ttl=20s"
+OPTIONS = ""
 ACQUIRE = "( set -C; : > '%s' )"
 
 
@@ -157,9 +156,10 @@ def test_old_script_after_loss(m):
     p = m.path("old")
     with Helper() as old, Helper() as new:
         old.ok(ACQUIRE % p)
-        old.ok("echo 'renew 300ms' > '%s'" % p)
         old.ok("exec 8<'%s'" % p)
-        time.sleep(0.4)
+        status, output = old.run("echo 'renew 300ms' > '%s'" % p)
+        assert status == 0 or "Stale file handle" in output, output  # The response may take longer than the TTL.
+        wait_until(lambda: not os.path.exists(p))
         old.refused("echo renew > '%s'" % p, "Stale file handle")
         old.refused("touch '%s'" % p, "Stale file handle")
         old.refused("rm '%s'" % p, "No such file")

@@ -6,9 +6,12 @@ import socket
 import subprocess
 import tempfile
 import threading
+import unittest
 
-from mountlib import Daemon, Mount, Node, acquire, fails, free_ports, is_mounted, program, remove, take, wait_until
+from mountlib import (Daemon, Mount, Node, acquire, fails, free_ports, is_mounted, processes_with, program, remove,
+                      take, wait_until)
 
+# seconds: 11
 OPTIONS = None
 ALERT = b"\x15\x03\x03\x00\x02\x02\x28"  # How a server that speaks TLS answers what is none (RFC 8446, 6).
 
@@ -28,8 +31,16 @@ def base_with_mount_point():
 
 
 def mount(source, directory, options):
-    return subprocess.run([program("mount.holdfast"), source, directory, "-o", options], check=False,
-                          capture_output=True, text=True, timeout=60)
+    return subprocess.run([program("mount.holdfast"), source, directory, "-o", "timeout=60s," + options],
+                          check=False, capture_output=True, text=True, timeout=90)
+
+
+def supports_immutable(base):
+    probe = base + "/probe"
+    os.mkdir(probe)
+    done = subprocess.run(["chattr", "+i", probe], check=False, stderr=subprocess.DEVNULL)
+    subprocess.run(["chattr", "-i", probe], check=False, stderr=subprocess.DEVNULL)
+    return done.returncode == 0
 
 
 def read(path):
@@ -42,7 +53,7 @@ def test_cluster_comes_later():
     with base_with_mount_point() as (base, d):
         ports = free_ports(2)
         address, log = "127.0.0.1:%d" % ports[1], base + "/log"
-        done = mount(address, d, "bg,timeout=500ms,log=" + log)
+        done = mount(address, d, "bg,timeout=2s,ttl=10m,log=" + log)
         assert done.returncode == 0 and is_mounted(d), done
         assert address in done.stderr and "ETIMEDOUT" in done.stderr, done.stderr
         for _ in range(2):
@@ -51,7 +62,7 @@ def test_cluster_comes_later():
         with fails("ETIMEDOUT"):
             os.mkdir(d + "/d")
         assert "connected=no\n" in read(d + "/.holdfast/status"), read(d + "/.holdfast/status")
-        wait_until(lambda: 'msg="no answer from the cluster"' in read(log), 20)
+        wait_until(lambda: read(log).count(" why=") >= 2)  # At mount time, and for the outage.
         node = Node(base, ports)
         try:
             def granted():
@@ -61,12 +72,13 @@ def test_cluster_comes_later():
                     return False
                 return True
 
-            wait_until(granted, 30)
+            wait_until(granted)
             with fails("EEXIST"):
                 acquire(d + "/x")
-            wait_until(lambda: "answers again" in read(log), 10)
+            wait_until(lambda: " after_s=" in read(log))
             subprocess.run(["umount", d], check=True)
-            wait_until(lambda: "unmounted" in read(log), 10)
+            wait_until(lambda: not processes_with(log))
+            assert "unmounted" in read(log)
         finally:
             node.close()
 
@@ -75,13 +87,13 @@ def test_systemd_is_told():
     """Called with -f by a unit of Type=notify: what is ordered behind it finds the mount."""
     with base_with_mount_point() as (base, d), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notices:
         notices.bind(base + "/notify")
-        notices.settimeout(30)
-        daemon = Daemon([program("mount.holdfast"), "local", d, "-f", "-o", "data=%s/data" % base], base + "/log",
-                        dict(os.environ, NOTIFY_SOCKET=base + "/notify"))
+        notices.settimeout(60)
+        daemon = Daemon([program("mount.holdfast"), "local", d, "-f", "-o", "timeout=60s,data=%s/data" % base],
+                        base + "/log", dict(os.environ, NOTIFY_SOCKET=base + "/notify"))
         try:
             assert notices.recv(100) == b"READY=1" and is_mounted(d)
             daemon.signal(signal.SIGHUP)  # A reload, also where there is nothing to read again.
-            wait_until(lambda: "nothing to reload" in read(base + "/log"), 20)
+            wait_until(lambda: "reload" in read(base + "/log"))
             assert is_mounted(d)
         finally:
             daemon.stop()
@@ -102,7 +114,7 @@ def test_refused_for_good():
     threading.Thread(target=serve, daemon=True).start()
     with base_with_mount_point() as (base, d):
         done = mount("127.0.0.1:%d" % server.getsockname()[1], d, "bg,log=%s/log" % base)
-        assert done.returncode == 32 and "certificates are needed" in done.stderr, done
+        assert done.returncode == 32 and "tls=" in done.stderr, done
         assert not is_mounted(d)
     server.shutdown(socket.SHUT_RDWR)
     server.close()
@@ -115,17 +127,16 @@ def test_nobody_locks_below():
         with open(d + "/old", "w", encoding="utf-8"):
             pass
         done = mount("local", d, options)
-        assert done.returncode == 0 and "hides 1 file" in done.stderr, done
+        assert done.returncode == 0 and d in done.stderr and " 1 " in done.stderr, done
         subprocess.run(["umount", d], check=True)
         os.unlink(d + "/old")
         done = mount("local", d, options)
         assert done.returncode == 0 and done.stderr == "", done
         take(d + "/x")
         subprocess.run(["umount", d], check=True)
-        flags = subprocess.run(["lsattr", "-d", d], check=False, capture_output=True, text=True).stdout.split(" ")[0]
-        if "i" not in flags:
-            assert "can't be made immutable" in read(base + "/data/mount.log")
-            return
+        if not supports_immutable(base):
+            assert "immutable" in read(base + "/data/mount.log")
+            raise unittest.SkipTest("the file system of /tmp has no immutable attribute")
         with fails("EPERM"):
             acquire(d + "/x")
         assert mount("local", d, options).returncode == 0
@@ -139,12 +150,13 @@ def test_guard_is_required():
         with open(d + "/old", "w", encoding="utf-8"):
             pass
         done = mount("local", d, options)
-        assert done.returncode == 32 and "must be empty" in done.stderr and not is_mounted(d), done
+        assert done.returncode == 32 and "empty" in done.stderr and not is_mounted(d), done
         os.unlink(d + "/old")
         done = mount("local", d, options)
-        if done.returncode != 0:
-            assert done.returncode == 32 and "can't be made immutable" in done.stderr and not is_mounted(d), done
-            return
+        if not supports_immutable(base):
+            assert done.returncode == 32 and "immutable" in done.stderr and not is_mounted(d), done
+            raise unittest.SkipTest("the file system of /tmp has no immutable attribute")
+        assert done.returncode == 0, done
         subprocess.run(["umount", d], check=True)
         with fails("EPERM"):
             acquire(d + "/x")

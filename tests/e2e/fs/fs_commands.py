@@ -5,9 +5,11 @@ import re
 import subprocess
 import time
 
-from mountlib import acquire, fails, in_child, say, show, take, wait_until
+from mountlib import (RENEWED_TTL_S, acquire, check_kept, check_renews, fails, in_child, say, show, take, wait_renewed,
+                      wait_until)
 
-OPTIONS = "ttl=20s"
+# seconds: 10
+OPTIONS = ""
 
 
 def remaining(p):
@@ -22,11 +24,11 @@ def test_read(m):
     assert list(text) == ["owner", "pid", "host", "mode", "token", "since", "expires", "remaining_ms", "ttl_ms",
                           "waiters", "note"], list(text)
     assert text["pid"] == str(os.getpid()) and text["host"] == os.uname().nodename
-    assert text["mode"] == "exclusive" and text["waiters"] == "0" and text["ttl_ms"] == "20000"
+    assert text["mode"] == "exclusive" and text["waiters"] == "0" and text["ttl_ms"] == "600000"
     assert text["note"] == r"two\x0alines \x5c "
     for key in ("since", "expires"):
         assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", text[key]), text[key]
-    assert 15000 < int(text["remaining_ms"]) <= 20000
+    assert 500000 < int(text["remaining_ms"]) <= 600000
     # One moment, however small the reader's buffer; afresh from offset 0.
     whole = b""
     while chunk := os.pread(fd, 7, len(whole)):
@@ -42,14 +44,14 @@ def test_read(m):
 def test_renew(m):
     p = m.path("renew")
     fd = acquire(p)
-    os.write(fd, b"renew 2s\n")
-    assert remaining(p) <= 2000 and show(p)["ttl_ms"] == "2000"
-    say(p, "renew 90s")
-    assert 80000 < remaining(p) <= 90000
+    os.write(fd, b"renew 2m\n")
+    assert remaining(p) <= 120000 and show(p)["ttl_ms"] == "120000"
+    say(p, "renew 900s")
+    assert 800000 < remaining(p) <= 900000
     before = show(p)["expires"]
     time.sleep(0.05)
     say(p, "renew")
-    assert show(p)["expires"] > before and show(p)["ttl_ms"] == "90000"
+    assert show(p)["expires"] > before and show(p)["ttl_ms"] == "900000"
     for wrong in ("renew 90x", "renew 0s", "keep 5s", "release now"):
         with fails("EINVAL"):
             say(p, wrong)
@@ -72,10 +74,10 @@ def test_across_pages(m):
             with fails("EFBIG"):
                 os.write(fd, view[at:at + 2 * mmap.PAGESIZE])
             assert show(p)["note"] == "n" * 200
-            view[at:at + 9] = b"renew 7s\n"
+            view[at:at + 9] = b"renew 7m\n"
             os.write(fd, view[at:at + 9])
-            assert show(p)["ttl_ms"] == "7000"
-            os.write(fd, b"renew 9s")
+            assert show(p)["ttl_ms"] == "420000"
+            os.write(fd, b"renew 9m")
         view.release()
     os.close(fd)
     os.unlink(p)
@@ -84,15 +86,13 @@ def test_across_pages(m):
 def test_touch(m):
     p = m.path("touch")
     take(p)
-    say(p, "renew 3s")
+    say(p, "renew 3m")
     before, number = os.stat(p).st_mtime_ns, os.stat(p).st_ino
-    time.sleep(0.1)
-    subprocess.run(["touch", p], check=True)
-    assert remaining(p) > 2000
+    check_renews(p, 180, lambda: subprocess.run(["touch", p], check=True))
     assert os.stat(p).st_mtime_ns > before and os.stat(p).st_ino == number
     os.utime(p, ns=(1, 1700000000123456789))  # Any time: it is a renewal.
     assert os.stat(p).st_mtime_ns == 1700000000123456789 and os.stat(p).st_ctime > before / 1e9
-    say(p, "renew 3s")
+    say(p, "renew 3m")
     assert os.stat(p).st_mtime_ns > before  # By a renewal that names none it is that one's.
     os.unlink(p)
     with fails("ENOENT"):
@@ -121,11 +121,11 @@ def test_token(m):
             os.write(fd, b"renew %d" % (int(token) + 1000))
         with fails("EPERM"):
             os.write(fd, b"release %d" % (int(token) + 1000))
-        os.write(fd, b"renew %s 50s" % token.encode())
+        os.write(fd, b"renew %s 500s" % token.encode())
         os.close(fd)
 
     in_child(stranger, 65534)
-    assert show(p)["ttl_ms"] == "50000"
+    assert show(p)["ttl_ms"] == "500000"
 
     def release():
         fd = os.open(p, os.O_WRONLY)
@@ -181,9 +181,9 @@ def test_in_pieces(m):
     p = m.path("pieces")
     fd = acquire(p)
     os.write(fd, b"my note")
-    for ttl, parts in ((7, [b"re", b"new", b" 7", b"s\n"]), (12, [bytes([c]) for c in b"renew" + b" " * 100 + b"12s"])):
+    for ttl, parts in ((7, [b"re", b"new", b" 7", b"m\n"]), (12, [bytes([c]) for c in b"renew" + b" " * 100 + b"12m"])):
         os.writev(fd, parts)
-        assert show(p)["ttl_ms"] == "%d000" % ttl and show(p)["note"] == "my note", show(p)
+        assert show(p)["ttl_ms"] == str(ttl * 60000) and show(p)["note"] == "my note", show(p)
     os.close(fd)
     os.unlink(p)
 
@@ -210,16 +210,13 @@ def test_note(m):
 def test_keep(m):
     """Renewed while the process lives, released when it dies."""
     p = m.path("keep")
-    holder = subprocess.Popen(["bash", "-c", '( set -C; : > "$0" ) && echo "renew 600ms" > "$0" && '
+    holder = subprocess.Popen(["bash", "-c", '( set -C; : > "$0" ) && '
                                '/bin/echo keep > "$0" && echo up && read x', p], stdin=subprocess.PIPE,
                               stdout=subprocess.PIPE)
     assert holder.stdout.readline() == b"up\n"
-    token = show(p)["token"]
-    for _ in range(12):
-        time.sleep(0.2)
-        assert show(p)["token"] == token
+    check_kept(p, past_ttl=True)
     holder.kill()
-    wait_until(lambda: not os.path.exists(p), 10)
+    wait_until(lambda: not os.path.exists(p))
     holder.wait()
     holder.stdin.close()
     holder.stdout.close()
@@ -228,12 +225,11 @@ def test_keep(m):
 def test_keep_then_release(m):
     p = m.path("keep-release")
     fd = acquire(p)
-    os.write(fd, b"renew 500ms")
+    os.write(fd, b"renew %dms" % (RENEWED_TTL_S * 1000))
     os.write(fd, b"keep")
-    time.sleep(1)
-    assert show(p)
+    wait_renewed(p, show(p)["token"])
     os.unlink(p)
-    time.sleep(0.3)
+    time.sleep(RENEWED_TTL_S / 2)  # The next renewal is due after a third of the TTL.
     with fails("ENOENT"):
         os.stat(p)
     os.close(fd)
@@ -247,10 +243,10 @@ def test_xattrs(m):
     assert os.getxattr(p, "user.holdfast.token").decode() == text["token"]
     assert os.getxattr(p, "user.holdfast.owner").decode() == text["owner"]
     assert os.getxattr(p, "user.holdfast.mode") == b"exclusive"
-    assert os.getxattr(p, "user.holdfast.ttl_ms") == b"20000"
-    assert 15000 < int(os.getxattr(p, "user.holdfast.remaining_ms")) <= 20000
-    os.setxattr(p, "user.holdfast.ttl_ms", b"70000")
-    assert show(p)["ttl_ms"] == "70000" and remaining(p) > 60000
+    assert os.getxattr(p, "user.holdfast.ttl_ms") == b"600000"
+    assert 500000 < int(os.getxattr(p, "user.holdfast.remaining_ms")) <= 600000
+    os.setxattr(p, "user.holdfast.ttl_ms", b"700000")
+    assert show(p)["ttl_ms"] == "700000" and remaining(p) > 600000
     for value in (b"", b"x", b"70s", b"0", b"99999999999"):
         with fails("EINVAL"):
             os.setxattr(p, "user.holdfast.ttl_ms", value)

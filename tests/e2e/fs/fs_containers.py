@@ -38,7 +38,7 @@ class ContainedMount(Mount):
 
     def close(self):
         subprocess.run(["umount", self.dir], check=False)  # unshare(1) passes no signal on.
-        self.daemon.process.wait(20)
+        self.daemon.process.wait(60)
         super().close()
 
 
@@ -56,8 +56,8 @@ def test_mount_in_a_container(_):
     """A DaemonSet, or a CSI driver: who calls can't be seen, so the user decides."""
     with ContainedMount("ttl=10m,keep") as m:
         with open(os.path.join(m.base, "mount.log"), encoding="utf-8") as f:
-            warnings = [line for line in f if "can't be seen" in line]
-        assert len(warnings) == 1 and "unseen=uid" in warnings[0], warnings
+            warnings = [line for line in f if "unseen=uid" in line]
+        assert len(warnings) == 1 and "level=warn" in warnings[0], warnings
         p = m.path("unseen")
         in_child(lambda: take(p))
         release_of_others(p)
@@ -90,7 +90,7 @@ def test_mount_beside_the_script(m):
     """Both are in one container, of which the script is the first process."""
     where = os.path.join(m.base, "inside")
     os.mkdir(where)
-    ok(contained("\"$1\" local \"$2\" -o \"data=$3,log=$3.log\" && (set -C; : > \"$2/x\") && "
+    ok(contained("\"$1\" local \"$2\" -o \"timeout=60s,data=$3,log=$3.log\" && (set -C; : > \"$2/x\") && "
                  "touch \"$2/x\" && rm \"$2/x\"; status=$?; umount \"$2\"; exit $status",
                  program("mount.holdfast"), where, where + ".data"))
 
@@ -130,14 +130,14 @@ def test_part_of_the_mount(m):
         done = inside(f"$0 run --wait 0 '{name}' -- $0 ls '{m.dir}'", directory)
         ok(done)
         assert lock in done.stdout.split(), done
-    for command, words in ((f"run '{part}' -- true", "no lock"),
-                           (f"run '{part}/job' '{whole}/job' -- true", "are one lock")):
+    for command, words in ((f"run '{part}' -- true", (part, "mount")),
+                           (f"run '{part}/job' '{whole}/job' -- true", (f"{part}/job", f"{whole}/job", "lock"))):
         done = inside(f"$0 {command}")
-        assert done.returncode == 2 and words in done.stderr, done
+        assert done.returncode == 2 and all(word in done.stderr for word in words), done
     ok(inside(f"( exec 9>'{part}/script'; flock 9 )"))  # Locks it, and makes no file.
     assert os.listdir(whole) == ["sub"], os.listdir(whole)
     take(os.path.join(whole, "job"))
-    for command, words in ((f"show '{part}/job'", "held exclusively"), (f"ls '{part}'", "team/job")):
+    for command, words in ((f"show '{part}/job'", "exclusive"), (f"ls '{part}'", "team/job")):
         done = inside(f"$0 {command}")
         assert done.returncode == 0 and words in done.stdout, done
     os.unlink(os.path.join(whole, "job"))

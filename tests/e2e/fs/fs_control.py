@@ -6,13 +6,14 @@ import subprocess
 import sys
 import time
 
-from mountlib import NOBODY, acquire, fails, in_child, take, wait_until
+from mountlib import NOBODY, acquire, expire_soon, fails, in_child, read_files, take, wait_until
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import fields  # noqa: E402
 import prometheus  # noqa: E402
+from seed import SEED  # noqa: E402
 
-# seconds: 42
+# seconds: 33
 OPTIONS = ""
 NAMES = {"status", "metrics", "events", "sessions", "members"}
 
@@ -35,6 +36,13 @@ def status(m):
     return found
 
 
+def full_status(m):
+    """Return a status that includes the node's fields.  The mount omits them if the node responds slowly."""
+    found = []
+    wait_until(lambda: found.append(status(m)) or found[-1]["node_answers"] == "yes")
+    return found[-1]
+
+
 def metrics(m):
     return prometheus.parse(read(m, "metrics").decode())
 
@@ -44,10 +52,12 @@ class Events:
 
     def __init__(self, m, whole=False):
         self.fd = os.open(control(m, "events"), os.O_RDONLY)
+        wait_until(lambda: os.fstat(self.fd).st_size > 0)  # The first line confirms the subscription.
         if not whole:
             os.lseek(self.fd, 0, os.SEEK_END)
         self.data = b""
         self.seen = []
+        self.history = []  # Like `seen`, but wait() removes nothing.
 
     def more(self, size=65536):
         """Read what there is: the new lines."""
@@ -59,9 +69,10 @@ class Events:
         whole, _, self.data = self.data.rpartition(b"\n")
         new = fields.lines(whole + b"\n") if whole else []
         self.seen += new
+        self.history += new
         return new
 
-    def wait(self, event, seconds=10, **having):
+    def wait(self, event, seconds=60, **having):
         """Until a line with these fields has come; it and all before it are taken."""
         wanted = {k: str(v).encode() for k, v in dict(having, event=event).items()}
 
@@ -92,7 +103,7 @@ class Events:
 
 def quiet(m):
     """Until the last log of events is over: nobody has it open."""
-    wait_until(lambda: os.stat(control(m, "events")).st_size == 0, 30)
+    wait_until(lambda: os.stat(control(m, "events")).st_size == 0)
 
 
 def test_directory(m):
@@ -187,11 +198,11 @@ def nobody(c):
 
 
 def test_status(m):
-    s = status(m)
+    s = full_status(m)
     assert s["source"] == "local" and s["mount"] == m.dir and s["pid"] == str(m.daemon.pid), s
     assert s["connected"] == "yes" and s["node_answers"] == "yes" and s["leader"] == s["node"] == "1", s
     assert s["session_state"] == "open" and s["jeopardy"] == "no" and s["holds"] == "0", s
-    assert 0 < int(s["session_remaining_ms"]) <= int(s["session_ttl_ms"]) == 10000, s
+    assert 0 < int(s["session_remaining_ms"]) <= int(s["session_ttl_ms"]) == 600000, s
     fd = os.open(m.path("l"), os.O_CREAT | os.O_RDWR)
     fcntl.flock(fd, fcntl.LOCK_EX)
     other = os.open(m.path("p"), os.O_CREAT | os.O_RDWR)
@@ -199,13 +210,13 @@ def test_status(m):
     take(m.path("excl"))
     with subprocess.Popen(["flock", m.path("l"), "true"]) as waiter:
         wait_until(lambda: status(m)["waiters"] == "1")
-        t = status(m)
+        t = full_status(m)
         assert (t["holds"], t["leases"], t["flock"], t["fcntl"]) == ("3", "1", "1", "1"), t
         assert int(t["index"]) > int(s["index"]) and int(t["term"]) >= 1, t
         assert int(t["uptime_ms"]) >= int(s["uptime_ms"])
         waiting = metrics(m)
         os.close(fd)
-        assert waiter.wait(10) == 0
+        assert waiter.wait(60) == 0
     assert waiting["holdfast_mount_waiters"].value() == 1
     assert [waiting["holdfast_mount_holds"].value(kind=k) for k in ("lease", "flock", "fcntl")] == [1, 1, 1]
     os.close(other)
@@ -220,7 +231,7 @@ def counts(m):
 
 LOCKER = """
 import fcntl, os, random, sys
-random.seed(int(sys.argv[2]))
+random.seed(sys.argv[2])
 OPS = [fcntl.LOCK_SH | fcntl.LOCK_NB, fcntl.LOCK_EX | fcntl.LOCK_NB, fcntl.LOCK_UN]
 fds = [os.open(sys.argv[1] + "/c%d" % i, os.O_CREAT | os.O_RDWR) for i in (0, 1, 2, 0, 1)]
 print("on", flush=True)
@@ -273,7 +284,7 @@ def test_counts(m):
     for fd in (*shared, ranges, both, excl):
         os.close(fd)
     wait_until(lambda: counts(m) == [0, 0, 0, 0])
-    workers = [subprocess.Popen([sys.executable, "-c", LOCKER, m.dir, str(i)], stdout=subprocess.PIPE)
+    workers = [subprocess.Popen([sys.executable, "-c", LOCKER, m.dir, "%d/%d" % (SEED, i)], stdout=subprocess.PIPE)
                for i in range(3)]
     for w in workers:
         w.stdout.readline()
@@ -315,8 +326,9 @@ def test_sessions_and_members(m):
     fcntl.flock(fd, fcntl.LOCK_EX)
     assert holds() == [1], holds()
     os.close(fd)
-    wait_until(lambda: b"from=cluster" in read(m, "members"))
-    members = fields.lines(read(m, "members"))
+    texts = []
+    wait_until(lambda: texts.append(read(m, "members")) or b"from=cluster" in texts[-1])
+    members = fields.lines(texts[-1])
     assert [(x["member"], x["role"], x["leader"]) for x in members] == [(b"1", b"voter", b"yes")], members
 
 
@@ -363,7 +375,7 @@ def test_interrupted_and_waiting_operations(m):
         wait_until(lambda: metrics(m)["holdfast_mount_waiters"].value() == 1)
         assert metrics(m)["holdfast_mount_operations_pending"].value() == 1
         waiter.terminate()
-        waiter.wait(10)
+        waiter.wait(60)
     wait_until(lambda: metrics(m)["holdfast_mount_operations_pending"].value() == 0)
     after = metrics(m)["holdfast_mount_operations_total"].value(operation="setlkw", result="EINTR")
     assert after == before + 1, (before, after)
@@ -378,8 +390,8 @@ def test_events(m):
         granted = e.wait("granted", path="job", mode="exclusive", kind="excl", pid=os.getpid(), uid=os.getuid())
         assert int(granted["index"]) > int(following["index"])
         assert granted["token"] == os.getxattr(m.path("job"), "user.holdfast.token")
-        os.write(fd, b"renew 90s")
-        assert e.wait("renewed", path="job")["ttl_ms"] == b"90000"
+        os.write(fd, b"renew 900s")
+        assert e.wait("renewed", path="job")["ttl_ms"] == b"900000"
         os.write(fd, b"a note")
         e.wait("noted", path="job", token=granted["token"].decode())
         os.close(fd)
@@ -398,12 +410,12 @@ def test_events(m):
             os.close(a)
             e.wait("released", path="dir/f", kind="posix")
             e.wait("granted", path="dir/f", kind="flock", waited="yes")
-            waiter.wait(10)
+            waiter.wait(60)
         e.wait("released", path="dir/f", kind="flock")
         os.rmdir(m.path("dir"))
         e.wait("rmdir", path="dir")
         fd = acquire(m.path("short"))
-        os.write(fd, b"renew 300ms")
+        expire_soon(fd)
         token = e.wait("granted", path="short")["token"].decode()
         # By our own deadline first; then by the cluster's.
         e.wait("lost", path="short", token=token, kind="lease", **{"from": "mount"})
@@ -430,7 +442,6 @@ def test_forged_lines(m):
 def test_events_from_the_end(m):
     """Who begins at the end sees only what comes."""
     with Events(m, whole=True) as first:
-        first.wait("following") if os.fstat(first.fd).st_size == 0 else None
         take(m.path("old"))
         first.wait("granted", path="old")
         os.unlink(m.path("old"))
@@ -441,7 +452,7 @@ def test_events_from_the_end(m):
             first.wait("granted", path="new")
             os.unlink(m.path("new"))
             second.wait("released", path="new")
-            assert not [x for x in second.seen if x.get("path") == b"old"]
+            assert not [x for x in second.history if x.get("path") == b"old"]
             third.wait("granted", path="old")
             third.wait("released", path="new")
             size = os.fstat(first.fd).st_size
@@ -463,10 +474,10 @@ def test_events_poll(m):
             with subprocess.Popen(["sh", "-c", "sleep 0.05; set -C; : > '%s'" % name],
                                   stderr=subprocess.DEVNULL) as child:
                 if n % 2:
-                    assert epoll.poll(10) == [(e.fd, select.EPOLLIN)]
+                    assert epoll.poll(60) == [(e.fd, select.EPOLLIN)]
                 else:
-                    assert select.select([e.fd], [], [], 10)[0] == [e.fd]
-                child.wait(10)
+                    assert select.select([e.fd], [], [], 60)[0] == [e.fd]
+                child.wait(60)
             e.wait("granted", path="poll%d" % n)
             os.unlink(name)
             e.wait("released", path="poll%d" % n)
@@ -487,11 +498,17 @@ def lines_until(process, word):
     raise AssertionError("tail ended: %r" % found)
 
 
+def is_at_end(m, pid):
+    """Return whether the process has the event file open, with its offset at the end."""
+    size = os.stat(control(m, "events")).st_size
+    return any(text.split()[1] == str(size) for text in read_files("/proc/%d/fdinfo/*" % pid).values())
+
+
 def test_tail(m):
     """coreutils' tail, as people use it."""
     quiet(m)
     with tail(m, "-f") as follow:
-        wait_until(lambda: os.stat(control(m, "events")).st_size > 0)
+        wait_until(lambda: os.stat(control(m, "events")).st_size > 0 and is_at_end(m, follow.pid))
         for n in range(30):
             os.close(acquire(m.path("t%d" % n)))
         lines_until(follow, b"t29")
@@ -500,12 +517,11 @@ def test_tail(m):
         out = subprocess.run(["cat", control(m, "events")], check=True, capture_output=True).stdout
         assert [x["path"] for x in fields.lines(out) if x["event"] == b"granted"] == [b"t%d" % n for n in range(30)]
         with tail(m, "-n", "0", "-f") as new:
+            wait_until(lambda: is_at_end(m, new.pid))
             for n in range(30):
                 os.unlink(m.path("t%d" % n))
-                if n == 0:
-                    time.sleep(1.5)
             later = lines_until(new, b"t29")
-            assert {x["event"] for x in later} == {b"released"} and len(later) <= 30, later
+            assert {x["event"] for x in later} == {b"released"} and len(later) == 30, later
             new.terminate()
         follow.terminate()
 
@@ -529,7 +545,7 @@ def test_log_ends(m):
         take(m.path("c"))
         e.wait("granted", path="c")
         os.unlink(m.path("c"))
-        assert not [x for x in e.seen if x.get("path") in (b"a", b"b")], e.seen
+        assert not [x for x in e.history if x.get("path") in (b"a", b"b")], e.history
 
 
 def test_fallen_behind(m):
@@ -547,8 +563,9 @@ def test_fallen_behind(m):
                 fcntl.flock(fd, fcntl.LOCK_UN)
             fast.more()
         os.close(fd)
-        for reader in (slow, fast):
-            wait_until(lambda r=reader: not r.more())
+        os.mkdir(m.path("last"))
+        wait_until(lambda: fast.more() is not None and fast.seen[-1].get("path") == b"last")
+        wait_until(lambda: not slow.more())
         assert not [x for x in fast.seen if x["event"] == b"gap"]
         gaps = [x for x in slow.seen if x["event"] == b"gap"]
         assert len(gaps) == 1 and int(gaps[0]["bytes"]) > 1 << 20, gaps

@@ -34,8 +34,8 @@ def test_own_changes_show_at_once(m):
 
 def test_not_asked_again(_m):
     """An own create makes the kernel forget the directory's attributes; the daemon has not."""
-    for dircache, asks in (("1h", False), ("0", True)):
-        with Stopped("timeout=1s,dircache=" + dircache) as s:
+    for options, asks in (("dircache=1h", False), ("dircache=0,timeout=3s", True)):
+        with Stopped(options) as s:
             d = s.mount.path("d")
             os.mkdir(d)
             directory = os.open(d, os.O_DIRECTORY)

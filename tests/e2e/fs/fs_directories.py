@@ -107,11 +107,11 @@ def test_default_caching(_m):
                 in_child(lambda: use(False), NOBODY)
                 os.chmod(b.path("d"), 0o755)
                 os.chmod(b.dir, 0o755)
-                time.sleep(0.02)
+                time.sleep(0.1)
                 in_child(lambda: use(True), NOBODY)
                 os.chmod(b.path("d"), 0o777)
                 os.chmod(b.dir, 0o1777)
-                time.sleep(0.02)
+                time.sleep(0.1)
     finally:
         node.close()
         shutil.rmtree(base)

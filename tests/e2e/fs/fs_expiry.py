@@ -1,51 +1,37 @@
 """Leases end when their time is over, and not before; the holder is told first."""
+import concurrent.futures
 import errno
 import os
 import subprocess
 import time
 
-from mountlib import Mount, acquire, fails, say, show, take
+from mountlib import acquire, check_renews, expire_soon, fails, say, show, take, wait_expired
 
-# seconds: 12
-OPTIONS = "ttl=1s"
-TTL = 1.0
-
-
-def watch_end(p, began, ended_by):
-    """Poll until it is gone.  Return: (last moment seen, first moment missed), from `began`."""
-    seen = None
-    while True:
-        before = time.monotonic()
-        try:
-            os.stat(p)
-        except FileNotFoundError:
-            return seen - began, time.monotonic() - began
-        seen = before
-        assert before - began < ended_by
+# seconds: 15
+OPTIONS = "ttl=3s"
+TTL = 3.0
 
 
 def test_not_before_and_not_much_after(m):
-    worst = 0.0
-    for i in range(3):
-        p = m.path("end-%d" % i)
+    """The benchmarks measure how late a lease expires."""
+    def expire(i):
+        time.sleep(0.1 * i)
         before = time.monotonic()
-        take(p)
-        after = time.monotonic()
-        _, missed = watch_end(p, before, 10)
-        assert missed >= TTL, "ended %.3f s after it was asked for" % missed
-        worst = max(worst, missed - (after - before) - TTL)
-    print("a lease of %.0f ms ended at most %.1f ms late" % (TTL * 1000, worst * 1000))
-    assert worst < 5  # It ends at all; how late is for the benchmarks.
+        take(m.path("end-%d" % i))
+        wait_expired(m.path("end-%d" % i), before, TTL)
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(expire, range(3)))
 
 
 def test_renewed_counts_from_then(m):
     p = m.path("renewed")
     take(p)
-    time.sleep(0.6)
+    check_renews(p, TTL, lambda: os.utime(p))
+    time.sleep(0.3)
     before = time.monotonic()
     os.utime(p)
-    _, missed = watch_end(p, before, 10)
-    assert missed >= TTL
+    wait_expired(p, before, TTL)
 
 
 def test_holder_knows_first(m):
@@ -55,10 +41,13 @@ def test_holder_knows_first(m):
         fd = acquire(p)
         other = subprocess.Popen(["dash", "-c", 'until ( set -C; : > "$0" ) 2>/dev/null; do :; done; '
                                   'cat /proc/uptime >/dev/null; date +%s%N', p], stdout=subprocess.PIPE)
+        last = time.time_ns()
+        expire_soon(fd, 500)
         while True:
+            asked = time.time_ns()  # Before the call: the process may be descheduled after a successful read.
             try:
                 os.pread(fd, 1, 0)
-                last = time.time_ns()
+                last = asked
             except OSError as e:
                 assert e.errno == errno.ESTALE, e
                 break
@@ -71,23 +60,28 @@ def test_holder_knows_first(m):
         os.close(fd)
 
 
-def test_given_up_before_the_cluster_did(_m):
+def test_given_up_before_the_cluster_did(m):
     """Between our own deadline and the cluster's it is a lost lease, not somebody else's."""
-    with Mount("ttl=3s") as m:
-        p = m.path("x")
-        take(p)
-        time.sleep(2.98)  # 28 ms of allowance for drift.
-        with fails("ESTALE", "ENOENT"):  # ENOENT: open() found nothing any more.
-            say(p, "renew")
+    p = m.path("x")
+    take(p)
+    time.sleep(2.98)  # 28 ms of allowance for drift.
+    with fails("ESTALE", "ENOENT"):  # ENOENT: open() found nothing any more.
+        say(p, "renew")
 
 
 def test_remaining_goes_down(m):
     p = m.path("remaining")
     take(p)
+    granted = time.monotonic()
     values = []
     try:
-        while (text := show(p)):
+        while True:
+            elapsed = time.monotonic() - granted
+            if not (text := show(p)):
+                break
             values.append(int(text["remaining_ms"]))
+            assert values[-1] < (TTL - elapsed) * 1000 + 100, (values[-1], elapsed)
+            time.sleep(0.01)
     except FileNotFoundError:
         pass
-    assert values[0] <= 1000 and values == sorted(values, reverse=True) and values[-1] < 100
+    assert values[0] <= TTL * 1000 and values == sorted(values, reverse=True), values

@@ -7,7 +7,7 @@ import threading
 from mountlib import acquire, fails, say, show
 
 # seconds: 11
-OPTIONS = "timeout=20s"
+OPTIONS = ""
 
 
 def read(path):
@@ -190,7 +190,7 @@ def test_closed_while_renamed(m):
         thread.start()
         os.close(fd)
         thread.join()
-        assert shell("flock -w 10 '%s' true" % q).returncode == 0
+        assert shell("flock -w 60 '%s' true" % q).returncode == 0
         os.unlink(q)
 
 
@@ -205,7 +205,7 @@ def test_renamed_with_ranges(m):
     os.rename(p, q)
     assert shell("flock -n '%s' true" % q).returncode == 1
     os.close(fd)
-    assert shell("flock -w 10 '%s' true" % q).returncode == 0
+    assert shell("flock -w 60 '%s' true" % q).returncode == 0
     os.unlink(q)
 
 

@@ -10,9 +10,11 @@ import subprocess
 import threading
 import time
 
-from mountlib import NOBODY, Helper, acquire, fails, in_child, say, show, take
+from mountlib import (NOBODY, RENEWED_TTL_S, Helper, acquire, check_renews, fails, in_child, say, show, shorten,
+                      take, wait_renewed, wait_until)
 
-OPTIONS = "ttl=60s"
+# seconds: 10
+OPTIONS = ""
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 
@@ -136,7 +138,7 @@ def test_mkdir_times(m):
     assert abs(now - time.time_ns()) < 60e9
     time.sleep(0.03)
     assert os.stat(p).st_mtime_ns == now
-    os.setxattr(p, "user.holdfast.ttl_ms", b"50000")
+    os.setxattr(p, "user.holdfast.ttl_ms", b"500000")
     assert os.stat(p).st_mtime_ns == now
     os.rmdir(p)
     take(m.path("times"))
@@ -150,12 +152,12 @@ def test_mkdir_times(m):
 def test_mkdir_lease(m):
     p = m.path("lease.lock")
     os.mkdir(p)
-    os.setxattr(p, "user.holdfast.ttl_ms", b"400")
-    assert int(os.getxattr(p, "user.holdfast.remaining_ms")) <= 400
-    for _ in range(6):
-        time.sleep(0.15)
-        os.utime(p)
-    time.sleep(0.6)
+    os.setxattr(p, "user.holdfast.ttl_ms", b"200000")
+    assert int(os.getxattr(p, "user.holdfast.remaining_ms")) <= 200000
+    for _ in range(3):
+        check_renews(p, 200, lambda: os.utime(p))
+    shorten(p)
+    wait_until(lambda: not os.path.exists(p))
     with fails("ENOENT"):
         os.stat(p)
     with fails("ENOENT"):
@@ -341,8 +343,8 @@ def test_rename(m):
         os.stat(a)
     assert (token(b), os.stat(b).st_ino, os.fstat(fd).st_ino, os.fstat(fd).st_nlink) == (t, ino, ino, 1)
     assert show(b)["note"] == "a note"
-    os.write(fd, b"renew 50s\n")
-    assert show(b)["ttl_ms"] == "50000"
+    os.write(fd, b"renew 500s\n")
+    assert show(b)["ttl_ms"] == "500000"
     assert b"note=a note" in os.pread(fd, 4096, 0)
     take(a)  # The old name is free.
     with fails("EEXIST"):
@@ -414,19 +416,14 @@ def test_rename_kept(m):
     """The daemon renews it under its new name, and releases it there when the process ends."""
     p, q = m.path("kept"), m.path("kept2")
     with Helper() as h:
-        h.ok("set -C; exec 9>%s; echo renew 300ms >&9; echo keep >&9" % p)
+        h.ok("set -C; exec 9>%s; echo renew %dms >&9; echo keep >&9" % (p, RENEWED_TTL_S * 1000))
+        held = show(p)["token"]
         h.ok("mv %s %s" % (p, q))
-        time.sleep(1)
-        assert int(show(q)["remaining_ms"]) > 0
+        wait_renewed(q, held)
         h.ok("mv %s %s; mv %s %s" % (q, p, p, q))
-        time.sleep(0.5)
-        h.ok("echo renew >&9")
-    for _ in range(200):
-        if not os.path.exists(q):
-            break
-        time.sleep(0.01)
-    else:
-        raise AssertionError("still held")
+        wait_renewed(q, held)
+        h.ok("echo renew 10m >&9")
+    wait_until(lambda: not os.path.exists(q))
 
 
 def test_rename_linked(m):
@@ -482,7 +479,7 @@ def test_waiter_and_rename(m):
             status = 0
         finally:
             os._exit(status)
-    time.sleep(0.3)
+    wait_until(lambda: show(m.path(".holdfast", "status"))["waiters"] == "1")
     os.rename(p, q)
     os.read(is_told, 1)
     other = os.open(p, os.O_CREAT | os.O_RDWR)
@@ -514,10 +511,10 @@ def test_poll_and_rename(m):
     poll.register(fd, select.POLLIN)
     assert poll.poll(0) == []
     thread.start()
-    assert poll.poll(20000) == [(fd, select.POLLIN)]
+    assert poll.poll(60000) == [(fd, select.POLLIN)]
     thread.join()
     os.unlink(q)
-    assert waiter[0].wait(20) == 0
+    assert waiter[0].wait(60) == 0
     os.close(fd)
 
 
@@ -544,17 +541,19 @@ def test_shell(m):
     with open(source, "w", encoding="utf-8") as f:
         f.write("from a file\n")
     shell("""set -e; cd "$1"
-        cp "$2" copied; grep -q 'note=from a file' copied; ! cp -n "$2" copied/ 2>/dev/null
+        # `set -e` ignores the status of a command that is negated with `!`.
+        no() { if "$@" 2>/dev/null; then echo "succeeded: $*" >&2; exit 1; fi; }
+        cp "$2" copied; grep -q 'note=from a file' copied; no cp -n "$2" copied/
         mv copied moved; grep -q 'note=from a file' moved; test ! -e copied
-        ln moved linked; test moved -ef linked; ! ln moved linked 2>/dev/null; rm moved
+        ln moved linked; test moved -ef linked; no ln moved linked; rm moved
         grep -q 'note=from a file' linked; rm linked
         ln -s some/text link; test "$(readlink link)" = some/text; test -L link
-        ! ln -s other link 2>/dev/null; rm link
-        mkdir a.lock; ! mkdir a.lock 2>/dev/null; test -d a.lock; touch a.lock; mkdir -p a.lock
+        no ln -s other link; rm link
+        mkdir a.lock; no mkdir a.lock; test -d a.lock; touch a.lock; mkdir -p a.lock
         touch -d '2020-01-02 03:04:05 UTC' a.lock; test "$(stat -c %Y a.lock)" = 1577934245
-        mv a.lock b.lock; rmdir b.lock; ! rmdir b.lock 2>/dev/null
+        mv a.lock b.lock; rmdir b.lock; no rmdir b.lock
         mkdir -m 700 c.lck; test "$(stat -c %a c.lck)" = 700; rm -r c.lck
-        mkdir d; mkdir d/e.lock; ! rmdir d 2>/dev/null; rm -rf d; test ! -e d
+        mkdir d; mkdir d/e.lock; no rmdir d; rm -rf d; test ! -e d
         test -z "$(ls -A)" """, base, source)
     os.rmdir(base)
 

@@ -7,11 +7,10 @@ import subprocess
 import sys
 import time
 
-from mountlib import SLOW, Helper, Mount, acquire, say, show, take, wait_until
+from mountlib import Helper, Mount, acquire, check_kept, say, take, wait_expired, wait_until
 
-# seconds: 18
+# seconds: 26
 OPTIONS = "keep,ttl=10m"
-SHORT_S = 1.5 if SLOW else 0.5
 
 # Makes a lock, goes into the background as a daemon with the open file, and says its process id there.
 DAEMON = r"""
@@ -30,19 +29,8 @@ while True:
 """
 
 
-def outlives(p):
-    """It is renewed: it lasts for longer than its ttl, which is made short for this."""
-    token = show(p)["token"]
-    say(p, f"renew {int(SHORT_S * 1000)}ms {token}")
-    end = time.monotonic() + 2.5 * SHORT_S
-    while time.monotonic() < end:
-        assert show(p).get("token") == token, "it ended although its holder lives"
-        time.sleep(0.05)
-    say(p, f"renew 10m {token}")
-
-
 def ends(p):
-    wait_until(lambda: not os.path.lexists(p), 20)
+    wait_until(lambda: not os.path.lexists(p))
 
 
 def script():
@@ -60,7 +48,7 @@ def daemon(p):
 def test_maker(m):
     p = m.path("maker")
     take(p)
-    outlives(p)
+    check_kept(p, past_ttl=True)
     os.unlink(p)
 
 
@@ -79,7 +67,7 @@ def test_subshells(m):
     p = m.path("subshells")
     with script() as shell:
         shell.ok(f"( ( set -C; echo $$ > '{p}' ) )")
-        outlives(p)
+        check_kept(p)
         shell.ok(f"echo renew > '{p}'")
     ends(p)
 
@@ -89,7 +77,7 @@ def test_failed_helper(m):
     p = m.path("failed")
     with script() as shell:
         shell.run(f"( set -C; : > '{p}'; exit 3 )")
-        outlives(p)
+        check_kept(p)
         shell.ok(f"rm '{p}'")
 
 
@@ -100,9 +88,9 @@ def test_wrapper(m):
     with script() as shell:
         shell.ok("set -m")  # Each command has a process group of its own, as at a prompt.
         shell.ok(text + " 0")
-        outlives(p)
+        check_kept(p)
         shell.ok(f"rm '{p}'")
-        shell.refused(text + " 1", "")  # What went wrong leaves nothing behind.
+        assert shell.run(text + " 1")[0] == 1  # What went wrong leaves nothing behind.
         ends(p)
         shell.ok(text + " 0")
     ends(p)
@@ -120,7 +108,7 @@ def test_inherited_descriptor(m):
     p = m.path("daemon")
     for number in (signal.SIGUSR1, signal.SIGKILL):
         pid = daemon(p)
-        outlives(p)
+        check_kept(p)
         os.kill(pid, number)
         ends(p)
         if number == signal.SIGUSR1:
@@ -132,9 +120,9 @@ def test_child_in_the_background(m):
     p = m.path("background")
     with script() as shell:
         shell.ok(f"( set -C; exec 9> '{p}'; sleep 1000 & echo $! > '{m.base}/pid' ) > /dev/null")
-        outlives(p)
+        check_kept(p)
         shell.ok(f"kill -9 $(cat '{m.base}/pid')")
-        outlives(p)
+        check_kept(p)
     ends(p)
 
 
@@ -145,7 +133,7 @@ def test_written_keep(m):
         shell.ok(f"( set -C; : > '{p}'; set +C; echo keep > '{p}' )")
         ends(p)
         shell.ok(f"( set -C; : > '{p}' ); echo keep > '{p}'")
-        outlives(p)
+        check_kept(p)
     ends(p)
 
 
@@ -157,19 +145,19 @@ def test_released(m):
     with script() as shell:
         shell.ok(f"( set -C; : > '{p}' )")
         os.close(fd)
-        outlives(p)
+        check_kept(p)
     ends(p)
 
 
 def test_killed_mount(_):
     """Then the ttl counts, for makers that live, too."""
-    with Mount("keep,ttl=3s") as m:
+    with Mount("keep") as m:
         p = m.path("left")
         take(p)
-        token = show(p)["token"]
+        began = time.monotonic()
+        say(p, "renew 3s")
         m.daemon.kill()
         m.start()
-        assert show(p)["token"] == token
-        ends(p)
+        wait_expired(p, began, 3)
         take(p)
-        outlives(p)
+        check_kept(p)

@@ -2,16 +2,17 @@
 import contextlib
 import errno
 import os
+import re
 import select
 import shutil
 import signal
 import subprocess
 import tempfile
 import time
-import unittest
 
-from mountlib import (BUILD, NOBODY, Daemon, Helper, Mount, Node, acquire, fails, free_ports, in_child, is_mounted,
-                      mounts, program, say, show, take, wait_until)
+from mountlib import (MOUNTED, NOBODY, RENEWED_TTL_S, Daemon, Helper, Mount, Node, acquire, expiry, fails, free_ports,
+                      fuse_for_all, in_child, is_mounted, mounts, need, processes_with, program, say, show, take,
+                      wait_expired, wait_renewed, wait_until)
 
 # seconds: 24
 OPTIONS = None
@@ -23,17 +24,6 @@ def close_dead(fd):
         os.close(fd)
     except OSError as e:
         assert e.errno in (errno.ENOTCONN, errno.ECONNABORTED)
-
-
-@contextlib.contextmanager
-def fuse_for_all():
-    """/dev/fuse as udev has it; bare machines show it to root only."""
-    mode = os.stat("/dev/fuse").st_mode & 0o7777
-    os.chmod("/dev/fuse", mode | 0o666)
-    try:
-        yield
-    finally:
-        os.chmod("/dev/fuse", mode)
 
 
 def mount_holdfast(*argv, **more):
@@ -59,16 +49,16 @@ def test_refusals():
         for argv, word in (
             (("local", base + "/none/mnt", "-o", "data=" + base + "/data"), "none"),
             (("local", d, "-o", "data=" + base + "/data"), "mnt"),
-            (("127.0.0.1:%d" % port, base, "-o", "timeout=300ms,log=" + base + "/log"), "300 ms"),
+            (("127.0.0.1:%d" % port, base, "-o", "timeout=300ms,log=" + base + "/log"), "127.0.0.1:%d" % port),
             (("nonsense", base, "-o", "log=" + base + "/log"), "nonsense"),
-            (("local", base, "-o", "data=" + base + "/" + "x" * 120), "too long"),
-            (("local", base, "-o", "data=/proc/none/data,log=" + base + "/log"), "data directory /proc/none/data"),
+            (("local", base, "-o", "data=" + base + "/" + "x" * 120), "x" * 120),
+            (("local", base, "-o", "data=/proc/none/data,log=" + base + "/log"), "/proc/none/data"),
             (("local", base, "-o", "otlp=ftp://127.0.0.1/,data=%s/data,log=%s/log" % (base, base)), "otlp=ftp:"),
-            (("local", base, "-o", "log=" + base + "/log,data=" + base + "/a,b"), "unknown option"),
+            (("local", base, "-o", "log=" + base + "/log,data=" + base + "/a,stray"), "stray"),
         ):
             for more in ((), ("-f",)):
                 r = mount_holdfast(*argv, *more)
-                assert r.returncode in (1, 32) and r.returncode == (1 if word == "unknown option" else 32), r
+                assert r.returncode == (1 if word == "stray" else 32), r
                 assert word in r.stderr, r
         assert not [m for m in mounts() if m[0].startswith(base)]
     finally:
@@ -82,7 +72,7 @@ def test_names_of_the_mount_point():
     os.mkdir(d)
     try:
         for name, here in ((".", d), ("mnt//", base)):
-            r = mount_holdfast("local", name, "-o", "data=" + base + "/data", cwd=here)
+            r = mount_holdfast("local", name, "-o", "timeout=60s,data=" + base + "/data", cwd=here)
             assert r.returncode == 0, r
             assert is_mounted(d), name
             os.close(acquire(d + "/x"))
@@ -102,7 +92,7 @@ def test_store_fails():
     env = dict(os.environ, LD_PRELOAD=program("failio.so"), FAILIO_DIR=data, FAILIO_CALL="sync", FAILIO_AFTER="0",
                FAILIO_FILE=trigger,
                ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0:detect_leaks=0")
-    argv = [program("mount.holdfast"), "local", d, "-f", "-o", "ttl=60s,lost=TERM,data=" + data]
+    argv = [program("mount.holdfast"), "local", d, "-f", "-o", "ttl=10m,session_ttl=10m,timeout=60s,lost=TERM,data=" + data]
     locker = None
 
     def logged():
@@ -111,7 +101,7 @@ def test_store_fails():
 
     try:
         daemon = Daemon(argv, log, env)
-        wait_until(lambda: logged().count('msg="mounted"') == 1, 30)
+        wait_until(lambda: len(MOUNTED.findall(logged())) == 1)
         fd = acquire(d + "/kept")
         locker = subprocess.Popen(["flock", "-F", d + "/locked", "sh", "-c", "echo locked; exec cat"], text=True,
                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE)
@@ -120,22 +110,22 @@ def test_store_fails():
             pass
         with fails("ENOTCONN", "ECONNABORTED", "EIO"):
             acquire(d + "/never")
-        assert daemon.process.wait(30) == 4
-        assert locker.wait(30) == -signal.SIGTERM
+        assert daemon.process.wait(60) == 4
+        assert locker.wait(60) == -signal.SIGTERM
         with fails("ENOTCONN"):
             os.listdir(d)
-        assert 'msg="the store has failed"' in logged() and data in logged(), logged()[-3000:]
+        assert re.search("level=error .* reason=.*" + re.escape(data), logged()), logged()[-3000:]
         close_dead(fd)
         os.unlink(trigger)
         daemon = Daemon(argv, log)
-        wait_until(lambda: logged().count('msg="mounted"') == 2, 30)
+        wait_until(lambda: len(MOUNTED.findall(logged())) == 2)
         with fails("EEXIST"):
             acquire(d + "/kept")
         daemon.stop()
     finally:
         if locker:
             locker.kill()
-            locker.wait(20)
+            locker.wait(60)
         subprocess.run(["umount", "-l", d], check=False, stderr=subprocess.DEVNULL)
         shutil.rmtree(base, ignore_errors=True)
 
@@ -149,7 +139,7 @@ def test_background():
         data = base + "/data"
         for _ in range(3):
             r = mount_holdfast("local", os.path.relpath(d, base), "-v", "-n", "-o",
-                               "rw,nosuid,nodev,noexec,_netdev,nofail,x-systemd.automount,data=" +
+                               "rw,nosuid,nodev,noexec,_netdev,nofail,x-systemd.automount,timeout=60s,data=" +
                                os.path.relpath(data, base), cwd=base)
             assert r.returncode == 0 and not r.stderr and not r.stdout, r
             take(d + "/lock")
@@ -160,12 +150,12 @@ def test_background():
                 line = [x for x in f if x.split()[1] == d.replace(" ", "\\040")]
             assert len(line) == 1 and line[0].startswith("local ") and "noexec" in line[0] and "nosuid" in line[0]
             subprocess.run(["umount", d], check=True)
+        wait_until(lambda: not processes_with("timeout=60s,data=data"))
         with open(data + "/mount.log", encoding="utf-8") as f:
             log = f.read()
-        assert log.count('msg="mounted"') == 3 and "Sanitizer" not in log and "runtime error" not in log, log[-3000:]
+        assert len(MOUNTED.findall(log)) == 3 and "Sanitizer" not in log and "runtime error" not in log, log[-3000:]
     finally:
-        wait_until(lambda: subprocess.run(["umount", d], check=False, stderr=subprocess.DEVNULL).returncode, 5)
-        time.sleep(0.3)
+        subprocess.run(["umount", "-l", d], check=False, stderr=subprocess.DEVNULL)
         shutil.rmtree(base, ignore_errors=True)
 
 
@@ -180,24 +170,37 @@ def test_without_standard_files():
                              "1=%s,%s" % (raft, client)])
     gateway = subprocess.Popen([*closed, program("holdfast-gateway"), "--no-auth", "--listen", http, "--cluster", client])
     try:
-        mount = [*closed, program("mount.holdfast"), client, d, "-o", "log=" + base + "/log"]
+        mount = [*closed, program("mount.holdfast"), client, d, "-o", "timeout=60s,log=" + base + "/log"]
         assert subprocess.run(mount, timeout=60, check=False).returncode == 0
         # The command finds them closed, too.
         script = 'for n in 0 1 2; do [ ! -e /proc/$$/fd/$n ] || exit 9; done; grep -q "=$HOLDFAST_TOKEN$" "$HOLDFAST_LOCK"'
         run = [*closed, program("holdfast"), "run", d + "/x", "--", "sh", "-c", script]
         assert subprocess.run(run, timeout=60, check=False).returncode == 0
         ask = ["curl", "-sf", "-o", "/dev/null", "http://%s/readyz" % http]
-        wait_until(lambda: subprocess.run(ask, timeout=60, check=False).returncode == 0, 30)
-        subprocess.run(["umount", d], check=True)
+        wait_until(lambda: subprocess.run(ask, timeout=60, check=False).returncode == 0)
+        # Lazily, because the daemon can keep the mount busy for an instant (fs/notifier.h).  It exits only
+        # when the last reference is gone, which proves that `run` has left nothing open.
+        subprocess.run(["umount", "-l", d], check=True)
+        wait_until(lambda: not processes_with(base + "/log"))
         for daemon in (gateway, node):
             daemon.terminate()
-            assert daemon.wait(30) == 0
+            assert daemon.wait(60) == 0
     finally:
         subprocess.run(["umount", "-l", d], check=False, stderr=subprocess.DEVNULL)
         for daemon in (gateway, node):
             daemon.kill()
             daemon.wait()
         shutil.rmtree(base, ignore_errors=True)
+
+
+def test_default_ttls():
+    class DefaultMount(Mount):
+        limits = {"timeout": "60s"}
+
+    with DefaultMount() as m:
+        take(m.path("x"))
+        assert show(m.path("x"))["ttl_ms"] == "30000"
+        assert show(m.path(".holdfast", "status"))["session_ttl_ms"] == "10000"
 
 
 def test_read_only():
@@ -212,7 +215,7 @@ def test_busy_at_the_end():
     with Mount() as m:
         os.mkdir(m.path("d"))
         fd = acquire(m.path("d", "x"))
-        holder = subprocess.Popen(["sleep", "30"], cwd=m.path("d"))
+        holder = subprocess.Popen(["sleep", "600"], cwd=m.path("d"))
         m.daemon.stop()
         assert not is_mounted(m.dir)
         with fails("ENOTCONN", "ECONNABORTED"):
@@ -233,14 +236,13 @@ def test_watched_at_the_end():
         assert poller.poll(10) == []
         m.daemon.stop()
         with open(m.base + "/mount.log", encoding="utf-8") as f:
-            assert "handles left" not in f.read()
+            assert "handle" not in f.read()
         close_dead(fd)
 
 
 def test_kill_and_mount_again():
-    with Mount("ttl=2s") as m:
+    with Mount() as m:
         p, q = m.path("p"), m.path("q")
-        began = time.monotonic()
         fd = acquire(p)
         take(q)
         token = show(p)["token"]
@@ -264,33 +266,35 @@ def test_kill_and_mount_again():
         with fails("ENOTCONN", "ECONNABORTED"):  # The old mount's descriptor.
             os.read(fd, 1)
         close_dead(fd)
-        wait_until(lambda: not os.path.exists(m.path("r")), 5)
-        assert time.monotonic() - began >= 2.0
+        assert show(m.path("r"))  # test_kill_keeps_time covers its expiry.
         say(p, "release")
 
 
 def test_kill_keeps_time():
     """Leases of a killed daemon end after their ttl, and not before."""
-    with Mount("ttl=1500ms") as m:
-        before = time.monotonic()
+    with Mount() as m:
+        take(m.path("long"))
+        time.sleep(1)  # A restart that resets the TTL moves the expiry by at least this much.
         take(m.path("p"))
+        before = time.monotonic()
+        say(m.path("p"), "renew 3s")
+        latest = expiry(m.path("long"))[1]
         m.daemon.kill()
         m.start()
-        wait_until(lambda: not os.path.exists(m.path("p")), 10)
-        gone = time.monotonic() - before
-        assert 1.5 <= gone < 2.5, gone
+        assert expiry(m.path("long"))[0] < latest + 0.5
+        wait_expired(m.path("p"), before, 3)
         take(m.path("p"))
 
 
 def test_keep_ends_with_the_daemon():
-    with Mount("ttl=500ms") as m:
+    with Mount() as m:
         take(m.path("p"))
         say(m.path("p"), "keep")
-        time.sleep(0.8)
-        assert show(m.path("p"))
+        say(m.path("p"), "renew %dms" % (RENEWED_TTL_S * 1000))
+        wait_renewed(m.path("p"), show(m.path("p"))["token"])
         m.daemon.kill()
         m.start()
-        wait_until(lambda: not os.path.exists(m.path("p")), 5)
+        wait_until(lambda: not os.path.exists(m.path("p")))
 
 
 def test_two_mounts_of_a_node():
@@ -300,8 +304,7 @@ def test_two_mounts_of_a_node():
     try:
         os.mkdir(base + "/1")
         os.mkdir(base + "/2")
-        with Mount("host=one,ttl=20s", node.address, base + "/1") as a, Mount("host=two", node.address,
-                                                                           base + "/2") as b:
+        with Mount("host=one", node.address, base + "/1") as a, Mount("host=two", node.address, base + "/2") as b:
             assert os.getxattr(a.dir, "user.holdfast.cluster").decode() == node.address
             fd = acquire(a.path("x"))
             with fails("EEXIST"):
@@ -312,11 +315,11 @@ def test_two_mounts_of_a_node():
                 os.unlink(b.path("x"))
             with fails("EPERM"):
                 say(b.path("x"), "renew")
-            say(b.path("x"), "renew 50s " + show(b.path("x"))["token"])
-            assert show(a.path("x"))["ttl_ms"] == "50000"
+            say(b.path("x"), "renew 900s " + show(b.path("x"))["token"])
+            assert show(a.path("x"))["ttl_ms"] == "900000"
             say(b.path("x"), "release " + show(b.path("x"))["token"])
             take(b.path("x"))
-            wait_until(lambda: stale(fd), 2)
+            wait_until(lambda: stale(fd))
             with fails("EPERM"):
                 os.unlink(a.path("x"))
             os.close(fd)
@@ -355,8 +358,7 @@ def test_release_async():
 
 def test_ordinary_user():
     """Through fusermount3, with the store in the user's state directory."""
-    if shutil.which("fusermount3") is None:
-        raise unittest.SkipTest("no fusermount3 here")
+    need("fusermount3", "fuse3")
     with fuse_for_all():
         ordinary_user()
 
@@ -372,8 +374,8 @@ def ordinary_user():
     env = {"PATH": os.environ["PATH"], "HOME": base, "XDG_STATE_HOME": base + "/state"}
     as_user = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups"]
     try:
-        r = subprocess.run(as_user + [copy, "local", d], env=env, check=False, capture_output=True, text=True,
-                           timeout=60)
+        r = subprocess.run(as_user + [copy, "local", d, "-o", "timeout=60s"], env=env, check=False, capture_output=True,
+                           text=True, timeout=60)
         assert r.returncode == 0, r
         assert is_mounted(d)
         script = ("( set -C; echo $$ > '%s/x' ) && cat '%s/x' && echo renew > '%s/x' && ls -l '%s' && rm '%s/x' && "
@@ -388,7 +390,7 @@ def ordinary_user():
         assert r.returncode == 0 and r.stdout.startswith(base + "/state/holdfast/run/mnt-"), r
         r = subprocess.run(as_user + [copy, "local", d], env={"PATH": env["PATH"]}, check=False, capture_output=True,
                            text=True, timeout=60)
-        assert r.returncode == 1 and "no home directory" in r.stderr, r
+        assert r.returncode == 1 and "data=" in r.stderr, r
         other = base + "/other"  # Root's: fusermount3 refuses it, and says why.
         os.mkdir(other)
         r = subprocess.run(as_user + [copy, "local", other, "-o", "data=" + base + "/state/other"], env=env, check=False,
@@ -397,16 +399,18 @@ def ordinary_user():
         with fails("EACCES"):  # Without allow_other not even root.
             os.listdir(d)
         # A daemon of the user's that died leaves nothing in the way.
-        pids = subprocess.run(["pgrep", "-f", copy], check=True, capture_output=True, text=True).stdout.split()
-        for pid in pids:
-            os.kill(int(pid), signal.SIGKILL)
-        wait_until(lambda: not subprocess.run(["pgrep", "-f", copy], check=False, capture_output=True).stdout, 5)
-        r = subprocess.run(as_user + [copy, "local", d], env=env, check=False, capture_output=True, text=True,
-                           timeout=60)
+        pids = processes_with(copy)
+        assert pids
+        for pid in sorted(pids):  # The supervisor first; its daemon may then exit by itself.
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: not processes_with(copy))
+        r = subprocess.run(as_user + [copy, "local", d, "-o", "timeout=60s"], env=env, check=False, capture_output=True,
+                           text=True, timeout=60)
         assert r.returncode == 0, r
         r = subprocess.run(as_user + ["fusermount3", "-u", d], env=env, check=False, capture_output=True, text=True)
         assert r.returncode == 0, r
-        wait_until(lambda: not subprocess.run(["pgrep", "-f", copy], check=False, capture_output=True).stdout, 10)
+        wait_until(lambda: not processes_with(copy))
         with open(base + "/state/holdfast/mount.log", encoding="utf-8") as f:
             log = f.read()
         assert "Sanitizer" not in log and "runtime error" not in log, log[-3000:]
@@ -417,8 +421,7 @@ def ordinary_user():
 
 def test_cluster_list_as_a_user():
     """A SOURCE with commas survives fusermount3."""
-    if shutil.which("fusermount3") is None:
-        raise unittest.SkipTest("no fusermount3 here")
+    need("fusermount3", "fuse3")
     with fuse_for_all():
         cluster_list()
 
@@ -438,8 +441,8 @@ def cluster_list():
         r = subprocess.run(as_user + [copy, source, d, "-o", "log=" + d + "/../mnt.log"], check=False,
                            capture_output=True, text=True, timeout=60)
         assert r.returncode == 32 and "log" in r.stderr, r  # It may not write there.
-        r = subprocess.run(as_user + [copy, source, d, "-o", "log=/dev/null"], check=False, capture_output=True,
-                           text=True, timeout=60)
+        r = subprocess.run(as_user + [copy, source, d, "-o", "timeout=60s,log=/dev/null"], check=False,
+                           capture_output=True, text=True, timeout=60)
         assert r.returncode == 0, r
         with open("/proc/self/mounts", encoding="utf-8") as f:
             assert [x.split()[0] for x in f if x.split()[1] == d] == [source]
@@ -447,7 +450,7 @@ def cluster_list():
         subprocess.run(as_user + ["fusermount3", "-u", d], check=True)
     finally:
         subprocess.run(["umount", "-l", d], check=False, stderr=subprocess.DEVNULL)
-        wait_until(lambda: not subprocess.run(["pgrep", "-f", copy], check=False, capture_output=True).stdout, 10)
+        wait_until(lambda: not processes_with(copy))
         node.close()
         shutil.rmtree(base, ignore_errors=True)
 
@@ -458,6 +461,6 @@ def test_store_in_use():
         d = m.base + "/second"
         os.mkdir(d)
         r = mount_holdfast("local", d, "-f", "-o", "data=" + m.data)
-        assert r.returncode == 32 and r.stderr, r
-        assert not is_mounted(d) and os.path.exists(BUILD)
+        assert r.returncode == 32 and m.data in r.stderr, r
+        assert not is_mounted(d)
         take(m.path("x"))

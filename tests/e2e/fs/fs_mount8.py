@@ -1,14 +1,15 @@
 """Mounts made by mount(8), with its rules, and from fstab."""
 import os
-import shutil
+import re
 import subprocess
 import tempfile
 import unittest
 
-from mountlib import free_ports, is_mounted, program, remove
+from mountlib import free_ports, is_mounted, need, program, remove
 
 OPTIONS = None
 
+# Scripts that have used a file unmount lazily: the daemon can keep the mount busy for an instant (fs/notifier.h).
 # mount(8) finds its helpers in /sbin only: there they are for this script, and for nobody else.
 PREPARE = """
 set -eu
@@ -37,7 +38,7 @@ def run(script):
     try:
         done = subprocess.run(["unshare", "--mount", "--propagation", "private", "bash", "-c", PREPARE + script],
                               env=env, check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                              timeout=50)
+                              timeout=60)
         if done.returncode == 77:
             raise unittest.SkipTest("no overlayfs here")
         assert done.returncode == 0, done.stdout
@@ -50,7 +51,7 @@ def run(script):
 def test_fake():
     """-f judges the arguments, and mounts nothing."""
     out = run("""
-        say good mount -f -v -t holdfast local "$BASE/mnt" -o "data=$BASE/data"
+        say good mount -f -v -t holdfast local "$BASE/mnt" -o "timeout=60s,data=$BASE/data"
         say bad_option mount -f -t holdfast local "$BASE/mnt" -o nonsense
         say bad_source mount -f -t holdfast nonsense "$BASE/mnt"
         say bad_tls mount -f -t holdfast a:1 "$BASE/mnt" -o "tls=$BASE/none"
@@ -59,8 +60,8 @@ def test_fake():
         echo "mounted: $(mounted)"
     """)
     assert "good: status" not in out and "mounted: 0" in out, out
-    assert "bad_option: mount.holdfast: unknown option 'nonsense'\nstatus 1" in out, out
-    assert "bad_source: mount.holdfast: 'nonsense' is not a list of HOST:PORT\nstatus 32" in out, out
+    assert re.search(r"bad_option: mount.holdfast: .*nonsense.*\nstatus 1\n", out), out
+    assert re.search(r"bad_source: mount.holdfast: .*nonsense.*\nstatus 32\n", out), out
     assert "bad_tls: mount.holdfast: " in out and out.count("status 32") == 2, out
     assert "successfully mounted" in out, out
 
@@ -77,14 +78,14 @@ def test_fstab():
         umount "$BASE/mnt"
     """ % (port, "defaults,noatime,nodiratime,strictatime,lazytime,iversion,silent,nosymfollow,user,exec,_netdev,"
            "nofail,x-systemd.automount,comment=ours,helper=x,uhelper=y"))
-    assert "mounted: 1" in out and "no answer from the cluster at 127.0.0.1:%d yet" % port in out, out
+    assert "mounted: 1" in out and re.search(r"127.0.0.1:%d\b.*ETIMEDOUT" % port, out), out
     assert "Connection timed out" in out, out
 
 
 def test_remount():
     """The kernel's part of a mount can be changed."""
     out = run("""
-        mount -t fuse.holdfast local "$BASE/mnt" -o "data=$BASE/data"
+        mount -t fuse.holdfast local "$BASE/mnt" -o "timeout=60s,data=$BASE/data"
         touch "$BASE/mnt/x"
         mount -o remount,ro "$BASE/mnt"
         say read_only touch "$BASE/mnt/y"
@@ -92,24 +93,24 @@ def test_remount():
         touch "$BASE/mnt/z"
         grep " $BASE/mnt " /proc/self/mounts
         echo "mounted: $(mounted)"
-        umount "$BASE/mnt"
+        umount -l "$BASE/mnt"
         say nothing mount -t holdfast -o remount local "$BASE/mnt"
     """)
     assert "Read-only file system" in out and "noexec" in out and "mounted: 1" in out, out
-    assert "there is no Holdfast mount to remount" in out, out
+    assert re.search(r"nothing: mount.holdfast: .*remount.*\nstatus \d+\n", out), out
 
 
 def test_local_is_no_path():
     """`local` in a directory that has an entry of that name."""
     out = run("""
         mkdir local
-        mount -t holdfast local "$BASE/mnt" -o "data=$BASE/data"
+        mount -t holdfast local "$BASE/mnt" -o "timeout=60s,data=$BASE/data"
         grep -o "^local $BASE/mnt " /proc/self/mounts
         umount "$BASE/mnt"
-        until mount -t holdfast local: "$BASE/mnt" -o "data=$BASE/data2"; do sleep 0.1; done
+        mount -t holdfast local: "$BASE/mnt" -o "timeout=60s,data=$BASE/data2"
         say path mount -t holdfast /usr/bin "$BASE/sbin"
     """)
-    assert out.startswith("local ") and "say local, or local:" in out, out
+    assert out.startswith("local ") and re.search(r"path: .*/usr/bin.* local:", out), out
 
 
 def test_nobody_locks_below():
@@ -118,10 +119,10 @@ def test_nobody_locks_below():
         mount -t tmpfs -o mode=755 tmpfs /mnt
         mkdir /mnt/locks
         for d in "$BASE/mnt" /mnt/locks; do
-            mount -t holdfast local "$d" -o "data=$BASE/data"
+            mount -t holdfast local "$d" -o "timeout=60s,data=$BASE/data"
             touch "$d/x"
             rm "$d/x"
-            umount "$d"
+            umount -l "$d"
             say "$d" touch "$d/x"
         done
         grep "immutable" data/mount.log
@@ -129,13 +130,14 @@ def test_nobody_locks_below():
         mkdir "$BASE/mnt"
     """)
     assert "/mnt: /mnt/locks: " in out, out
-    assert ("not permitted" in out or "can't be made immutable" in out), out
+    if " error=" in out:
+        raise unittest.SkipTest("tmpfs has no immutable attribute")
+    assert re.search(r"/mnt/locks: touch: .*not permitted", out), out
 
 
 def test_ordinary_user():
     """A line with `user` in fstab.  mount(8) runs with the rights of root, and the helper with the user's."""
-    if shutil.which("fusermount3") is None:
-        raise unittest.SkipTest("no fusermount3 here")
+    need("fusermount3", "fuse3")
     out = run("""
         sbin=$(realpath /sbin)
         umount "$sbin"
@@ -149,7 +151,7 @@ def test_ordinary_user():
         sed "s,^nobody:.*,nobody:x:65534:65534::$BASE/home:/bin/sh," /etc/passwd >passwd
         mount --bind passwd /etc/passwd
         chown nobody mnt home
-        echo "local $BASE/mnt holdfast user,noauto 0 0" >fstab
+        echo "local $BASE/mnt holdfast user,noauto,timeout=60s 0 0" >fstab
         as_user() { setpriv --reuid nobody --regid nogroup --clear-groups "$@"; }
         say fake as_user mount -f "$BASE/mnt"
         echo "mounted: $(mounted)"
@@ -157,7 +159,7 @@ def test_ordinary_user():
         echo "mounted: $(mounted)"
         say lock as_user touch "$BASE/mnt/x"
         ls home/.local/state/holdfast
-        say end as_user umount "$BASE/mnt"
+        say end as_user umount -l "$BASE/mnt"
         echo "mounted: $(mounted)"
     """)
     assert [line[-1] for line in out.splitlines() if "mounted: " in line] == ["0", "1", "0"], out

@@ -4,9 +4,9 @@ import os
 import subprocess
 import tempfile
 
-from mountlib import NOBODY, Mount, Node, acquire, fails, in_child, wait_until
+from mountlib import NOBODY, Mount, Node, acquire, fails, in_child
 
-OPTIONS = "files,timeout=20s"
+OPTIONS = "files"
 
 
 def work_in(directory):
@@ -45,7 +45,7 @@ def test_working_directory_of_another_mount(_):
     with tempfile.TemporaryDirectory() as base:
         node = Node(base)
         try:
-            wait_until(node.leads)
+            node.wait_ready()
             with Mount(OPTIONS, node.address) as a, Mount(OPTIONS, node.address) as b:
                 os.mkdir(a.path("work"))
                 try:

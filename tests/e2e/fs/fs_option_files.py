@@ -5,7 +5,7 @@ import time
 
 from mountlib import acquire, fails
 
-OPTIONS = "files,timeout=20s"
+OPTIONS = "files"
 
 
 def test_link_with_a_text(m):

@@ -11,11 +11,6 @@ from mountlib import Daemon, acquire, fails, is_mounted, program, show, take, wa
 OPTIONS = None
 
 
-def says(log, text):
-    with open(log, encoding="utf-8", errors="replace") as f:
-        return text in f.read()
-
-
 def test_locks_and_files_go_on():
     """Twice in a row; the old program waits for its end, and leaves the mount alone."""
     with mounted("take_over") as m:
@@ -24,11 +19,11 @@ def test_locks_and_files_go_on():
         with lease, mine, other:
             fcntl.flock(mine, fcntl.LOCK_EX)
             waiter = subprocess.Popen(["flock", m.path("locked"), "echo", "mine"], stdout=subprocess.PIPE)
-            wait_until(lambda: int(show(control(m, "status"))["waiters"]) == 1, 30)
+            wait_until(lambda: int(show(control(m, "status"))["waiters"]) == 1)
             for i in range(2):
                 old, log = m.daemon, "%s/next.%d.log" % (m.base, i)
                 m.daemon = Daemon(m.argv(), log)
-                wait_until(lambda o=old: says(o.log, "another program goes on"), 30)
+                wait_until(lambda o=old: int(show(control(m, "status"))["pid"]) != o.pid)
                 assert int(show(control(m, "status"))["pid"]) == m.daemon.pid
                 assert old.process.poll() is None  # Who has started it must not do so again.
                 with fails("EAGAIN"):
@@ -42,7 +37,7 @@ def test_locks_and_files_go_on():
                     acquire(m.path("lease"))
             assert waiter.poll() is None
             fcntl.flock(mine, fcntl.LOCK_UN)
-            assert waiter.communicate(timeout=30)[0] == b"mine\n"
+            assert waiter.communicate(timeout=60)[0] == b"mine\n"
 
 
 def test_who_dies_before_it_serves_changes_nothing():
@@ -54,7 +49,7 @@ def test_who_dies_before_it_serves_changes_nothing():
         done = subprocess.run(["sh", "-c", 'ulimit -f 0 && exec "$@"', "sh", *m.argv()], check=False, timeout=60,
                               capture_output=True, text=True)
         assert done.returncode == -signal.SIGXFSZ, done
-        wait_until(lambda: daemon(m) not in (None, before), 30)
+        wait_until(lambda: daemon(m) not in (None, before))
         assert m.daemon.process.poll() is None
         os.fsync(mine.fileno())
         take(m.path("x"))
@@ -65,10 +60,10 @@ def test_only_who_offers_it():
     with mounted() as m:
         argv = [program("mount.holdfast"), m.source, m.dir, "-f", "-o", "take_over"]
         done = subprocess.run(argv, check=False, timeout=60, capture_output=True, text=True)
-        assert done.returncode == 32 and "has a Holdfast mount already" in done.stderr, done
+        assert done.returncode == 32 and "already" in done.stderr, done
         take(m.path("x"))
         os.kill(m.daemon.pid, signal.SIGKILL)
-        m.daemon.process.wait(20)
+        m.daemon.process.wait(60)
         m.options = "take_over"
         m.start()
         take(m.path("y"))

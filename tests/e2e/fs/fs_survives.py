@@ -12,7 +12,8 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from fs_control import Events, control  # noqa: E402
 from inotify import DELETE_SELF, Inotify  # noqa: E402
-from mountlib import Mount, Node, acquire, fails, take, wait_until  # noqa: E402
+from mountlib import Mount, Node, acquire, expire_soon, fails, is_running, say, take, wait_until  # noqa: E402
+from mountlib import daemon_pid as daemon  # noqa: E402
 
 OPTIONS = None
 
@@ -23,22 +24,11 @@ def mounted(options=""):
     with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base:
         node = Node(base)
         try:
-            wait_until(node.leads, 30)
+            node.wait_ready()
             with Mount(options, node.address, base=base) as m:
                 yield m
         finally:
             node.close()
-
-
-def daemon(m):
-    """The pid of the process that serves the mount; None: there is none just now."""
-    with open(f"/proc/{m.daemon.pid}/task/{m.daemon.pid}/children", encoding="utf-8") as f:
-        children = [int(pid) for pid in f.read().split()]
-    for pid in reversed(children):
-        with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", encoding="utf-8") as f:
-            if f.read().rsplit(")", 1)[1].split()[0] not in "ZX":
-                return pid
-    return None
 
 
 def kill(m, by=signal.SIGKILL):
@@ -46,6 +36,7 @@ def kill(m, by=signal.SIGKILL):
     pids = []
     wait_until(lambda: pids.append(daemon(m)) or pids[-1] is not None)
     os.kill(pids[-1], by)
+    wait_until(lambda: not is_running(pids[-1]))  # Otherwise the next call could signal the same process.
 
 
 def test_open_files():
@@ -81,7 +72,7 @@ def test_a_text_is_of_one_moment():
 
 def test_a_directory_is_read_on():
     """Each name once, though others come and go behind the reader, and its page is read by several daemons."""
-    with mounted("ttl=60s") as m:
+    with mounted() as m:
         os.mkdir(m.path("d"))
         names = ["%03d" % i + "x" * 200 for i in range(400)]
         for name in names:
@@ -108,8 +99,8 @@ def test_who_waits_in_poll_is_woken():
         assert waits.poll(0) == []
         epoll.register(fds[1], select.EPOLLIN)
         assert epoll.poll(0) == []
-        polled = pool.submit(waits.poll, 20000)
-        epolled = pool.submit(epoll.poll, 20)
+        polled = pool.submit(waits.poll, 60000)
+        epolled = pool.submit(epoll.poll, 60)
         kill(m)
         take(m.path("polled"))
         take(m.path("epolled"))
@@ -123,9 +114,10 @@ def test_who_waits_in_poll_is_woken():
 
 def test_watched_files():
     """Nobody makes a system call when a lock runs out: the next daemon tells of it."""
-    with mounted("ttl=3s") as m, Inotify() as n:
+    with mounted() as m, Inotify() as n:
         take(m.path("watched"))
         n.watch(m.path("watched"), DELETE_SELF)
+        say(m.path("watched"), "renew 3s")
         kill(m)
         n.wait(DELETE_SELF)
 
@@ -143,7 +135,7 @@ def test_events_are_read_on():
                 e.more()
             kill(m)
             take(m.path("c"))
-            assert epoll.poll(20) == [(e.fd, select.EPOLLIN)]
+            assert epoll.poll(60) == [(e.fd, select.EPOLLIN)]
         e.wait("granted", path="c")
         with Events(m, whole=True) as again:
             told = [(line["event"], line.get("path")) for line in again.more()]
@@ -154,7 +146,7 @@ def test_events_are_read_on():
 def test_a_loss_between_two_daemons_is_told():
     with mounted() as m, Events(m) as e:
         fd = acquire(m.path("short"))
-        os.write(fd, b"renew 300ms")
+        expire_soon(fd)
         m.daemon.signal(signal.SIGSTOP)  # Who would start the next one.
         kill(m)
         time.sleep(0.5)

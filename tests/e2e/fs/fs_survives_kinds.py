@@ -1,5 +1,6 @@
 """Each kind of mount goes on when its daemon is killed: of ordinary users, by fstab, and in containers."""
 import ctypes
+import errno
 import fcntl
 import os
 import resource
@@ -11,8 +12,8 @@ import tempfile
 import unittest
 
 from fs_control import control
-from fs_lifecycle import fuse_for_all
-from mountlib import NOBODY, Mount, Node, acquire, fails, in_child, is_mounted, program, show, take, wait_until
+from mountlib import (NOBODY, Mount, Node, acquire, fails, fuse_for_all, in_child, is_mounted, need, program, show,
+                      take, wait_until)
 
 OPTIONS = None
 CLONE_NEWNS = 0x20000
@@ -64,8 +65,7 @@ class UsersMount(Mount):
     """Of an ordinary user, by fusermount3."""
 
     def __init__(self, options=""):
-        if shutil.which("fusermount3") is None:
-            raise unittest.SkipTest("no fusermount3 here")
+        need("fusermount3", "fuse3")
         base = tempfile.mkdtemp(prefix="holdfast-fs-")
         self.program = shutil.copy(program("mount.holdfast"), base)  # The build may be where the user can't look.
         os.mkdir(base + "/mnt")
@@ -156,14 +156,14 @@ class ContainedMount(Mount):
 
     def close(self):
         os.kill(self.keeper(), signal.SIGTERM)
-        self.daemon.check(self.daemon.process.wait(20))
+        self.daemon.check(self.daemon.process.wait(60))
         assert not is_mounted(self.dir)
         super().close()
 
 
 def test_containers():
     """The keeper is the first process, or has an init; and where nothing can be written but what was mounted."""
-    read_only = "mount -o remount,bind,ro /; ! touch /x 2>/dev/null"
+    read_only = "mount -o remount,bind,ro /; test ! -w /"
 
     def use():
         for arguments in ((), ("true", False), (read_only,)):
@@ -217,7 +217,7 @@ def test_small_files():
         try:
             with LimitedMount(source=node.address) as m:
                 take(m.path("x"))
-                assert "will end with its daemon" in read(m.daemon.log)
+                assert f" error={errno.EFBIG}\n" in read(m.daemon.log)
                 kill(m.daemon.pid)
                 wait_until(lambda: m.daemon.process.poll() is not None)
                 with fails("ENOTCONN"):
@@ -230,7 +230,7 @@ def test_children_are_ignored():
     """Whoever starts it may ignore SIGCHLD: its exit status is right all the same."""
     ignore = "import os, sys; from signal import *; signal(SIGCHLD, SIG_IGN); os.execv(sys.argv[1], sys.argv[1:])"
     done = subprocess.run([sys.executable, "-c", ignore, program("mount.holdfast"), "nonsense", "/mnt", "-f"],
-                          check=False, capture_output=True, text=True, timeout=20)
+                          check=False, capture_output=True, text=True, timeout=60)
     assert done.returncode == 32 and "nonsense" in done.stderr, done
 
 
@@ -246,7 +246,7 @@ def test_no_process_is_free():
         most = resource.getrlimit(resource.RLIMIT_NPROC)[1]
         limit(keeper, 0, most)
         kill(keeper)
-        wait_until(lambda: "no daemon can be started" in read(m.daemon.log))
+        wait_until(lambda: f" error={errno.EAGAIN}\n" in read(m.daemon.log))
         limit(keeper, most, most)
         goes_on(m, keeper, NOBODY)
 

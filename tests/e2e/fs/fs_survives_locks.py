@@ -3,7 +3,6 @@ waited for.  The node is stopped meanwhile, so that nothing is answered before t
 import contextlib
 import fcntl
 import os
-import random
 import signal
 import subprocess
 import tempfile
@@ -11,10 +10,11 @@ import threading
 import time
 
 from fs_survives import daemon, kill
-from mountlib import Helper, Mount, Node, acquire, fails, show, wait_until
+from mountlib import RENEWED_TTL_S, Helper, Mount, Node, acquire, fails, say, show, wait_renewed, wait_until
+from seed import rng
 from wire import Client
 
-# seconds: 17
+# seconds: 28
 OPTIONS = None
 MAKE = os.O_CREAT | os.O_TRUNC | os.O_WRONLY
 
@@ -25,7 +25,7 @@ def mounted(options=""):
     with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base:
         node = Node(base)
         try:
-            wait_until(node.leads, 30)
+            node.wait_ready()
             with Mount(options, node.address) as m, Mount("host=other", node.address) as other:
                 yield m, other, node
         finally:
@@ -43,12 +43,12 @@ class Call(threading.Thread):
     def run(self):
         try:
             self.result = self.call(*self.args)
-        except OSError as e:
+        except Exception as e:  # returned() raises it in the test's thread.
             self.error = e
 
     def returned(self):
         """Its result, which there must be soon."""
-        self.join(20)
+        self.join(60)
         assert not self.is_alive(), "it does not return"
         if self.error is not None:
             raise self.error
@@ -60,7 +60,7 @@ def waits(thread):
     try:
         with open(f"/proc/self/task/{thread.native_id}/stack", encoding="utf-8") as f:
             return "request_wait_answer" in f.read()
-    except OSError:
+    except (FileNotFoundError, ProcessLookupError):  # The thread has exited.
         return False
 
 
@@ -281,8 +281,8 @@ def make_and_remove(m):
 
 def test_names():
     """A request by name is seldom met by a kill: so there are many of both."""
-    with mounted("session_ttl=60s,timeout=60s") as (m, _, _):
-        over = []
+    with mounted() as (m, _, _):
+        over, random = [], rng("kills")
 
         def rounds():
             while not over:
@@ -319,12 +319,15 @@ def test_place_in_the_queue():
 
 def test_kept():
     """A lease that is kept for a process goes on, and ends with it."""
-    with mounted("ttl=1s") as (m, other, _):
+    with mounted() as (m, other, _):
         helper = Helper(session=True)
-        assert helper.run(f"(set -C; :>{m.path('a')}) && echo keep >{m.path('a')}")[0] == 0
+        helper.ok(f"(set -C; :>{m.path('a')}) && echo keep >{m.path('a')}")
+        token = show(m.path("a"))["token"]
+        say(m.path("a"), f"renew {RENEWED_TTL_S * 1000:.0f}ms {token}")
         for _ in range(3):
             kill(m)
-            wait_until(lambda: int(show(other.path("a"))["remaining_ms"]) > 700)
+            wait_renewed(other.path("a"), token)
+        say(m.path("a"), f"renew 10m {token}")
         helper.process.kill()
         helper.process.wait()
         wait_until(lambda: not os.path.exists(other.path("a")))
@@ -332,7 +335,7 @@ def test_kept():
 
 def test_lost():
     """Nobody hears from the cluster for longer than the session lasts: whoever goes on tells of it."""
-    with mounted("session_ttl=1s,lost=USR1") as (m, _, node):
+    with mounted("session_ttl=3s,lost=USR1") as (m, _, node):
         signals = []
         signal.signal(signal.SIGUSR1, lambda number, frame: signals.append(number))
         try:
@@ -368,26 +371,34 @@ def test_renamed_under_who_leans():
 
 def test_broken_while_interrupted():
     """A signal is handled while a call waits.  Meanwhile it gets the lock, but that is broken, and another has it."""
-    with mounted() as (m, other, node), Client("127.0.0.1", node.client) as third:
+    with mounted() as (m, other, node), Client("127.0.0.1", node.client, 60) as third:
         fd, theirs, news = open_lock(m, "a"), open_lock(other, "a"), []
         fcntl.flock(theirs, fcntl.LOCK_EX)
-        third.open_session()
+        third.open_session(600000)
         before = third.tokens("a")
 
         def give_back(token):
             news.append("released")
-            third.release("a", token)
+            third.release("a", token, 60)
 
         def handler(_number, _frame):
             fcntl.flock(theirs, fcntl.LOCK_UN)
-            wait_until(lambda: third.tokens("a") not in (before, []))
-            third.command("break", ["a"], f8=third.tokens("a")[0])
-            threading.Timer(0.3, give_back, [third.acquire("a", "third")["token"]]).start()
+            wait_until(lambda: third.tokens("a") != before)
+            for token in third.tokens("a"):  # None if the mount has cancelled the wait, which it does after 40 ms.
+                third.command("break", ["a"], 60, f8=token)
+            granted = third.acquire("a", "third", 600000, 60)
+            assert granted["token"], granted
+            threading.Timer(0.3, give_back, [granted["token"]]).start()
+
+        def interrupt():
+            wait_until(lambda: show(other.path("a"))["waiters"] == "1")
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
 
         old = signal.signal(signal.SIGUSR1, handler)
         try:
-            threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGUSR1)).start()
+            interrupter = Call(interrupt)
             fcntl.flock(fd, fcntl.LOCK_EX)
+            interrupter.returned()
             assert news == ["released"], "two have it"
         finally:
             signal.signal(signal.SIGUSR1, old)
@@ -418,7 +429,7 @@ def state(process):
 
 def test_stopped():
     """Who may have lost his lock does not run, whatever the last daemon did to him before it died."""
-    with mounted("session_ttl=1s,lost=freeze") as (m, _, node):
+    with mounted("session_ttl=3s,lost=freeze") as (m, _, node):
         holder = subprocess.Popen(["flock", "-F", m.path("a"), "sh", "-c", "echo; exec sleep 1000"],
                                   stdout=subprocess.PIPE)
         try:

@@ -46,7 +46,7 @@ def mounted(options="", relay=Answers):
         answers.listen(front, behind)
         node = Node(base, (raft, front), ("--listen", f"127.0.0.1:{raft},127.0.0.1:{behind}"))
         try:
-            wait_until(node.leads, 30)
+            node.wait_ready()
             with Mount(options, node.address) as m, Mount("host=other", f"127.0.0.1:{behind}") as other:
                 wait_until(lambda: os.path.exists(make(m, "file")))  # A new cluster has files after a moment.
                 os.unlink(m.path("file"))

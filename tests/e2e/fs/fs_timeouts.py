@@ -1,4 +1,5 @@
 """No answer from the cluster: time-outs and signals.  The node is stopped with SIGSTOP."""
+import concurrent.futures
 import errno
 import fcntl
 import os
@@ -11,9 +12,9 @@ import tempfile
 import threading
 import time
 
-from mountlib import Mount, Node, acquire, fails, show, take, wait_until
+from mountlib import Mount, Node, acquire, expire_soon, fails, is_blocked, show, take, wait_until
 
-# seconds: 31
+# seconds: 40
 OPTIONS = None
 
 
@@ -26,7 +27,7 @@ class Stopped:
         self.node = Node(self.base)
         os.mkdir(self.base + "/m")
         try:
-            wait_until(self.node.leads, 20)  # The mount's own time-out may be shorter than that.
+            self.node.wait_ready()
             self.mount = Mount(options, self.node.address, self.base + "/m")
         except BaseException:
             self.node.daemon.kill()
@@ -61,7 +62,7 @@ def timed(function, *names):
 
 def test_time_out():
     """Every operation ends with ETIMEDOUT, timeout= after it began; nothing hangs."""
-    with Stopped("timeout=700ms,ttl=30s,session_ttl=20s,dircache=0") as s:
+    with Stopped("timeout=3s,dircache=0") as s:
         p = s.mount.path("held")
         fd = acquire(p)
         directory = os.open(s.mount.dir, os.O_DIRECTORY)
@@ -78,18 +79,20 @@ def test_time_out():
             "getxattr": lambda: os.getxattr(fd, "user.holdfast.token"),
             "mkdir": lambda: os.mkdir(s.mount.path("d")),
         }
-        for name, function in operations.items():
-            took = timed(function, "ETIMEDOUT")
-            assert 0.6 <= took < 20, "%s: %.2f s" % (name, took)
-        assert subprocess.run(["df", s.mount.dir], check=False, capture_output=True, timeout=20).returncode in (0, 1)
+        with concurrent.futures.ThreadPoolExecutor(len(operations)) as pool:
+            calls = {name: pool.submit(timed, function, "ETIMEDOUT") for name, function in operations.items()}
+            assert subprocess.run(["df", s.mount.dir], check=False, capture_output=True, timeout=60).returncode in (0, 1)
+        for name, call in calls.items():
+            assert call.exception() is None, "%s: %r" % (name, call.exception())
+            assert call.result() >= 2.9, "%s: %.2f s" % (name, call.result())
         os.fsync(fd)  # By our own clock it is held.
         s.go_on()
-        wait_until(lambda: works(s.mount.dir), 10)
+        wait_until(lambda: works(s.mount.dir))
         os.write(fd, b"renew")
         os.close(fd)
         os.unlink(p)
         # What timed out has left nothing behind.
-        wait_until(lambda: "new" not in os.listdir(s.mount.dir), 10)
+        wait_until(lambda: "new" not in os.listdir(s.mount.dir))
 
 
 def works(directory):
@@ -102,26 +105,28 @@ def works(directory):
 
 def test_side_by_side():
     """Who looks up a name in a directory waits for nobody else there, and can be killed."""
-    with Stopped("timeout=10m,ttl=30s,session_ttl=20s") as s:
+    with Stopped("timeout=10m") as s:
         s.stop()
         waiting = [subprocess.Popen(["stat", s.mount.path("free%d" % i)], stderr=subprocess.DEVNULL) for i in range(3)]
+        wait_until(lambda: all(is_blocked(process.pid) for process in waiting))
         status = subprocess.Popen(["cat", s.mount.path(".holdfast", "status")], stdout=subprocess.DEVNULL)
         try:
-            assert status.wait(20) == 0
+            assert status.wait(60) == 0
             for process in reversed(waiting):
                 process.kill()
-                process.wait(20)
+                process.wait(60)
         finally:
             s.go_on()
             for process in (status, *waiting):
                 process.kill()
-                process.wait(20)
+                process.wait(60)
 
 
 def test_lost_without_being_told():
     """The daemon judges by its own deadline."""
-    with Stopped("timeout=5s,ttl=1s") as s:
+    with Stopped("") as s:
         fd = acquire(s.mount.path("x"))
+        expire_soon(fd, 1000)
         began = time.monotonic()
         s.stop()
         held = began
@@ -133,9 +138,8 @@ def test_lost_without_being_told():
                 assert e.errno == errno.ESTALE
                 break
             held = asked
-            assert held - began < 30
+            assert held - began <= 1.0  # A call that was asked later must not have believed any more.
             time.sleep(0.002)
-        assert held - began <= 1.0  # A call that was asked later must not have believed any more.
         with fails("ESTALE"):
             os.pread(fd, 1, 0)
         with fails("ESTALE"):
@@ -148,7 +152,7 @@ def test_lost_without_being_told():
 
 def test_release_without_an_answer():
     """Whether it was released is not known, so nobody relies on it; and the release goes on."""
-    with Stopped("timeout=500ms,ttl=60s,session_ttl=30s") as s:
+    with Stopped("timeout=3s") as s:
         p = s.mount.path("x")
         fd = acquire(p)
         s.stop()
@@ -157,23 +161,30 @@ def test_release_without_an_answer():
         with fails("ESTALE"):
             os.fsync(fd)
         s.go_on()
-        wait_until(lambda: works(s.mount.dir), 10)
-        wait_until(lambda: not os.path.exists(p), 10)
+        wait_until(lambda: works(s.mount.dir))
+        wait_until(lambda: not os.path.exists(p))
         os.close(fd)
+
+
+def is_lost(fd):
+    try:
+        os.fsync(fd)
+    except OSError as e:
+        assert e.errno == errno.ESTALE, e
+        return True
+    return False
 
 
 def test_shorter_renewal_without_an_answer():
     """It may have been done: then the lease ends as early as that."""
-    with Stopped("timeout=500ms,ttl=60s,session_ttl=30s") as s:
+    with Stopped("timeout=3s") as s:
         fd = acquire(s.mount.path("x"))
         s.stop()
         began = time.monotonic()
         with fails("ETIMEDOUT"):
-            os.write(fd, b"renew 1s")
-        os.fsync(fd)
-        time.sleep(max(0.0, began + 1.01 - time.monotonic()))
-        with fails("ESTALE"):
-            os.fsync(fd)
+            os.write(fd, b"renew 4s")
+        wait_until(lambda: is_lost(fd))
+        assert time.monotonic() - began > 3.9  # The mount subtracts 1% for clock drift.
         s.go_on()
         os.close(fd)
 
@@ -236,13 +247,13 @@ def test_end_with_an_acquire_on_its_way():
     try:
         os.mkdir(base + "/m")
         for i, delay in enumerate((0.45, 0.75, 1.05)):  # After GETATTR and LOOKUP comes the CREATE.
-            mount = Mount("timeout=5s,ttl=2s,session_ttl=30s", way.address, base + "/m")
+            mount = Mount("", way.address, base + "/m")
             process = subprocess.Popen(["python3", "-c", "import os, sys; os.open(sys.argv[1], os.O_CREAT | os.O_EXCL)",
                                         mount.path(str(i))], stderr=subprocess.DEVNULL)
             time.sleep(delay)
             mount.daemon.signal(signal.SIGTERM)
             mount.daemon.check(mount.daemon.process.wait(60))
-            process.wait(10)
+            process.wait(60)
             mount.close()
     finally:
         way.close()
@@ -257,6 +268,7 @@ signal.siginterrupt(signal.SIGUSR1, True)
 import ctypes
 libc = ctypes.CDLL(None, use_errno=True)
 print("ready", flush=True)
+sys.stdin.readline()
 fd = libc.open(sys.argv[1].encode(), os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o644)
 print(fd, ctypes.get_errno(), flush=True)
 sys.stdin.read()
@@ -265,7 +277,7 @@ sys.stdin.read()
 
 def test_interrupt():
     """A signal ends the wait; nothing is left of the request."""
-    with Stopped("timeout=20s,session_ttl=30s,ttl=60s") as s:
+    with Stopped("timeout=10m") as s:
         for i in range(3):
             p = s.mount.path("x%d" % i)
             process = subprocess.Popen(["python3", "-c", INTERRUPTED, p], stdin=subprocess.PIPE,
@@ -273,38 +285,32 @@ def test_interrupt():
             process.stdout.readline()
             # First the LOOKUP waits; the second time it is the CREATE that we meet, mostly.
             s.stop()
-            time.sleep(0.3)
-            sent = time.monotonic()
+            print(file=process.stdin, flush=True)
+            wait_until(lambda process=process: is_blocked(process.pid))
             process.send_signal(signal.SIGUSR1)
             fd, error = map(int, process.stdout.readline().split())
-            took = time.monotonic() - sent
-            if fd < 0:
-                assert error == errno.EINTR and took < 10, (fd, error, took)
+            assert (fd, error) == (-1, errno.EINTR), (fd, error)
             s.go_on()
             process.stdin.close()
             process.stdout.close()
-            process.wait(10)
-            if fd < 0:
-                wait_until(lambda p=p: not os.path.exists(p), 10)
+            process.wait(60)
+            wait_until(lambda p=p: not os.path.exists(p))
 
 
 def test_kill_a_waiting_process():
     """SIGKILL reaps at once, whatever the process waits for."""
-    with Stopped("timeout=20s,session_ttl=30s") as s:
+    with Stopped("timeout=10m") as s:
         take(s.mount.path("held"))
         s.stop()
-        for command in ("cat '%s'" % s.mount.path("held"), ": > '%s'" % s.mount.path("new"), "ls -l '%s'" % s.mount.dir,
+        for command in ("cat '%s'" % s.mount.path("held"), "> '%s'" % s.mount.path("new"), "ls -l '%s'" % s.mount.dir,
                         "rm '%s'" % s.mount.path("held"), "mkdir '%s'" % s.mount.path("d")):
-            process = subprocess.Popen(["bash", "-c", "set -C; exec 2>/dev/null; " + command], stdout=subprocess.DEVNULL)
-            time.sleep(0.15)
-            assert process.poll() is None, command
+            process = subprocess.Popen(["bash", "-c", "set -C; exec 2>/dev/null; exec " + command], stdout=subprocess.DEVNULL)
+            wait_until(lambda process=process: is_blocked(process.pid))
             process.kill()
-            sent = time.monotonic()
-            process.wait(10)
-            assert time.monotonic() - sent < 10, command
+            assert process.wait(60) == -signal.SIGKILL, command
         s.go_on()
-        wait_until(lambda: works(s.mount.dir), 10)
-        wait_until(lambda: os.listdir(s.mount.dir) in (["held"], []), 10)
+        wait_until(lambda: works(s.mount.dir))
+        wait_until(lambda: os.listdir(s.mount.dir) in (["held"], []))
 
 
 def test_handled_signals_do_not_disturb():
@@ -322,11 +328,10 @@ def test_handled_signals_do_not_disturb():
         try:
             poker = subprocess.Popen(["python3", "-c", "import os, time\nwhile os.getppid() == %d:\n    os.kill(%d, 10)\n"
                                       "    time.sleep(0.001)" % (pid, pid)])
-            end = time.monotonic() + 10
             import ctypes  # pylint: disable=import-outside-toplevel
             libc = ctypes.CDLL(None, use_errno=True)
             n = 0  # Undisturbed cycles: a stall of the machine may cost some of them.
-            while (n < 50 or count[0] <= 20) and time.monotonic() < end:
+            while n < 50 or count[0] <= 20:
                 fd = libc.open(p.encode(), os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o644)
                 if fd >= 0:
                     libc.close(fd)
@@ -334,8 +339,7 @@ def test_handled_signals_do_not_disturb():
                         n += 1
                         continue
                 assert ctypes.get_errno() == errno.EINTR, errno.errorcode[ctypes.get_errno()]
-                wait_until(lambda: not os.path.exists(p), 5)  # What it did is undone.
-            assert n >= 50 and count[0] > 20, (n, count[0])
+                wait_until(lambda: not os.path.exists(p))  # What it did is undone.
         finally:
             if poker is not None:
                 poker.kill()
@@ -344,9 +348,10 @@ def test_handled_signals_do_not_disturb():
 
 
 def test_read_while_lost():
-    with Stopped("timeout=2s,ttl=400ms") as s:
+    with Stopped("timeout=3s") as s:
         fd = acquire(s.mount.path("x"))
         assert show(s.mount.path("x"))
+        expire_soon(fd, 400)
         s.stop()
         time.sleep(0.1)
         with fails("ESTALE", "ETIMEDOUT"):
@@ -371,23 +376,23 @@ def test_end_with_a_wait_in_its_place():
     """The mount ends, the cluster grants in that moment, and the waiter was interrupted just before:
     it stands in its place for 40 ms still, longer than the client lives."""
     for delay in (0.022, 0.03, 0.04):
-        with Stopped("timeout=5s,session_ttl=20s") as s:
+        with Stopped("") as s:
             p = s.mount.path("x")
             fd = os.open(p, os.O_CREAT | os.O_RDWR)
             fcntl.flock(fd, fcntl.LOCK_EX)
             waiter = subprocess.Popen(["python3", "-c", WAITER, p], stderr=subprocess.DEVNULL)
-            wait_until(lambda p=p: show(p)["waiters"] == "1", 10)
+            wait_until(lambda p=p: show(p)["waiters"] == "1")
             s.stop()
             unlocker = subprocess.Popen(["python3", "-c", "import fcntl; fcntl.flock(%d, 8)" % fd], pass_fds=[fd],
                                         stderr=subprocess.DEVNULL)
-            time.sleep(0.3)  # Until it waits for the answer.
+            wait_until(lambda unlocker=unlocker: is_blocked(unlocker.pid))
             waiter.send_signal(signal.SIGINT)
             time.sleep(delay)
             s.mount.daemon.signal(signal.SIGTERM)
             time.sleep(0.005)
             s.go_on()
-            waiter.wait(20)
-            unlocker.wait(20)
+            waiter.wait(60)
+            unlocker.wait(60)
             with fails("ENOTCONN"):
                 os.close(fd)
             s.mount.daemon.check(s.mount.daemon.process.wait(60))

@@ -6,7 +6,7 @@ import subprocess
 from mountlib import NOBODY, Helper, Mount, acquire, fails, in_child, say, show, take
 
 # seconds: 5
-OPTIONS = "timeout=20s"
+OPTIONS = ""
 
 
 def directory(m, name, mode=0o755):
@@ -41,9 +41,9 @@ def test_acquired(m):
         assert ".holdfast" in h.ok("ls -a %s" % d)
         assert os.stat(lock).st_ino == next(os.scandir(d)).inode()
         report = show(lock)
-        assert report["note"] == "mine" and report["mode"] == "exclusive" and report["ttl_ms"] == "30000", report
-        h.ok("echo renew 90s >%s; touch %s" % (lock, lock))
-        assert show(lock)["ttl_ms"] == "90000"
+        assert report["note"] == "mine" and report["mode"] == "exclusive" and report["ttl_ms"] == "600000", report
+        h.ok("echo renew 900s >%s; touch %s" % (lock, lock))
+        assert show(lock)["ttl_ms"] == "900000"
         assert int(os.getxattr(lock, "user.holdfast.token")) == int(report["token"])
         assert is_locked(d)
         with fails("EPERM"):  # It is not ours.
@@ -201,11 +201,11 @@ def test_option_files(_):
         d, lock = m.path("plain"), m.path("plain/.holdfast")
         os.mkdir(d)
         os.chmod(d, 0o755)
-        with Helper() as h:
+        with Helper(session=True) as h:  # It inherits the lease only if the mount can see its process group.
             h.ok("(set -C; echo mine >%s)" % lock)
             assert show(lock)["note"] == "mine" and is_locked(d)
-            h.ok("echo renew 90s >%s" % lock)
-            assert show(lock)["ttl_ms"] == "90000"
+            h.ok("echo renew 900s >%s" % lock)
+            assert show(lock)["ttl_ms"] == "900000"
             h.ok("rm %s" % lock)
         fd = open_lock(lock)
         fcntl.flock(fd, fcntl.LOCK_EX)

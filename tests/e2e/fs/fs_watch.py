@@ -9,15 +9,14 @@ import subprocess
 import sys
 import tempfile
 import time
-import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from inotify import ATTRIB, CREATE, DELETE, DELETE_SELF, DONT_FOLLOW, Inotify  # noqa: E402
-from mountlib import (BUILD, NOBODY, SLOW, Mount, acquire, fails, in_child, is_mounted, program, say,  # noqa: E402
-                      wait_until)
+from mountlib import (BUILD, NOBODY, Mount, acquire, expire_soon, fails, fuse_for_all, in_child,  # noqa: E402
+                      is_mounted, need, program, say, show, shorten, wait_until)
 
-# seconds: 17
-OPTIONS = "ttl=20s"
+# seconds: 27
+OPTIONS = ""
 ALL = select.POLLIN | select.POLLPRI
 LOST = select.POLLERR | select.POLLHUP
 
@@ -29,7 +28,7 @@ def events(fd, ms=0, mask=ALL):
     return dict(p.poll(ms)).get(fd, 0)
 
 
-def soon(fd, wanted, mask=ALL, seconds=10):
+def soon(fd, wanted, mask=ALL, seconds=60):
     """Wait until poll(2) says so.  One that waits for something is woken, not asked again."""
     end = time.monotonic() + seconds
     while True:
@@ -114,13 +113,13 @@ def test_own_actions_and_renewals_are_no_news(m):
     path = m.path("p3")
     fd = acquire(path)
     settle(fd)
-    os.write(fd, b"renew 30s\n")
+    os.write(fd, b"renew 30m\n")
     os.write(fd, b"a note\n")
     time.sleep(0.1)
     assert events(fd) == 0
     reader = os.open(path, os.O_RDONLY)
     settle(reader)
-    os.write(fd, b"renew 31s\n")
+    os.write(fd, b"renew 31m\n")
     time.sleep(0.1)
     assert events(reader) == 0
     os.write(fd, b"release\n")
@@ -158,7 +157,7 @@ def test_a_waiter_is_told_as_long_as_it_waits(m):
     first = os.open(path, os.O_RDWR | os.O_CREAT)
     fcntl.flock(first, fcntl.LOCK_EX)
     with flock_in_child(path):
-        time.sleep(0.1)
+        wait_until(lambda: show(path)["waiters"] == "1")
         soon(first, select.POLLIN)
     os.close(first)
 
@@ -194,15 +193,15 @@ def test_epoll_level_and_edge(m):
         ep.register(fd, select.EPOLLIN | (select.EPOLLET if edge else 0))
         assert ep.poll(0.2) == []
         os.unlink(path)
-        assert ep.poll(10) == [(fd, select.EPOLLIN)]
+        assert ep.poll(60) == [(fd, select.EPOLLIN)]
         assert ep.poll(0.1) == ([] if edge else [(fd, select.EPOLLIN)])
         os.close(holder)
         holder = acquire(path)  # Not read in between: another edge all the same.
-        assert ep.poll(10) == [(fd, select.EPOLLIN)]
+        assert ep.poll(60) == [(fd, select.EPOLLIN)]
         os.pread(fd, 4096, 0)
         assert ep.poll(0.1) == []
         os.unlink(path)
-        assert ep.poll(10) == [(fd, select.EPOLLIN)]
+        assert ep.poll(60) == [(fd, select.EPOLLIN)]
         ep.close()
         os.close(fd)
         os.close(holder)
@@ -220,18 +219,18 @@ def test_select_and_always_writable(m):
 def test_jeopardy_then_loss_of_a_lease(m):
     path = m.path("p8")
     fd = acquire(path)
-    os.write(fd, b"renew 1200ms\n")
     began = time.monotonic()
+    os.write(fd, b"renew 6s\n")
     assert events(fd) == 0
     soon(fd, select.POLLPRI)
-    assert time.monotonic() - began > 0.5, "jeopardy came early"
-    os.write(fd, b"renew 1200ms\n")
+    assert time.monotonic() - began > 2.5, "jeopardy came early"
+    os.write(fd, b"renew 6s\n")
     soon(fd, 0)
     soon(fd, select.POLLPRI)
     got = 0
     wait = select.poll()
     wait.register(fd, 0)
-    for _, got in wait.poll(10000):
+    for _, got in wait.poll(60000):
         pass
     assert got == LOST, "poll says %x" % got
     with fails("ESTALE"):
@@ -247,10 +246,10 @@ def test_a_broken_lock_is_lost(m):
     settle(fd)
     token = int(os.getxattr(path, "user.holdfast.token"))
     subprocess.run([os.path.join(BUILD, "tools/holdfast"), "break", "p9", "--token", str(token), "--cluster",
-                    "unix:%s/client.sock" % m.data], check=True, timeout=20, stdout=subprocess.DEVNULL)
+                    "unix:%s/client.sock" % m.data], check=True, timeout=60, stdout=subprocess.DEVNULL)
     wait = select.poll()
     wait.register(fd, 0)
-    assert wait.poll(10000) == [(fd, LOST)]
+    assert wait.poll(60000) == [(fd, LOST)]
     os.close(fd)
 
 
@@ -268,7 +267,7 @@ def test_many_descriptors_of_many_locks(m):
     for i in range(n):
         os.unlink(m.path("many", str(i)))
     told = set()
-    end = time.monotonic() + 20
+    end = time.monotonic() + 60
     while len(told) < n and time.monotonic() < end:
         told.update(fd for fd, _ in ep.poll(1))
     assert told == set(fds), "told of %d of %d" % (len(told), n)
@@ -301,7 +300,7 @@ def test_a_watched_file_is_deleted_when_its_hold_ends(m):
         os.close(fds.pop())
 
     def expire():
-        os.write(fds[-1], b"renew 300ms\n")
+        expire_soon(fds[-1])
         os.close(fds.pop())
 
     def unlink():
@@ -323,16 +322,12 @@ def test_a_watched_file_is_deleted_when_its_hold_ends(m):
     deleted_self(link, lambda: os.symlink("me", link), lambda: os.unlink(link), DONT_FOLLOW)
 
 
-def shorten(path):
-    os.setxattr(path, "user.holdfast.ttl_ms", b"300")
-
-
 def test_an_open_file_is_deleted_when_it_is_closed(m):
     path = m.path("i4")
     fd = acquire(path)
     with Inotify() as n:
         n.watch(path, DELETE_SELF)
-        os.write(fd, b"renew 200ms\n")
+        expire_soon(fd)
         wait_until(lambda: not os.path.exists(path))
         n.quiet(0.3)
         assert n.text() == [], n.text()
@@ -347,8 +342,8 @@ def test_a_file_that_stands_is_not_deleted(m):
     os.close(fd)
     with Inotify() as n:
         n.watch(path, DELETE_SELF)
-        end = time.monotonic() + 1.0
-        while time.monotonic() < end:
+        for _ in range(200):
+            time.sleep(0.003)
             with fails("EEXIST"):
                 acquire(path)
             os.stat(path)
@@ -389,8 +384,10 @@ def dirwatch_once(base):
                 fd = acquire(path)
                 if how == "unlink":
                     os.unlink(path)
+                elif how == "release":
+                    os.write(fd, b"release\n")
                 else:
-                    os.write(fd, b"release\n" if how == "release" else b"renew 300ms\n")
+                    expire_soon(fd)
                 os.close(fd)
             n.wait(CREATE, "x")
             n.wait(DELETE, "x")
@@ -401,19 +398,18 @@ def dirwatch_once(base):
 
 def test_dirwatch_tells_each_change_once(m):
     del m
-    with Mount("dirwatch,ttl=20s") as d:
+    with Mount("dirwatch") as d:
         dirwatch_once(d.dir)
-    with Mount("dirwatch,ttl=20s,release=async") as d:
+    with Mount("dirwatch,release=async") as d:
         dirwatch_once(d.dir)
 
 
 def test_unmounted_while_watched(m):
     """Nothing is replayed in what lies under a mount that is gone."""
     del m
-    with Mount("dirwatch,ttl=20s") as d:
+    with Mount("dirwatch") as d:
         os.mkdir(d.path("u"))
         fd = acquire(d.path("u", "x"))
-        os.write(fd, b"renew 1s\n")
         cwd = os.open(d.path("u"), os.O_RDONLY | os.O_DIRECTORY)
         with Inotify() as n:
             n.watch(d.path("u"), DELETE)
@@ -421,32 +417,37 @@ def test_unmounted_while_watched(m):
             os.mkdir(d.path("u"))  # Under the mount point.
             with open(d.path("u", "x"), "w", encoding="utf-8"):
                 pass
-            time.sleep(1.5)
+            expire_soon(fd)
+            wait_until(lambda: "x" not in os.listdir(cwd))
+            time.sleep(0.5)
             assert os.path.exists(d.path("u", "x"))
         os.close(fd)
         os.close(cwd)
-        d.daemon.check(d.daemon.process.wait(60 if SLOW else 20))
+        d.daemon.check(d.daemon.process.wait(60))
         shutil.rmtree(d.path("u"))
 
 
 def test_ordinary_user(m):
     """The thread has no more rights than its user."""
     del m
-    if shutil.which("fusermount3") is None:
-        raise unittest.SkipTest("no fusermount3 here")
+    need("fusermount3", "fuse3")
+    with fuse_for_all():
+        ordinary_user()
+
+
+def ordinary_user():
     base = tempfile.mkdtemp(prefix="holdfast-fs-")
     copy, d = base + "/mount.holdfast", base + "/mnt"
     shutil.copy(program("mount.holdfast"), copy)
     os.mkdir(d)
     for name in (base, d):
         os.chown(name, NOBODY, NOBODY)
-    mode = os.stat("/dev/fuse").st_mode
-    os.chmod("/dev/fuse", 0o666)
     with open(base + "/log", "wb") as log:
         p = subprocess.Popen(["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups", copy,
-                              "local", d, "-f", "-o", "dirwatch,data=%s/data" % base], stdout=log, stderr=log)
+                              "local", d, "-f", "-o", "dirwatch,ttl=10m,timeout=60s,data=%s/data" % base],
+                             stdout=log, stderr=log)
     try:
-        wait_until(lambda: is_mounted(d), 30)
+        wait_until(lambda: is_mounted(d))
 
         def run():
             dirwatch_once(d)
@@ -454,15 +455,14 @@ def test_ordinary_user(m):
             fd = acquire(path)
             with Inotify() as n:
                 n.watch(path, DELETE_SELF | ATTRIB)
-                os.write(fd, b"renew 300ms\n")
+                expire_soon(fd)
                 os.close(fd)
                 n.wait(DELETE_SELF)
 
         in_child(run, NOBODY)
     finally:
         p.terminate()
-        status = p.wait(60 if SLOW else 20)
-        os.chmod("/dev/fuse", mode & 0o7777)
+        status = p.wait(60)
         with open(base + "/log", errors="replace", encoding="utf-8") as f:
             text = f.read()
         subprocess.run(["umount", "-l", d], check=False, stderr=subprocess.DEVNULL)

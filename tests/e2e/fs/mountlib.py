@@ -2,16 +2,20 @@
 import concurrent.futures
 import contextlib
 import errno
+import glob
+import json
 import os
 import re
 import shutil
 import signal
+import stat
 import subprocess
 import sys
 import tempfile
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Missing  # noqa: E402
 from ports import free_ports  # noqa: E402
 
 BUILD = os.environ.get("HOLDFAST_BUILD", "")
@@ -19,7 +23,13 @@ SLOW = bool(os.environ.get("HOLDFAST_TEST_SLOW"))
 NOBODY = 65534
 MEMORY = "/dev/shm" if os.path.isdir("/dev/shm") else None
 SANITIZER = re.compile(r"AddressSanitizer|LeakSanitizer|ThreadSanitizer|runtime error:")
-FAULT = re.compile(r"the daemon has died.* signal=(?!KILL|unknown)")  # Another one goes on, but it is a fault.
+# Another one goes on, but it is a fault.
+FAULT = re.compile(r" pid=\d+ signal=(?!KILL|unknown)\S+ in_a_row=")
+MOUNTED = re.compile(r" source=\S.* dir=")  # The log line of a new mount.
+# Mount options that keep a slow machine from causing an expiry or a timeout.  A test may override each one.
+LONG_LIMITS = {"ttl": "10m", "session_ttl": "10m", "timeout": "60s"}
+# The TTL of a lease whose automatic renewal is tested.  The mount renews it with two thirds of the TTL left.
+RENEWED_TTL_S = 4.5
 
 
 def program(name):
@@ -38,7 +48,7 @@ def is_mounted(directory):
     return (directory, "fuse.holdfast") in mounts()
 
 
-def wait_until(what, seconds=10.0):
+def wait_until(what, seconds=60.0):
     """Wait for an event that has no descriptor to wait on."""
     end = time.monotonic() + seconds
     while not what():
@@ -47,10 +57,58 @@ def wait_until(what, seconds=10.0):
         time.sleep(0.005)
 
 
+def need(name, package):
+    if shutil.which(name) is None:
+        raise Missing(package, "e2e")
+
+
+def read_files(pattern):
+    """Return {path: text} of the matching files in /proc, without those of processes that have exited."""
+    found = {}
+    for path in glob.glob(pattern):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(path, "rb") as f:
+            found[path] = f.read().decode(errors="replace")
+    return found
+
+
+def processes_with(text):
+    """Return the IDs of the processes whose command line contains the text."""
+    return [int(path.split("/")[2]) for path, line in read_files("/proc/[0-9]*/cmdline").items() if text in line]
+
+
+def is_blocked(pid, function="request_wait_answer"):
+    """Return whether a thread of the process sleeps in this kernel function (default: on a FUSE request)."""
+    return any(function in stack for stack in read_files("/proc/%d/task/*/stack" % pid).values())
+
+
+def daemon_pid(m):
+    """Return the ID of the process that serves the mount, or None between two daemons."""
+    with open(f"/proc/{m.daemon.pid}/task/{m.daemon.pid}/children", encoding="utf-8") as f:
+        return next((int(pid) for pid in reversed(f.read().split()) if is_running(pid)), None)
+
+
+def is_running(pid):
+    return any(text.rsplit(")", 1)[1].split()[0] not in "ZX" for text in read_files(f"/proc/{pid}/stat").values())
+
+
+@contextlib.contextmanager
+def fuse_for_all():
+    """/dev/fuse as udev has it; bare machines show it to root only.
+
+    The device node is private to the test's mount namespace, because other tests run concurrently."""
+    with tempfile.TemporaryDirectory(dir="/run") as directory:
+        os.mknod(directory + "/fuse", stat.S_IFCHR, os.stat("/dev/fuse").st_rdev)
+        os.chmod(directory + "/fuse", 0o666)
+        subprocess.run(["mount", "--bind", directory + "/fuse", "/dev/fuse"], check=True)
+        try:
+            yield
+        finally:
+            subprocess.run(["umount", "-l", "/dev/fuse"], check=True)
+
+
 def remove(base):
     """A folder of mounts in the background that were unmounted: their daemons write there until they have ended."""
-    argv = ["pgrep", "-f", base + "/"]
-    wait_until(lambda: subprocess.run(argv, check=False, stdout=subprocess.DEVNULL).returncode, 20)
+    wait_until(lambda: not processes_with(base + "/"))
     shutil.rmtree(base, ignore_errors=True)
 
 
@@ -69,15 +127,18 @@ class Daemon:
 
     def signal(self, number):
         self.process.send_signal(number)
+        if number == signal.SIGSTOP:  # Other threads keep running until one of them has received the signal.
+            wait_until(lambda: all(text.rsplit(")", 1)[1].split()[0] == "T"
+                                   for text in read_files("/proc/%d/task/*/stat" % self.pid).values()))
 
     def kill(self):
         self.process.kill()
-        self.process.wait(20)
+        self.process.wait(60)
 
     def stop(self):
         """End it cleanly; its exit status must be 0 (a sanitizer's finding makes it another)."""
         self.process.terminate()
-        status = self.process.wait(60 if SLOW else 20)
+        status = self.process.wait(60)
         self.check(status)
 
     def check(self, status):
@@ -89,6 +150,8 @@ class Daemon:
 
 class Mount:
     """A mount in a directory of its own.  `source`: None = local."""
+
+    limits = LONG_LIMITS
 
     def __init__(self, options="", source=None, base=None, wait=True):
         self.own = []
@@ -106,11 +169,12 @@ class Mount:
         self.start(wait)
 
     def argv(self):
-        options = self.options
+        options = self.options.split(",") if self.options else []
+        given = {option.partition("=")[0] for option in options}
+        options += ["%s=%s" % item for item in self.limits.items() if item[0] not in given]
         if self.source is None:
-            options += ("," if options else "") + "data=" + self.data
-        argv = [program("mount.holdfast"), self.source or "local", self.dir, "-f"]
-        return argv + (["-o", options] if options else [])
+            options.append("data=" + self.data)
+        return [program("mount.holdfast"), self.source or "local", self.dir, "-f", "-o", ",".join(options)]
 
     def start(self, wait=True):
         log = os.path.join(self.base, "mount.log")
@@ -125,9 +189,9 @@ class Mount:
                 text = f.read()
             if self.daemon.process.poll() is not None:
                 raise AssertionError("the daemon ended: " + text.decode(errors="replace"))
-            return b'msg="mounted"' in text
+            return MOUNTED.search(text.decode(errors="replace"))
 
-        wait_until(usable, 60 if SLOW else 15)
+        wait_until(usable)
 
     def path(self, *names):
         return os.path.join(self.dir, *names)
@@ -167,9 +231,17 @@ class Node:
             [program("holdfastd"), "--id", "1", "--data", os.path.join(self.base, "node"), "--member",
              "1=127.0.0.1:%d,%s" % (self.raft, self.address), *self.options], os.path.join(self.base, "node.log"))
 
-    def leads(self):
-        with open(self.daemon.log, encoding="utf-8", errors="replace") as f:
-            return "role=leader" in f.read()
+    def wait_ready(self):
+        """Wait until the node is the leader and has reached the feature level of small files."""
+        def is_ready():
+            done = subprocess.run([program("holdfast"), "status", "--json", "--cluster", self.address], check=False,
+                                  capture_output=True, timeout=60)
+            if done.returncode == 0 and json.loads(done.stdout)["level"] >= 2:
+                return True
+            time.sleep(0.1)
+            return False
+
+        wait_until(is_ready)
 
     def close(self):
         if self.daemon.process.poll() is None:
@@ -219,6 +291,71 @@ def show(path):
         return dict(line.rstrip("\n").split("=", 1) for line in f)
 
 
+def expire_soon(fd, ms=300):
+    """Shorten a lease.  The write fails with ESTALE if the response arrives after the new TTL has elapsed."""
+    try:
+        os.write(fd, b"renew %dms\n" % ms)
+    except OSError as e:
+        if e.errno != errno.ESTALE:
+            raise
+
+
+def shorten(path):
+    """Like expire_soon(), for a lock directory."""
+    try:
+        os.setxattr(path, "user.holdfast.ttl_ms", b"300")
+    except OSError as e:
+        if e.errno != errno.ESTALE:
+            raise
+
+
+def expiry(path):
+    """Return the earliest and the latest time.monotonic() at which the lease can expire."""
+    before = time.monotonic()
+    remaining = int(os.getxattr(path, "user.holdfast.remaining_ms")) / 1000
+    return before + remaining, time.monotonic() + remaining
+
+
+def check_renews(path, ttl_s, renew):
+    """Check that renew() restarts the TTL of the lease."""
+    time.sleep(0.2)  # Makes the new expiry differ from the old one.
+    before = time.monotonic()
+    renew()
+    after = time.monotonic()
+    earliest, latest = expiry(path)
+    assert latest > before + ttl_s - 0.1 and earliest < after + ttl_s + 0.1, (earliest - after, latest - before)
+
+
+def wait_renewed(path, token, past_ttl=False):
+    """Wait until the mount has renewed a lease with a TTL of RENEWED_TTL_S.  `past_ttl`: for a whole TTL."""
+    began = time.monotonic()
+
+    def is_renewed():
+        time.sleep(0.05)
+        report = show(path)
+        assert report["token"] == token and int(report["ttl_ms"]) == RENEWED_TTL_S * 1000, report
+        if past_ttl and time.monotonic() < began + RENEWED_TTL_S:
+            return False
+        return expiry(path)[0] > began + RENEWED_TTL_S + 0.1
+
+    wait_until(is_renewed)
+
+
+def check_kept(path, past_ttl=False):
+    """Check that the mount renews the lease.  Its TTL is then made long, so that only a release can end it."""
+    token = show(path)["token"]
+    say(path, "renew %dms %s" % (RENEWED_TTL_S * 1000, token))
+    wait_renewed(path, token, past_ttl)
+    say(path, "renew 10m " + token)
+
+
+def wait_expired(path, began, ttl_s):
+    """Wait until a lease has expired, and check that it lasted for its TTL from `began`."""
+    wait_until(lambda: not os.path.lexists(path))
+    lasted = time.monotonic() - began
+    assert lasted >= ttl_s, "the lease expired after %.3f s" % lasted
+
+
 def in_child(function, uid=None):
     """Run in a forked process; pass its exception on."""
     read, write = os.pipe()
@@ -258,7 +395,7 @@ class Helper:
         self.process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                         text=True, bufsize=1, start_new_session=session)
         if stranger:
-            self.process.wait(30)  # Till then the shell is our grandchild.
+            self.process.wait(60)  # Till then the shell is our grandchild.
             self.run("true")
 
     def run(self, command):
@@ -284,7 +421,7 @@ class Helper:
 
     def close(self):
         self.process.stdin.close()
-        self.process.wait(10)
+        self.process.wait(60)
         self.process.stdout.close()
 
     def __enter__(self):

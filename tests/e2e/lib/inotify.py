@@ -40,7 +40,7 @@ class Inotify:
             data = data[16 + size:]
         return True
 
-    def wait(self, mask, name=None, wd=None, seconds=15):
+    def wait(self, mask, name=None, wd=None, seconds=60):
         """The first event that fits, which is taken out; fails when none comes."""
         end = time.monotonic() + seconds
         while True:
