@@ -40,7 +40,7 @@ PROGRAMS = {
     "lockf_locker": ["tests/e2e/lockf_locker"],
 }
 REPORT = re.compile(r"AddressSanitizer|LeakSanitizer|runtime error:|ThreadSanitizer|Assertion .* failed")
-FAULT = re.compile(r'msg="the daemon has died.* signal=(?!KILL|unknown).*')  # Another one goes on, but it is one.
+FAULT = re.compile(r" pid=\d+ signal=(?!KILL|unknown)\S+ in_a_row=.*")  # Another one goes on, but it is one.
 
 
 class Skip(Exception):
