@@ -8,7 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import Skip, check, run_case  # noqa: E402
-from wire import STABLE_LEADER  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
 
 
 def have_ipv6():

@@ -17,6 +17,7 @@ import fields  # noqa: E402
 import wire  # noqa: E402
 from audit import NODES, Audit, told_once  # noqa: E402
 from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
 from gateway import LONG_TIMEOUT, PATIENT, Gateway, problem  # noqa: E402
 
 from cryptography.hazmat.primitives import hashes  # noqa: E402
@@ -279,7 +280,7 @@ def main(t):
     node_policy, http_policy = (os.path.join(t.directory, n) for n in ("nodes.json", "http.json"))
     write(node_policy, NODE_POLICY)
     write(http_policy, HTTP_POLICY)
-    c = t.cluster(3, tls=True, options=wire.STABLE_LEADER)
+    c = t.cluster(3, tls=True, options=STABLE_LEADER)
     for node in c.nodes.values():
         node.options = ("--audit", audit.path(node.id), "--policy", node_policy)
         node.start(options=node.options)

@@ -10,8 +10,8 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import prometheus  # noqa: E402
 import telemetry  # noqa: E402
-import wire  # noqa: E402
 from cluster import Cluster, Process, check, equal, is_mounted, run_case, unmount, wait_for  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
 
 HOST = "127.0.0.1"
 LIFE_S = 10  # ENDPOINT_LIFE_MS
@@ -170,7 +170,7 @@ def local(t):
 
 
 def main(t):
-    c = Cluster(t, 3, options=wire.STABLE_LEADER)
+    c = Cluster(t, 3, options=STABLE_LEADER)
     ports = {number: t.free_port(HOST) for number in c.nodes}
     mount_port = t.free_port(HOST)
     for number, node in c.nodes.items():

@@ -9,6 +9,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
 import seed  # noqa: E402
 import wire  # noqa: E402
 from wire import field, varint  # noqa: E402
@@ -124,7 +125,7 @@ def bad_commands(c):
 
 def main(t):
     rng = seed.rng("garbage")
-    c = t.cluster(3, options=wire.STABLE_LEADER).start()
+    c = t.cluster(3, options=STABLE_LEADER).start()
     with c.wait_leader().connect(60) as w:
         w.open_session()
         token = w.acquire(b"kept", b"me")["token"]

@@ -13,10 +13,9 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import inotify  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
 
 HANDOFFS = 1000
-# The counters are those of one leader, so a stall of the machine must not cause an election.
-STABLE_LEADER = ("--election-timeout-ms", "3000")
 EX, UN = fcntl.LOCK_EX, fcntl.LOCK_UN
 
 

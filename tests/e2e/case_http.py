@@ -15,7 +15,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 import other_debian  # noqa: E402
 from cluster import boot_ns, check, equal, run_case, wait_for  # noqa: E402
 from gateway import PATIENT, SHORT_TTL, Events, Gateway, problem, read_answer, request  # noqa: E402
-from wire import STABLE_LEADER  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
 
 ACQUIRE = {"lock_id": "t/x", "owner_id": "me", "ttl": 30}
 

@@ -10,7 +10,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import PATIENT, Gateway, problem, read_answer, request  # noqa: E402
-from wire import STABLE_LEADER  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
 
 SECONDS = 60  # Patience; nothing here is measured.
 

@@ -17,7 +17,7 @@ import other_debian  # noqa: E402
 import seed  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import PATIENT, Events, Gateway, problem, read_answer, request  # noqa: E402
-from wire import STABLE_LEADER  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
 
 N_LONG_POLLS = 1000
 

@@ -14,14 +14,13 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import prometheus  # noqa: E402
 from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
 
 LOCKS = 10000
 THREADS = 8
 SESSION_TTL_S = 12
 PERIOD_S = SESSION_TTL_S / 3
 PERIODS = 4  # The locks outlive the session's TTL.
-# The counters are those of one leader, so a stall of the machine must not cause an election.
-STABLE_LEADER = ("--election-timeout-ms", "3000")
 
 
 def metrics(mount):

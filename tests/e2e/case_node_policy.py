@@ -15,6 +15,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import wire  # noqa: E402
 from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
 from fields import logged  # noqa: E402
 from gateway import PATIENT, Gateway, problem  # noqa: E402
 
@@ -368,7 +369,7 @@ def start(t, c, file):
 def main(t):
     file = os.path.join(t.directory, "policy.json")
     write(file, json.dumps(policy()))
-    c = t.cluster(3, tls=True, options=("--policy", file, *wire.STABLE_LEADER)).start()
+    c = t.cluster(3, tls=True, options=("--policy", file, *STABLE_LEADER)).start()
     a, b = (c.mount(name) for name in "ab")
     mounts(a, b)
     command_line(c, a)

@@ -14,6 +14,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 import seed  # noqa: E402
 import wire  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
 from fields import logged  # noqa: E402
 
 
@@ -183,7 +184,7 @@ def renewal(t, c, mount):
 
 
 def main(t):
-    c = t.cluster(3, tls=True, options=wire.STABLE_LEADER).start()
+    c = t.cluster(3, tls=True, options=STABLE_LEADER).start()
     a, b = c.mount("a"), c.mount("b")
     equal(os.stat(c.certificates + "/ca.key").st_mode & 0o777, 0o600, "mode of ca.key")
     equal(os.stat(c.tls("node/1") + "/tls.key").st_mode & 0o777, 0o600, "mode of tls.key")

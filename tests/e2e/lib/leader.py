@@ -4,7 +4,7 @@ from cluster import wait_for
 
 # Node options for tests that need the leader to stay.  A busy machine can exceed the default election timeout
 # (250 ms).  The first election takes one or two timeouts, which limits the value.
-STABLE_LEADER = ("--election-timeout-ms", "3000")
+STABLE_LEADER = ("--election-timeout-ms", "3000", "--heartbeat-ms", "50")
 TIMEOUT_S = 60
 TTL_MS = 600000
 

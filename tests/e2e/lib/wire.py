@@ -15,8 +15,6 @@ FAILURE = {0: "UNKNOWN", 1: "NOT_LEADER", 2: "BUSY", 3: "BAD_REQUEST", 4: "NO_QU
            5: "VERSION", 6: "NOT_FOUND", 7: "SHUTTING_DOWN", 8: "REFUSED", 9: "DENIED"}
 ROLE = {0: "standby", 1: "voter", 2: "spare"}
 UINT64_MAX = 2**64 - 1
-# Node options for tests that need the leader to stay.  On a busy machine the default timeout causes elections.
-STABLE_LEADER = ("--election-timeout-ms", "3000", "--heartbeat-ms", "50")
 
 STATUS_FIELDS = {1: "node_id", 2: "state", 3: "term", 4: "leader_id", 5: "commit_index",
                  6: "applied_index", 7: "last_index", 8: "first_index", 9: "digest_lo",
