@@ -14,5 +14,5 @@ shared_library(
 )
 # Nothing of it is compiled: once is enough.
 if get_option('b_sanitize') == 'none'
-  test('linear', find_program('test_linear.py'), suite: 'unit', timeout: 300)
+  test('linear', find_program('test_linear.py'), suite: 'unit', priority: 10, timeout: 300)
 endif

@@ -199,6 +199,7 @@ int main(int argc, char **argv)
                 argv[0]);
         return 2;
     }
+    printf("seed range: %" PRIu64 "-%" PRIu64 "\n", o.seed_first, o.seed_last);
     for (uint64_t seed = o.seed_first; seed <= o.seed_last && failed == 0; seed++) {
         if (run_seed(&o, seed))
             passed++;

@@ -17,4 +17,11 @@ model_exe = executable(
   include_directories: root_inc,
   dependencies: [base_dep, lock_dep],
 )
-test('model', model_exe, args: ['--seeds', '1-500', '--commands', '4000'], suite: 'model', timeout: 300)
+test(
+  'model',
+  model_exe,
+  args: ['--seeds', '1-500', '--commands', '4000'],
+  suite: 'model',
+  priority: 15,
+  timeout: 300,
+)

@@ -334,6 +334,8 @@ int main(int argc, char **argv)
     if (!arguments_parse(&a, argc, argv))
         return usage();
     log_set_level(LOG_LEVEL_ERROR); /* Of the product's own code: it speaks of what we do to it. */
+    if (a.first != a.last)
+        printf("seed range: %llu-%llu\n", (unsigned long long)a.first, (unsigned long long)a.last);
     struct world *w = xcalloc(1, sizeof *w);
     for (uint64_t seed = a.first; seed <= a.last && !failed; seed++) {
         if (a.budget_s != 0 && real_s() - begin_s >= a.budget_s)

@@ -62,19 +62,24 @@ sim_exe = executable(
     zlib_dep,
   ],
 )
+
+# The seed ranges are fixed, so every machine runs the same simulations.  Together the tests of this
+# file take about 45 seconds of CPU time.  `tests/sim/run --hours` explores new seeds.
 test(
   'sim',
   sim_exe,
-  args: ['--seeds', '1-100000', '--budget', '20'],
+  args: ['--seeds', '1-100'],
   suite: 'sim',
+  priority: 20,
   timeout: 180,
 )
 
 test(
   'sim-members',
   sim_exe,
-  args: ['--seeds', '1-100000', '--members', '--budget', '10'],
+  args: ['--seeds', '1-40', '--members'],
   suite: 'sim',
+  priority: 15,
   timeout: 180,
 )
 
@@ -82,8 +87,9 @@ test(
 test(
   'sim-mounts',
   sim_exe,
-  args: ['--seeds', '1-100000', '--mounts', '--budget', '10'],
+  args: ['--seeds', '1-25', '--mounts'],
   suite: 'sim',
+  priority: 15,
   timeout: 180,
 )
 test(
@@ -94,7 +100,14 @@ test(
   timeout: 180,
 )
 
-test('sim-replays', find_program('check_replay.sh'), args: [sim_exe], suite: 'sim', timeout: 180)
+test(
+  'sim-replays',
+  find_program('check_replay.sh'),
+  args: [sim_exe],
+  suite: 'sim',
+  priority: 10,
+  timeout: 180,
+)
 
 # Alarm tests: with a rule broken the simulation has to fail, within so many seeds.
 foreach rule : ['vote-first', 'read-round', 'own-stamp', 'level-of-all', 'listen-first', 'few-stall']
