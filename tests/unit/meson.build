@@ -1,5 +1,17 @@
 # One block per test.
 
+idle_threads = static_library('idle-threads', 'idle_threads.c', dependencies: [base_dep])
+
+# Tests with this dependency run in virtual time (see virtual_time.c).
+virtual_time_dep = declare_dependency(
+  link_whole: static_library('virtual-time', 'virtual_time.c', dependencies: [base_dep]),
+  link_with: idle_threads,
+  link_args: '-Wl,--wrap=random_system',
+)
+
+# Long tests start first, so that the run does not end with one of them running alone.
+long_tests = ['client', 'client_load', 'client_session', 'listener', 'node', 'store_crash', 'store_damage']
+
 test(
   'bench_histogram',
   executable(
@@ -101,9 +113,10 @@ foreach name : [
     executable(
       'test_' + name,
       ['test_@0@.c'.format(name), client_test_support],
-      dependencies: [client_dep, cmocka_dep],
+      dependencies: [client_dep, cmocka_dep, virtual_time_dep],
     ),
     suite: 'unit',
+    priority: name in long_tests ? 10 : 0,
     timeout: 120,
   )
 endforeach
@@ -200,10 +213,11 @@ foreach name : [
       'test_' + name,
       'test_@0@.c'.format(name),
       c_args: '-DIMAGES="@0@"'.format(meson.current_source_dir()),
-      link_with: store_test_support,
+      link_with: [store_test_support, idle_threads],
       dependencies: [store_dep, cmocka_dep],
     ),
     suite: 'unit',
+    priority: name in long_tests ? 10 : 0,
     timeout: 120,
   )
 endforeach
@@ -243,9 +257,10 @@ foreach name : [
       'test_' + name,
       'test_@0@.c'.format(name),
       link_with: node_test_support,
-      dependencies: [node_dep, cmocka_dep],
+      dependencies: [node_dep, cmocka_dep, virtual_time_dep],
     ),
     suite: 'unit',
+    priority: name in long_tests ? 10 : 0,
     timeout: 300,
   )
 endforeach
@@ -411,7 +426,7 @@ foreach name : [
       'test_' + name,
       'test_@0@.c'.format(name),
       link_with: auth_test_support,
-      dependencies: [auth_fetch_dep, cmocka_dep],
+      dependencies: [auth_fetch_dep, cmocka_dep, name == 'jwks_source' ? virtual_time_dep : []],
     ),
     suite: 'unit',
     env: {'MAKE_TOKENS': meson.current_source_dir() / 'make_tokens.py'},
@@ -517,7 +532,12 @@ test(
 )
 test(
   'audit',
-  executable('test_audit', 'test_audit.c', dependencies: [telemetry_audit_dep, cmocka_dep]),
+  executable(
+    'test_audit',
+    'test_audit.c',
+    dependencies: [telemetry_audit_dep, cmocka_dep],
+    link_args: '-Wl,--wrap=pthread_cond_timedwait',
+  ),
   suite: 'unit',
 )
 test(

@@ -6,6 +6,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <setjmp.h>
 #include <signal.h>
@@ -98,6 +99,8 @@ void raw_connect(struct raw *r, uint16_t port)
     struct sockaddr_in in = {
         .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     raw_open(r, (const struct sockaddr *)&in, sizeof in);
+    /* Nagle's algorithm would hold data back for a real time, while virtual time advances. */
+    assert_int_equal(setsockopt(r->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)), 0);
 }
 
 void raw_connect_unix(struct raw *r, const char *path)

@@ -14,6 +14,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <pthread.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -38,6 +39,24 @@ static int teardown(void **state)
     (void)unlink(file);
     (void)unlink(old);
     return rmdir(directory);
+}
+
+int __real_pthread_cond_timedwait(pthread_cond_t *cond,
+                                  pthread_mutex_t *mutex,
+                                  const struct timespec *end);
+int __wrap_pthread_cond_timedwait(pthread_cond_t *cond,
+                                  pthread_mutex_t *mutex,
+                                  const struct timespec *end);
+
+/* audit_close() abandons the writer thread after two seconds, which a slow machine can exceed.  The
+ * tests read the file after closing it, so the main thread waits without a timeout. */
+int __wrap_pthread_cond_timedwait(pthread_cond_t *cond,
+                                  pthread_mutex_t *mutex,
+                                  const struct timespec *end)
+{
+    if (gettid() == getpid())
+        return pthread_cond_wait(cond, mutex);
+    return __real_pthread_cond_timedwait(cond, mutex, end);
 }
 
 static struct audit *open_it(struct audit_position *ret_last)
@@ -206,7 +225,7 @@ static void test_bounds(void **state)
     while (seen + told < n) {
         char text[4096];
         struct pollfd p = {fd, POLLIN, 0};
-        assert_int_equal(poll(&p, 1, 20000), 1);
+        assert_int_equal(poll(&p, 1, 60000), 1);
         ssize_t r = read(fd, text, sizeof text);
         assert_true(r > 0);
         buf_add(&all, text, (size_t)r);

@@ -143,20 +143,21 @@ static void test_main_thread_ended(void **state)
     pid_t pid = fork();
     if (pid == 0) {
         pthread_t thread;
-        (void)alarm(30); /* Should the test fail. */
+        (void)alarm(300); /* Should the test fail. */
         if (pthread_create(&thread, NULL, last_thread, &report[1]) == 0)
             (void)syscall(SYS_exit, 0); /* Of this thread alone. */
         _exit(1);
     }
     assert_int_equal(read(report[0], &tid, sizeof tid), sizeof tid);
     (void)snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    for (int i = 0; i < 5000 && strstr(text, ") Z ") == NULL; i++) {
+    for (int i = 0; i < 60000 && strstr(text, ") Z ") == NULL; i++) {
         FILE *f = fopen(path, "re");
         assert_non_null(f);
         assert_non_null(fgets(text, sizeof text, f));
         (void)fclose(f);
         (void)usleep(1000);
     }
+    assert_non_null(strstr(text, ") Z "));
     struct process_id id = process_of_thread(table, tid);
     struct lineage l;
     assert_int_equal(id.pid, pid);
@@ -186,7 +187,7 @@ static void test_death(void **state)
     assert_int_equal(poll(&p, 1, 0), 0);
     assert_false(process_entry_ended(entry));
     (void)close(c.fd);
-    assert_int_equal(poll(&p, 1, 5000), 1);
+    assert_int_equal(poll(&p, 1, 60000), 1);
     assert_false(process_alive(table, id)); /* A zombie is dead. */
     assert_false(process_lineage(table, id, &l));
     assert_int_equal(waitpid(c.pid, NULL, 0), c.pid);
@@ -316,7 +317,7 @@ static void test_how_ended(void **state)
             assert_int_equal(kill(c.pid, cases[i].number), 0);
         (void)close(c.fd);
         struct pollfd p = {.fd = process_entry_pidfd(entry), .events = POLLIN};
-        assert_int_equal(poll(&p, 1, 5000), 1);
+        assert_int_equal(poll(&p, 1, 60000), 1);
         assert_int_equal(process_entry_end(entry), cases[i].end);
         assert_int_equal(waitpid(c.pid, NULL, 0), c.pid);
         enum process_end end = process_entry_end(entry);

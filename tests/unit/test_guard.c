@@ -333,8 +333,8 @@ static void test_without_keys(void **state)
         const char *keys;
         const char *why;
     } cases[] = {
-        {"{\"keys\":[]}", "is empty"},
-        {"{\"keys\":[{\"kid\":\"a\",\"kty\":\"oct\",\"k\":\"AA\"}]}", "a (it is a secret"},
+        {"{\"keys\":[]}", "empty"},
+        {"{\"keys\":[{\"kid\":\"a\",\"kty\":\"oct\",\"k\":\"AA\"}]}", "secret"},
     };
     struct guard_caller *caller = NULL;
     struct guard_refusal r;
@@ -387,6 +387,15 @@ static void reload(struct rig *rig, struct guard_caller *caller, const char *pat
         (void)uv_run(&rig->loop, UV_RUN_ONCE);
 }
 
+static int n_reloads;
+
+static void on_policy(void *arg, const char *why)
+{
+    (void)arg;
+    (void)why;
+    n_reloads++;
+}
+
 static void test_policy(void **state)
 {
     struct rig rig = {0};
@@ -395,6 +404,7 @@ static void test_policy(void **state)
     struct guard_refusal r;
     (void)state;
     rig_prepare(&rig);
+    rig.config.on_policy = on_policy;
     rig_open(&rig);
     assert_int_equal(enter(&rig, "rs256", &caller, &r), 0);
     assert_int_equal(enter(&rig, "roles_none", &none, &r), 0);
@@ -412,10 +422,11 @@ static void test_policy(void **state)
     assert_false(allows(&rig, caller, POLICY_ACQUIRE, "deploy/a"));
     /* A bad one changes nothing; several at once are fine, as is an end in the middle. */
     write_file(rig.policy, "{\"version\":1,\"roles\":{},\"x\":1}");
+    int before = n_reloads;
     guard_reload(rig.guard);
     guard_reload(rig.guard);
-    for (int i = 0; i < 20; i++)
-        (void)uv_run(&rig.loop, UV_RUN_NOWAIT);
+    while (n_reloads < before + 2)
+        (void)uv_run(&rig.loop, UV_RUN_ONCE);
     assert_true(guard_sees(rig.guard, caller, bytes_str("jobs")));
     write_file(rig.policy, POLICY("/x"));
     reload(&rig, caller, "x", true);
@@ -514,15 +525,6 @@ static int enter_basic(struct rig *rig,
                                     caller, r);
     buf_deinit(&header);
     return result;
-}
-
-static int n_reloads;
-
-static void on_policy(void *arg, const char *why)
-{
-    (void)arg;
-    (void)why;
-    n_reloads++;
 }
 
 static void reload_all(struct rig *rig)

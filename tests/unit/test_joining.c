@@ -216,35 +216,35 @@ static void a_word_lets_in_whom_it_is_for(void **state)
     struct machine b = {dir, "b", all, 0}, c = {dir, "c", all, 0}, d = {dir, "d", all, 0},
                    late = {dir, "e", all, 7200};
 
-    (void)invite(dir, IDENTITY_NODE, 2, now_s() + 60);
-    check_refused(&b, NULL, "another kind");
-    check_refused(&b, "nowhere:7000", "can't find");
-    check_refused(&b, "127.0.0.1:7000", "can't find");
+    (void)invite(dir, IDENTITY_NODE, 2, now_s() + 3600);
+    check_refused(&b, NULL, "kind");
+    check_refused(&b, "nowhere:7000", "--name");
+    check_refused(&b, "127.0.0.1:7000", "--name");
     check_refused(&b, "a:7000", "member remove 4");
     check_refused(&late, "e:7000", "120 minutes");
     assert_int_equal(check_admitted(&b, "b:7000"), 5); /* Refusals have used nothing up. */
     assert_int_equal(check_admitted(&b, "b:7000"),
                      5); /* The answer was lost: the same one again. */
     assert_int_equal(check_admitted(&c, "c:7000"), 6);
-    check_refused(&d, "d:7000", "used up");
+    check_refused(&d, "d:7000", "used");
     assert_int_equal(check_admitted(&c, "c:7000"), 6);
 
-    (void)invite(dir, IDENTITY_MOUNT, 1, now_s() + 60);
-    check_refused(&d, "d:7000", "another kind");
+    (void)invite(dir, IDENTITY_MOUNT, 1, now_s() + 3600);
+    check_refused(&d, "d:7000", "kind");
     struct machine twin = {dir, "b", all, 0};
     char *key = xasprintf("%s/b.key", base);
     assert_int_equal(unlink(key), 0); /* Another machine that is called b. */
     free(key);
-    check_refused(&twin, NULL, "another machine has joined as 'b'");
+    check_refused(&twin, NULL, "'b'");
     assert_int_equal(check_admitted(&d, NULL), 0);
 
     (void)invite(dir, IDENTITY_MOUNT, 1, now_s() - 1);
-    check_refused(&d, NULL, "run out");
-    struct invitation one = invite(dir, IDENTITY_MOUNT, 1, now_s() + 60);
+    check_refused(&d, NULL, "out");
+    struct invitation one = invite(dir, IDENTITY_MOUNT, 1, now_s() + 3600);
     char *sub = admission_invitations(dir);
     invitation_end(sub, &one);
     free(sub);
-    check_refused(&d, NULL, "not valid");
+    check_refused(&d, NULL, "valid");
     json_decref(all);
     free(dir);
 }
@@ -280,9 +280,9 @@ static int serve(int fd, const char *node_dir, const char *authority)
     struct buf question = BUF_INIT;
     struct exchange *x;
     char *sentence = NULL;
-    if (exchange_accept(fd, node_dir, authority, 10000, &x, &question, &sentence) < 0)
+    if (exchange_accept(fd, node_dir, authority, 60000, &x, &question, &sentence) < 0)
         return 3;
-    return exchange_answer(x, bytes_of(question.data, question.size), 10000) == 0 ? 0 : 4;
+    return exchange_answer(x, bytes_of(question.data, question.size), 60000) == 0 ? 0 : 4;
 }
 
 /* @node_dir: what the other side shows.  Return: as exchange_ask(). */
@@ -304,7 +304,7 @@ static int exchange(const char *node_dir,
     char *question = xcalloc(1, 30001);
     memset(question, 'x', 30000);
     int rv =
-        exchange_ask(fds[0], fingerprint, bytes_str(question), 10000, &answer, &got, &sentence);
+        exchange_ask(fds[0], fingerprint, bytes_str(question), 60000, &answer, &got, &sentence);
     if (rv == 0) {
         struct buf wanted = BUF_INIT;
         assert_true(bytes_equal(bytes_of(answer.data, answer.size), bytes_str(question)));

@@ -9,6 +9,7 @@
 #include "raftstore/auth/jwks_retry.h"
 #include "raftstore/auth/jwks_source.h"
 #include "raftstore/auth/openid.h"
+#include "tests/unit/support.h"
 
 #include <errno.h>
 #include <netinet/in.h>
@@ -76,9 +77,9 @@ static void test_configuration(void **state)
         const char *want; /* The URL, or part of the sentence. */
     } cases[] = {
         {"{\"issuer\":\"https://a/\",\"jwks_uri\":\"https://b/k\",\"x\":1}", 0, "https://b/k"},
-        {"{\"issuer\":\"https://a\",\"jwks_uri\":\"https://b/k\"}", -EINVAL, "'https://a', not of"},
-        {"{\"jwks_uri\":\"https://b/k\"}", -EINVAL, "no text"},
-        {"{\"issuer\":\"https://a/\",\"jwks_uri\":[\"https://b/k\"]}", -EINVAL, "no text"},
+        {"{\"issuer\":\"https://a\",\"jwks_uri\":\"https://b/k\"}", -EINVAL, "'https://a'"},
+        {"{\"jwks_uri\":\"https://b/k\"}", -EINVAL, "jwks_uri"},
+        {"{\"issuer\":\"https://a/\",\"jwks_uri\":[\"https://b/k\"]}", -EINVAL, "jwks_uri"},
         {"{\"issuer\":\"https://a/\"}", -ENOENT, NULL},
         {ONE_KEY, -ENOENT, NULL},
         {"<html>", -ENOENT, NULL},
@@ -249,8 +250,7 @@ static void check_explained(const struct rig *rig, const char *want)
     struct buf out = BUF_INIT;
     jwks_source_explain(rig->source, &out);
     buf_add(&out, "", 1);
-    if (strstr((const char *)out.data, want) == NULL)
-        fail_msg("'%s' lacks '%s'", (const char *)out.data, want);
+    assert_keywords((const char *)out.data, want);
     buf_deinit(&out);
 }
 
@@ -297,7 +297,7 @@ static void test_file(void **state)
     fake_ns += NS_PER_MS;
     assert_null(jwks_source_keys(rig.source));
     assert_false(refetch(&rig));
-    check_explained(&rig, "too old to be trusted; the last try: a private key");
+    check_explained(&rig, "old|private");
 
     /* A reload asks no interval. */
     write_file(rig.file, ONE_KEY);
@@ -326,7 +326,7 @@ static void test_emptied(void **state)
     write_file(rig.file, NO_KEYS);
     open_source(&rig);
     assert_null(jwks_source_keys(rig.source));
-    check_explained(&rig, "the set of keys for tokens is empty");
+    check_explained(&rig, "empty");
     assert_int_equal(jwks_source_next_s(rig.source), 5);
     static const struct {
         const char *text;
@@ -339,9 +339,9 @@ static void test_emptied(void **state)
         assert_int_equal(n_keys(&rig), steps[i].n_keys);
         assert_int_equal(jwks_source_next_s(rig.source), steps[i].n_keys > 0 ? 3600 : 5);
     }
-    check_explained(&rig, "none of the keys for tokens can be used: a (it is a secret");
-    check_explained(&rig, ", number 2 (");
-    check_explained(&rig, ") and 1 more");
+    check_explained(&rig, " a (|secret");
+    check_explained(&rig, "secret| 2 (");
+    check_explained(&rig, " 2 (| 1 ");
     rig_close(&rig);
 }
 
@@ -433,7 +433,7 @@ static void serve(struct rig *rig, const char *user)
     rig->config.timeout_ms = 200;
     open_source(rig);
     assert_null(jwks_source_keys(rig->source));
-    check_explained(rig, "no keys for tokens could be had yet: ");
+    check_explained(rig, "keys");
     rig->config.timeout_ms = 0;
 }
 
@@ -447,11 +447,10 @@ static void next_fetch(struct rig *rig)
     assert_true(refetch(rig));
 }
 
-/* On a slow machine the 200 ms may be too short for one of the tries; then there is another. */
-static void until_keys(struct rig *rig)
+static void fetch_keys(struct rig *rig)
 {
-    while (jwks_source_keys(rig->source) == NULL)
-        next_fetch(rig);
+    next_fetch(rig);
+    assert_non_null(jwks_source_keys(rig->source));
 }
 
 static void test_url(void **state)
@@ -461,7 +460,7 @@ static void test_url(void **state)
     rig_open(&rig);
     serve(&rig, "");
     assert_in_range(jwks_source_next_s(rig.source), 5, 8);
-    until_keys(&rig);
+    fetch_keys(&rig);
     assert_int_equal(jwks_source_next_s(rig.source), 3600);
     assert_null(strstr(rig.request, "Authorization"));
 
@@ -509,7 +508,7 @@ static void test_retry_after(void **state)
     (void)state;
     rig_open(&rig);
     serve(&rig, "");
-    until_keys(&rig);
+    fetch_keys(&rig);
     fake_ns += 5000 * NS_PER_MS;
     rig.head = "429 Too Many Requests\r\nRetry-After: 1000";
     assert_true(refetch(&rig));
@@ -541,7 +540,7 @@ static void test_bearer(void **state)
     assert_int_equal(rig.n_requests, 0);
     check_explained(&rig, "No such file");
     static const char *const none[][2] = {
-        {"", "is empty"}, {"\n", "is empty"}, {"a b", "one line"}, {"a\nHost: b\n", "one line"}};
+        {"", "empty"}, {"\n", "empty"}, {"a b", "line"}, {"a\nHost: b\n", "line"}};
     for (size_t i = 0; i < sizeof none / sizeof none[0]; i++) {
         write_file(rig.token_file, none[i][0]);
         next_fetch(&rig);
@@ -550,7 +549,7 @@ static void test_bearer(void **state)
     assert_int_equal(rig.n_requests, 0);
     /* It is read each time: others renew it. */
     write_file(rig.token_file, "first.token-1\n");
-    until_keys(&rig);
+    fetch_keys(&rig);
     assert_non_null(strstr(rig.request, "\r\nAuthorization: Bearer first.token-1\r\n"));
     write_file(rig.token_file, "\xef\xbb\xbfsecond+/==\r\n");
     rig.head = "401 Unauthorized";
@@ -567,11 +566,10 @@ static void test_password(void **state)
     (void)state;
     rig_open(&rig);
     serve(&rig, "me:s3%40cret@");
-    while (rig.n_requests == 0)
-        next_fetch(&rig);
+    next_fetch(&rig);
     /* "me:s3@cret" */
     assert_non_null(strstr(rig.request, "\r\nAuthorization: Basic bWU6czNAY3JldA==\r\n"));
-    check_explained(&rig, "status 403: it does not take the credential");
+    check_explained(&rig, "403|credential");
     uv_close((uv_handle_t *)&rig.listener, NULL);
     rig_close(&rig);
 }

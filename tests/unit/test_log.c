@@ -15,6 +15,7 @@
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
+#include "tests/unit/support.h"
 
 struct reader {
     int fd;     /* Where the log can be read. */
@@ -49,6 +50,15 @@ static char *read_log(const struct reader *r)
     return (char *)text.data;
 }
 
+/* Return the sum of the n= fields, which count the dropped lines. */
+static unsigned long reported_drops(const char *log)
+{
+    unsigned long sum = 0;
+    for (const char *at = log; (at = strstr(at, " n=")) != NULL; at++)
+        sum += strtoul(at + strlen(" n="), NULL, 10);
+    return sum;
+}
+
 /* Log until lines are dropped, read all, and log once more. */
 static void unread(int fd, int reader)
 {
@@ -56,14 +66,16 @@ static void unread(int fd, int reader)
     uint64_t before = log_dropped();
     unsigned n = 0;
     while (log_dropped() < before + 3 && n < 1000000)
-        LOG_WARN("unread", "n=%u", n++);
+        LOG_WARN("unread", "i=%u", n++);
     char *first = read_log(&r);
     LOG_WARN("read again", "%s", "");
     char *second = read_log(&r);
     end(&r);
     assert_in_range(n, 100, 999999);
-    assert_non_null(strstr(first, "msg=\"unread\" n=0"));
-    assert_non_null(strstr(second, "they were not read\" n=3"));
+    assert_non_null(strstr(first, "msg=\"unread\" i=0"));
+    /* A terminal frees buffer space asynchronously, so the first drops may be reported earlier. */
+    assert_true(reported_drops(second) > 0);
+    assert_int_equal(reported_drops(first) + reported_drops(second), 3);
     assert_non_null(strstr(second, "msg=\"read again\""));
     free(first);
     free(second);
@@ -90,7 +102,7 @@ static void a_terminal_that_is_not_read(void **state)
     (void)state;
     int reader = posix_openpt(O_RDWR | O_NOCTTY);
     if (reader < 0 || grantpt(reader) < 0 || unlockpt(reader) < 0)
-        skip();
+        SKIP("cannot open a pseudo-terminal");
     int fd = open(ptsname(reader), O_RDWR | O_NOCTTY);
     assert_true(fd >= 0);
     unread(fd, reader);

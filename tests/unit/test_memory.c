@@ -15,6 +15,8 @@
 
 #include <cmocka.h>
 
+#include "tests/unit/support.h"
+
 #define MIB (1024 * 1024)
 
 /* Without malloc(), whose blocks would stand behind what is to go. */
@@ -54,7 +56,7 @@ static void a_peak_is_given_back(void **state)
     int status;
     (void)state;
     if (SANITIZED_ADDRESS || SANITIZED_THREAD) /* They bring an allocator. */
-        skip();
+        SKIP("the sanitizer replaces the allocator");
     pid_t pid = fork(); /* What glibc has learned meanwhile is its own. */
     assert_true(pid >= 0);
     if (pid == 0) {

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "store_harness.h"
+#include "tests/unit/idle_threads.h"
 
 static struct rig rig;
 static struct model model;
@@ -272,6 +273,7 @@ static void test_by_the_loop(void **state)
     rig.by_loop = true;
     open_fresh(RIG_FILE_BYTES);
     for (unsigned i = 0; i < 300; i++) {
+        threads_wait_idle(); /* The loop writes only while the writer thread is idle. */
         run(&(struct op){.n_entries = 1, .entry_bytes = 100});
         n_at_once += rig.persisted == rig.ticket;
         assert_true(rig_wait(&rig));

@@ -79,12 +79,20 @@ static void child(uint64_t seed)
     }
 }
 
+/* Return true if the child has opened the store and some batch has been acknowledged.  Without the
+ * second condition, every crash on a slow machine could precede the first batch. */
+static bool child_is_writing(void)
+{
+    return __atomic_load_n(&shared->ready, __ATOMIC_SEQ_CST) &&
+           __atomic_load_n(&shared->n_batches, __ATOMIC_SEQ_CST) > 0;
+}
+
 /* In the child: after a while, the power goes. */
 static void *cut(void *arg)
 {
     struct random rng = {*(uint64_t *)arg};
     if (random_below(&rng, 3) != 0) /* Else while the store is being opened. */
-        while (!__atomic_load_n(&shared->ready, __ATOMIC_SEQ_CST))
+        while (!child_is_writing())
             (void)usleep(500);
     (void)usleep((useconds_t)random_below(&rng, 60000));
     pthread_mutex_lock(&acknowledge);
@@ -167,7 +175,7 @@ static void test_kill(void **state)
             child(seed);
         /* Every third round kills while the store is being opened. */
         if (round % 3 != 0)
-            while (!*(volatile bool *)&shared->ready && waitpid(pid, NULL, WNOHANG) == 0)
+            while (!child_is_writing() && waitpid(pid, NULL, WNOHANG) == 0)
                 (void)usleep(500);
         (void)usleep((useconds_t)random_below(&rng, 60000));
         assert_int_equal(kill(pid, SIGSTOP), 0);

@@ -13,6 +13,8 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+
+#include "tests/unit/idle_threads.h"
 #include <sqlite3.h>
 
 #include "store_harness.h"
@@ -60,7 +62,7 @@ static void fill_directory(bool clean_close)
         if (clean_close)
             rig_close(&rig);
         else
-            (void)usleep(300000); /* The second thread comes to rest. */
+            threads_wait_idle(); /* The second thread comes to rest. */
         _exit(0);
     }
     int status;

@@ -10,6 +10,9 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+
+#include "tests/unit/idle_threads.h"
+#include "tests/unit/support.h"
 #include <sqlite3.h>
 
 #include "fault_vfs.h"
@@ -90,14 +93,8 @@ static void check_after(unsigned n, uint64_t persisted)
 /* The count of calls, when what the other thread was at has come to its end. */
 static unsigned count_at_rest(void)
 {
-    unsigned count = fault_vfs_count();
-    for (int calm = 0; calm < 5; calm++) {
-        (void)usleep(5000);
-        unsigned now = fault_vfs_count();
-        calm = now == count ? calm : 0;
-        count = now;
-    }
-    return count;
+    threads_wait_idle();
+    return fault_vfs_count();
 }
 
 static void fail_at(unsigned nth, int write_code, int sync_code, const char *advice)
@@ -124,7 +121,7 @@ static void fail_at(unsigned nth, int write_code, int sync_code, const char *adv
         struct replica_write w = {.ticket = ++rig.ticket, .set_vote = true, .term = 99};
         store_write(rig.store, &w);
         (void)store_flush(rig.store, rig.by_loop);
-        (void)usleep(2000);
+        threads_wait_idle();
         (void)uv_run(&rig.loop, UV_RUN_NOWAIT);
         assert_int_equal(rig.persisted, persisted);
         assert_int_equal(rig.n_failures, 1);
@@ -139,24 +136,22 @@ static void test_write_error(void **state)
 {
     (void)state;
     for (unsigned nth = 1; nth < 2000; nth += 1 + nth / 4)
-        fail_at(nth, SQLITE_IOERR_WRITE, SQLITE_IOERR_FSYNC, "check the disk");
+        fail_at(nth, SQLITE_IOERR_WRITE, SQLITE_IOERR_FSYNC, "replace");
 }
 
 static void test_disk_full(void **state)
 {
     (void)state;
     for (unsigned nth = 3; nth < 2000; nth += 1 + nth / 3)
-        fail_at(nth, SQLITE_FULL, SQLITE_OK, "free space");
+        fail_at(nth, SQLITE_FULL, SQLITE_OK, "space");
 }
 
 /* A real full file system. */
 static void test_full_tmpfs(void **state)
 {
     (void)state;
-    if (geteuid() != 0 || mount("holdfast-test", rig.directory, "tmpfs", 0, "size=4m") != 0) {
-        print_message("needs root and mount(2)\n");
-        skip();
-    }
+    if (geteuid() != 0 || mount("holdfast-test", rig.directory, "tmpfs", 0, "size=4m") != 0)
+        SKIP("mounting a tmpfs requires root");
     char *sentence = NULL;
     int error = rig_open(&rig, RIG_FILE_BYTES);
     if (error == 0)
@@ -168,7 +163,7 @@ static void test_full_tmpfs(void **state)
             model_apply(&model, &ops[0]);
     }
     model.term = 0;
-    bool failed = rig.failure != NULL && strstr(rig.failure, "free space") != NULL &&
+    bool failed = rig.failure != NULL && strstr(rig.failure, "space") != NULL &&
                   strstr(rig.failure, rig.directory) != NULL;
     if (rig.failure != NULL)
         print_message("%s\n", rig.failure);

@@ -12,6 +12,7 @@
 #include "fault_vfs.h"
 #include "raftstore/store/store_internal.h"
 #include "store_harness.h"
+#include "tests/unit/idle_threads.h"
 
 static struct rig rig;
 static struct model model, crashed;
@@ -49,13 +50,11 @@ static void append(unsigned n)
     give((struct op){.set_vote = true, .term = 1, .n_entries = n, .entry_bytes = 100});
 }
 
-/* Does the store, left alone for a while, report all that was written? */
+/* Does the store, once its threads are idle, report all that was written? */
 static bool reports_all(void)
 {
-    for (unsigned turn = 0; turn < 300 && rig.persisted < rig.ticket; turn++) {
-        (void)uv_run(&rig.loop, UV_RUN_NOWAIT);
-        (void)usleep(1000);
-    }
+    threads_wait_idle();
+    (void)uv_run(&rig.loop, UV_RUN_NOWAIT);
     return rig.persisted == rig.ticket;
 }
 
@@ -75,7 +74,7 @@ static void install_behind_snapshot(uint64_t image_index)
     crashed = model; /* A crash from here until the image is in place leaves this. */
     give((struct op){.snapshot_index = image_index, .install = true});
     append(3);
-    (void)usleep(100000); /* So that the writer waits for the image. */
+    threads_wait_idle(); /* So that the writer waits for the image. */
     fault_vfs_pass();
     fault_vfs_await_held(); /* Now it is the image's turn. */
     bool early = reports_all();
@@ -135,6 +134,7 @@ static void test_hangs_once(void **state)
     assert_true(rig_wait(&rig));
     rig.by_loop = true;
     for (unsigned round = 0; round < 2; round++) {
+        threads_wait_idle(); /* The loop writes only while the writer thread is idle. */
         rig.store->n_quick = UINT32_MAX / 2; /* By all that is known, it is fast. */
         fault_vfs_hold(wal);
         assert_int_equal(pthread_create(&thread, NULL, hang, NULL), 0);
