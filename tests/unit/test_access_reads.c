@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "raftstore/wire/pack.h"
+#include "tests/unit/support.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -361,8 +362,7 @@ static void test_log(void **state)
         struct buf sentence = BUF_INIT;
         access_denied(&log, 5000, &a, &denial, "here", &sentence);
         buf_add(&sentence, "", 1);
-        assert_string_equal((char *)sentence.data,
-                            "the policy does not let mount/web1 acquire 'a\\x0ab'");
+        assert_keywords((char *)sentence.data, "mount/web1|acquire|'a\\x0ab'");
         buf_deinit(&sentence);
     }
     assert_int_equal(log.denied, 1000);

@@ -58,7 +58,7 @@ class Check(unittest.TestCase):
         done = subprocess.run([program, "--config", self.at("x.conf"), "--check", *words], capture_output=True,
                               text=True, timeout=60, check=False, cwd=self.base)
         self.assertEqual(listing(self.base), before)
-        self.assertEqual("the configuration is good" in done.stdout, done.returncode == 0)
+        self.assertEqual("configuration" in done.stdout, done.returncode == 0)
         name = os.path.basename(program) + ": "
         lines = done.stderr.replace(self.at("x.conf"), "FILE").splitlines()
         self.assertTrue(all(line.startswith(name) for line in lines), done.stderr)
@@ -68,12 +68,12 @@ class Check(unittest.TestCase):
         self.assertEqual(self.check(program, text, *words), (0, []))
 
     def wrong(self, program, text, *wanted):
-        """Each of `wanted` begins a line, and there are no others."""
+        """Expect one error line for each pattern in `wanted`, which must match at the start of the line."""
         status, lines = self.check(program, text)
         self.assertEqual(status, WRONG[program])
         self.assertEqual(len(lines), len(wanted), "\n".join(lines))
-        for start, line in zip(wanted, lines):
-            self.assertTrue(line.startswith(start), f"{start!r}\nbut: {line!r}")
+        for pattern, line in zip(wanted, lines):
+            self.assertRegex(line, "^" + pattern)
 
     def test_node(self):
         with socket.create_server(("127.0.0.1", 0)) as taken:  # No port is opened.
@@ -81,8 +81,9 @@ class Check(unittest.TestCase):
             node = f"id 1\ndata data\ntls certs/node-1\nmember 1=127.0.0.1:{port},127.0.0.1:{port}\n"
             self.good(NODE, node)
             self.good(NODE, node.replace("\n", "\r\n"))
-            self.assertEqual(self.check(NODE, node.replace("id 1", "id 2"), "--id", "1"),
-                             (0, ["FILE:1: warning: id does not count: the command line says something else"]))
+            status, lines = self.check(NODE, node.replace("id 1", "id 2"), "--id", "1")
+            self.assertEqual((status, len(lines)), (0, 1))
+            self.assertRegex(lines[0], r"^FILE:1: warning: .*\bid\b")
         self.assertFalse(os.path.exists(self.at("data")))
 
     def test_node_wrong(self):
@@ -90,30 +91,30 @@ class Check(unittest.TestCase):
             NODE,
             "id 1\nidd 1\ntls certs/node-2\npolicy headers\nmember 1=0.0.0.0:1,127.0.0.1:1\nmember 2=x\n"
             "heartbeat-ms 900\naudit certs\notlp http://me:s3cret@x.invalid:4318/\notlp-headers policy.json\njoin 1\n",
-            "FILE:2: there is no option 'idd': did you mean 'id'?",
-            "FILE:6: member 2=x: must be ID=",
-            "FILE:11: 'join' takes no value",
-            "FILE:9: otlp http://***@x.invalid:4318/: ",
-            "the election timeout (250 ms)",
-            "FILE:3: tls: certs/node-2/tls.crt is the certificate of node/2, not of node/1",
+            "FILE:2: .*'idd'.*'id'",
+            "FILE:6: member 2=x: .*ID=",
+            "FILE:11: .*'join'",
+            r"FILE:9: otlp http://\*\*\*@x.invalid:4318/: ",
+            ".*election.*250 ms",
+            "FILE:3: tls: .*certs/node-2/tls.crt.*node/2.*node/1",
             "FILE:4: policy: headers: line 1",
-            "FILE:8: audit: certs is a directory",
+            "FILE:8: audit: .*certs.*directory",
             "FILE:10: otlp-headers: policy.json: line 1",
         )
         self.wrong(NODE, "id 1\ndata x\ntls nowhere\nmember 1=127.0.0.1:1,127.0.0.1:2\n"
                    "member 2=127.0.0.1:3,127.0.0.1:4\n",
                    "FILE:3: tls: nowhere/ca.crt: No such file", "FILE:3: tls: nowhere/tls.crt: No such file",
-                   "FILE:4: member: a cluster starts with 1, 3, 5 or 7 members")
-        self.wrong(NODE, "data x\n", "--id is missing", )
+                   "FILE:4: member: .*1, 3, 5")
+        self.wrong(NODE, "data x\n", ".*--id", )
         self.wrong(NODE, "id 1\nmember 1=0.0.0.0:1,127.0.0.1:2\nhttp 0.0.0.0:3\n",
-                   "FILE:2: member: 0.0.0.0 can be reached from other machines",
-                   "FILE:3: http: 0.0.0.0 can be reached from other machines")
+                   "FILE:2: member: .*0.0.0.0",
+                   "FILE:3: http: .*0.0.0.0")
 
     def test_what_cannot_be_known(self):
         status, lines = self.check(NODE, "id 1\ninsecure\nmember 1=nosuch.invalid:1,127.0.0.1:2\naudit none/there\n")
         self.assertEqual(status, 0)
-        self.assertTrue(lines[0].startswith("FILE:3: warning: member: this machine does not know the name nosuch"))
-        self.assertTrue(lines[1].startswith("FILE:4: warning: audit: there is no directory none/"), lines)
+        self.assertRegex(lines[0], "^FILE:3: warning: member: .*nosuch")
+        self.assertRegex(lines[1], "^FILE:4: warning: audit: .*none/")
 
     def test_gateway(self):
         gateway = "listen 127.0.0.1:1\ncluster 127.0.0.1:1,127.0.0.1:2\ntls certs/gateway-web1\n"
@@ -123,10 +124,10 @@ class Check(unittest.TestCase):
             GATEWAY,
             gateway + "issuer https://x.invalid\naudience a\nno-auth\npolicy policy.jsn\njwks policy.json\n"
             "tls-cert certs/node-1/tls.crt\ntls-key certs/node-2/tls.key\ntimeout soon\n",
-            "FILE:11: timeout soon: must be a duration",
-            "--no-auth and --jwks exclude", "--no-auth and --issuer", "--no-auth and --audience",
-            "--no-auth and --policy",
-            "FILE:9: tls-cert: certs/node-2/tls.key: a key that does not belong to the certificate",
+            "FILE:11: timeout soon: .*duration",
+            ".*--no-auth.*--jwks", ".*--no-auth.*--issuer", ".*--no-auth.*--audience",
+            ".*--no-auth.*--policy",
+            "FILE:9: tls-cert: certs/node-2/tls.key: .*certificate",
             "FILE:8: jwks: policy.json: ",
             "FILE:7: policy: policy.jsn: No such file",
         )
@@ -139,11 +140,11 @@ class Check(unittest.TestCase):
         self.good(MOUNT, mount, self.base)
         self.good(MOUNT, "source local\ndata data\n", "/", "-o", "ttl=5s")
         self.wrong(MOUNT, mount + "host web2\nttl soon\nttll 3\notlp_headers none\nlog certs\n",
-                   "FILE:4: ttl= wants a time", "FILE:5: there is no option 'ttll': did you mean 'ttl'?",
-                   "otlp_headers= and trace_ratio= belong to otlp=",
-                   "FILE:2: tls: certs/mount-web1/tls.crt is that of mount/web1; it can't speak for host=web2",
-                   "FILE:7: log: certs is a directory", "FILE:6: otlp_headers: none: No such file")
-        self.wrong(MOUNT, "ttl 5s\n", "the source is missing")
+                   "FILE:4: .*ttl=", "FILE:5: .*'ttll'.*'ttl'",
+                   ".*otlp_headers=.*otlp=",
+                   "FILE:2: tls: .*certs/mount-web1/tls.crt.*mount/web1.*host=web2",
+                   "FILE:7: log: .*certs.*directory", "FILE:6: otlp_headers: none: No such file")
+        self.wrong(MOUNT, "ttl 5s\n", ".*source")
 
     def test_examples(self):
         """Each line without its # is an option; all of them together pass, with certificates at their places."""

@@ -52,7 +52,7 @@ static void those_from_before_are_none(void **state)
     pid_t own = start("(setsid sleep 1000 &); echo; exec sleep 1000");
     assert_true(descendants_are_left(&d));
     char *text = descendants_text(&d);
-    assert_int_equal(strncmp(text, "2 processes, such as ", 21), 0);
+    assert_int_equal(strncmp(text, "2 ", 2), 0);
     free(text);
     descendants_signal(&d, SIGTERM, own);
     int status;

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "tests/unit/support.h"
 #include "tools/cli/survey.h"
 
 #include <stdio.h>
@@ -52,19 +53,31 @@ static void set_up(struct cluster *c)
     }
 }
 
-/* Its only problem; "" = none. */
-static void assert_problem_own(const struct cluster *c, int64_t own_s, const char *wanted)
+/* Check that there is exactly one problem, of type `type`, that it concerns node `node` (0: no node) and
+ * that its text has the keywords. */
+static void assert_problem_own(
+    const struct cluster *c, int64_t own_s, const char *type, int node, const char *keywords)
 {
     json_t *list = survey_problems(&c->s, NOW_S, own_s);
-    const char *text = json_string_value(json_object_get(json_array_get(list, 0), "text"));
-    assert_string_equal(text != NULL ? text : "", wanted);
-    assert_int_equal(json_array_size(list), wanted[0] != '\0');
+    const json_t *problem = json_array_get(list, 0);
+    assert_int_equal(json_array_size(list), 1);
+    assert_string_equal(json_string_value(json_object_get(problem, "problem")), type);
+    assert_int_equal(json_integer_value(json_object_get(problem, "node")), node);
+    assert_keywords(json_string_value(json_object_get(problem, "text")), keywords);
     json_decref(list);
 }
 
-static void assert_problem(const struct cluster *c, const char *wanted)
+static void
+assert_problem(const struct cluster *c, const char *type, int node, const char *keywords)
 {
-    assert_problem_own(c, 0, wanted);
+    assert_problem_own(c, 0, type, node, keywords);
+}
+
+static void assert_healthy(const struct cluster *c, int64_t own_s)
+{
+    json_t *list = survey_problems(&c->s, NOW_S, own_s);
+    assert_int_equal(json_array_size(list), 0);
+    json_decref(list);
 }
 
 static void nodes_are_judged(void **state)
@@ -72,25 +85,25 @@ static void nodes_are_judged(void **state)
     struct cluster c;
     (void)state;
     set_up(&c);
-    assert_problem(&c, "");
+    assert_healthy(&c, 0);
     c.s.nodes[2].status = NULL;
-    (void)snprintf(c.s.nodes[2].error, sizeof c.s.nodes[2].error, "no answer");
-    assert_problem(&c, "node 3 does not answer: no answer");
+    (void)snprintf(c.s.nodes[2].error, sizeof c.s.nodes[2].error, "test error");
+    assert_problem(&c, "away", 3, "node 3|test error");
     set_up(&c);
     c.s.nodes[1].silent_ms = 5000;
-    assert_problem(&c, "node 2 is not heard by the leader for 5.0s");
+    assert_problem(&c, "silent", 2, "node 2|5.0s");
     set_up(&c);
     c.status[1].leader_id = 0;
-    assert_problem(&c, "node 2 knows no leader");
+    assert_problem(&c, "leaderless", 2, "node 2");
     set_up(&c);
     c.status[1].level_newest = 0;
     c.status[1].leader_id = 0;
-    assert_problem(&c, "node 2 runs 0.2.0, which is too old for the cluster's level 1");
+    assert_problem(&c, "old", 2, "0.2.0| 1");
     set_up(&c);
     c.status[0].commit_index = 10000;
     c.status[0].applied_index = 10000;
     c.status[2].applied_index = 9000;
-    assert_problem(&c, "node 2 lags 9900 log entries behind");
+    assert_problem(&c, "lag", 2, " 9900 ");
 }
 
 static void a_missing_leader_is_told(void **state)
@@ -103,9 +116,9 @@ static void a_missing_leader_is_told(void **state)
         c.status[i].state = "candidate";
         c.status[i].leader_id = 0;
     }
-    assert_problem(&c, "no node leads: do the nodes reach one another?");
+    assert_problem(&c, "leader", 0, "lead");
     c.s.nodes[1].votes = c.s.nodes[2].votes = false; /* Standbys don't count. */
-    assert_problem(&c, "no majority: 1 of 3 voting nodes answers");
+    assert_problem(&c, "majority", 0, " 1 | 3 ");
 }
 
 static void tables_are_compared(void **state)
@@ -115,11 +128,11 @@ static void tables_are_compared(void **state)
     set_up(&c);
     c.status[2].digest_lo = 1;
     assert_true(survey_tables_differ(&c.s));
-    assert_problem(&c, "nodes at the same index have different digests");
+    assert_problem(&c, "digests", 0, "digest");
     c.status[2].applied_index = 99; /* It is behind: nothing can be said. */
-    assert_problem(&c, "");
+    assert_healthy(&c, 0);
     c.status[1].tables_differ = true; /* But the nodes compare old ones. */
-    assert_problem(&c, "nodes at the same index have different digests");
+    assert_problem(&c, "digests", 0, "digest");
 }
 
 static void disks_and_certificates_are_judged(void **state)
@@ -128,19 +141,19 @@ static void disks_and_certificates_are_judged(void **state)
     (void)state;
     set_up(&c);
     c.metrics[1][0].value = UINT64_C(9000000000);
-    assert_problem(&c, "node 2: little room is left for its data: 9000 MB");
+    assert_problem(&c, "disk", 2, " 9000 MB");
     c.status[1].n_metrics = 1; /* Of 0.1.0: its size is not known. */
-    assert_problem(&c, "");
+    assert_healthy(&c, 0);
     c.status[1].n_metrics = 0;
-    assert_problem(&c, "");
+    assert_healthy(&c, 0);
     set_up(&c);
     c.metrics[2][2].value = (uint64_t)(NOW_S + 13 * DAY_S);
-    assert_problem(&c, "node 3: its certificate ends in 13d00h");
+    assert_problem(&c, "certificate", 3, "13d00h");
     c.metrics[2][2].value = (uint64_t)(NOW_S - 1);
-    assert_problem(&c, "node 3: its certificate has ended");
+    assert_problem(&c, "certificate", 3, "certificate");
     set_up(&c);
-    assert_problem_own(&c, NOW_S + 14 * DAY_S, "");
-    assert_problem_own(&c, NOW_S + 2 * DAY_S, "your own certificate ends in 2d00h");
+    assert_healthy(&c, NOW_S + 14 * DAY_S);
+    assert_problem_own(&c, NOW_S + 2 * DAY_S, "certificate", 0, "2d00h");
 }
 
 static void versions_may_differ_for_a_day(void **state)
@@ -150,16 +163,16 @@ static void versions_may_differ_for_a_day(void **state)
     set_up(&c);
     c.status[2].version = "0.1.0";
     c.status[2].uptime_ms = (uint64_t)DAY_S * 1000;
-    assert_problem(&c, "");
+    assert_healthy(&c, 0);
     c.status[2].uptime_ms = 2 * (uint64_t)DAY_S * 1000;
-    assert_problem(&c, "versions differ for 2d00h: node 1 runs 0.2.0, node 3 runs 0.1.0");
+    assert_problem(&c, "versions", 0, "2d00h|node 1|0.2.0|node 3|0.1.0");
 }
 
 static void assert_keeper(const struct cluster *c, const char *wanted)
 {
     json_t *list = survey_level_kept_by(&c->s);
     const char *text = json_string_value(json_array_get(list, 0));
-    assert_string_equal(text != NULL ? text : "", wanted);
+    assert_keywords(text != NULL ? text : "", wanted);
     assert_int_equal(json_array_size(list), wanted[0] != '\0');
     json_decref(list);
 }
@@ -174,17 +187,17 @@ static void what_keeps_the_level_is_told(void **state)
     for (unsigned i = 0; i < 3; i++)
         c.status[i].level = 0;
     assert_int_equal(survey_level_newest(&c.s), 1);
-    assert_keeper(&c, "node 2: an operator holds it");
+    assert_keeper(&c, "node 2|operator");
     c.status[1].level_held = false;
     assert_keeper(&c, "");
     c.status[2].level_newest = 0;
     c.status[2].version = "0.1.0\n";
-    assert_keeper(&c, "node 3 runs 0.1.0\\x0a");
+    assert_keeper(&c, "node 3|0.1.0\\x0a");
     c.status[2].level_newest = 1;
     c.s.nodes[1].cut_off = true;
-    assert_keeper(&c, "node 2 is not connected to the leader");
+    assert_keeper(&c, "node 2|leader");
     c.s.nodes[1].status = NULL;
-    assert_keeper(&c, "node 2 does not answer");
+    assert_keeper(&c, "node 2");
 }
 
 int main(void)

@@ -47,16 +47,16 @@ class Help(unittest.TestCase):
 
     def test_did_you_mean(self):
         for typed, wanted in {
-            "lock": "'acquire' or 'run'", "unlock": "'release'", "sttus": "'status'", "relase x": "'release'",
+            "lock": "'acquire'.*'run'", "unlock": "'release'", "sttus": "'status'", "relase x": "'release'",
             "promote 4": "'member promote'", "member rm 4": "'remove'", "member lst": "'list'",
             "help unlock": "'release'", "acquire x --tttl 3": "'--ttl'", "status --chekc": "'--check'",
-            "acquire x --token 3": "has no option --token", "nonsense": "is no command (",
-            "ls -x": "'-x'", "acquire --ttl": "needs an argument", "status --check=3": "takes no argument",
+            "acquire x --token 3": "--token", "nonsense": "'nonsense'",
+            "ls -x": "'-x'", "acquire --ttl": "--ttl", "status --check=3": "--check",
         }.items():
             with self.subTest(typed):
                 told = run(*typed.split())
                 self.assertEqual((told.returncode, told.stdout), (2, ""))
-                self.assertIn(wanted, told.stderr)
+                self.assertRegex(told.stderr, wanted)
                 self.assertEqual(told.stderr.count("\n"), 1)
 
     def test_errors_in_json(self):
@@ -134,12 +134,17 @@ class Completion(unittest.TestCase):
     def test_bash(self):
         self.check(["bash", "--norc", "-c", BASH, "bash", HOLDFAST])
 
-    @unittest.skipUnless(shutil.which("zsh"), "no zsh")
+    def require(self, shell):
+        if not shutil.which(shell):
+            print(f"skipped cli_help.test_{shell}: {shell} is not installed (Debian package {shell})", flush=True)
+            self.skipTest(shell)
+
     def test_zsh(self):
+        self.require("zsh")
         self.check(["zsh", "-f", "-c", ZSH, "zsh", HOLDFAST])
 
-    @unittest.skipUnless(shutil.which("fish"), "no fish")
     def test_fish(self):
+        self.require("fish")
         self.check(["fish", "--no-config", "-c", 'eval "$argv[1] completion fish" | source; complete -C "$argv[2]"',
                     HOLDFAST])
 

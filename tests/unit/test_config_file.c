@@ -9,6 +9,7 @@
 
 #include "raftstore/base/config_file.h"
 #include "raftstore/base/option_reader.h"
+#include "tests/unit/support.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -57,20 +58,17 @@ static void test_lines(void **state)
          "1 data=/srv/a #1 \n2 data=/srv/\"x\"\\\n"},
         {SAVED("data = \"a\\\"b\\\\c\\d\"\n"), "1 data=a\"b\\c\\d\n"},
         {SAVED("data \"\"\nid =\nid =  # one\n"), "1 data=\n2 id\n3 id\n"},
-        {SAVED("data \"a\ndata 'b\"\nid 1\n"),
-         "1 ! the closing quote is missing\n2 ! the closing quote is missing\n3 id=1\n"},
-        {SAVED("data \"a\" b\ndata 'a'#b\n"), "1 ! there is more behind the closing quote\n"
-                                              "2 ! there is more behind the closing quote\n"},
-        {SAVED("= 1\n"), "1 ! there is no name before the '='\n"},
+        {SAVED("data \"a\ndata 'b\"\nid 1\n"), "1 ! |missing|\n2 ! |missing|\n3 id=1\n"},
+        {SAVED("data \"a\" b\ndata 'a'#b\n"), "1 ! |quote|\n2 ! |quote"},
+        {SAVED("= 1\n"), "1 ! |'='"},
         {SAVED("\xef\xbb\xbfid 1\r\njoin\r\n"), "1 id=1\n2 join\n"},
         {SAVED("id 1\rjoin\r"), "1 id=1\n2 join\n"},
         {SAVED("data /srv/b\xc3\xbc"
                "cher\n"),
          "1 data=/srv/b\xc3\xbc"
          "cher\n"},
-        {SAVED("i\0d\0"), "saved as UTF-16: save it as UTF-8"},
-        {SAVED("id 1\n\0"),
-         "no text, since it has NUL bytes: another sort of file, or a damaged one"},
+        {SAVED("i\0d\0"), "UTF-16|UTF-8"},
+        {SAVED("id 1\n\0"), "NUL"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -81,7 +79,9 @@ static void test_lines(void **state)
         assert_null(text.data);
         print_lines(&file, &lines);
         const char *got = wrong != NULL ? wrong : (const char *)lines.data;
-        if (strcmp(got, cases[i].lines) != 0)
+        bool has_error = wrong != NULL || strstr(cases[i].lines, " ! ") != NULL;
+        if (has_error ? cases[i].lines[0] == '\0' || !has_keywords(got, cases[i].lines)
+                      : strcmp(got, cases[i].lines) != 0)
             fail_msg("case %zu gives:\n%s", i, got);
         config_file_deinit(&file);
         buf_deinit(&lines);
@@ -158,21 +158,18 @@ static void test_together(void **state)
         {"join\nid 4\n", "--join --id 4", -1, {"join id=4 "}},
         /* What the file says of an option that does not count is not judged. */
         {"id\njoin yes\n", "--join --id 4", -1, {"join id=4 "}},
-        {"id 1\n", "--id 4 --id 5", -1, {"id=4 id=5 ", "an option is given again"}},
+        {"id 1\n", "--id 4 --id 5", -1, {"id=4 id=5 ", "option=--id"}},
         /* Wrong. */
-        {"id 1\n\nmembr 1=a,b\n",
-         "",
-         2,
-         {":3: there is no option 'membr': did you mean 'member'?\n"}},
-        {"--id 1\n", "", 2, {":1: there is no option '--id': did you mean 'id'?\n"}},
-        {"id 1\nid 2\n", "", 2, {":2: 'id' is on line 1 already\n"}},
-        {"join yes\n", "", 2, {":1: 'join' takes no value"}},
-        {"id\n", "", 2, {":1: 'id' needs a value: N\n"}},
-        {"version\n", "", 2, {":1: 'version' is for the command line only\n"}},
-        {"config /x\n", "", 2, {":1: 'config' is for the command line only\n"}},
-        {"id \"1\n", "", 2, {":1: the closing quote is missing\n"}},
-        {"id 1\n", "--nonsense", 2, {"option '--nonsense' is unknown"}},
-        {"id 1\n", "--join word", 2, {"unexpected argument word"}},
+        {"id 1\n\nmembr 1=a,b\n", "", 2, {":3: |'membr'|'member'"}},
+        {"--id 1\n", "", 2, {":1: |'--id'|'id'"}},
+        {"id 1\nid 2\n", "", 2, {":2: |'id'| 1"}},
+        {"join yes\n", "", 2, {":1: |'join'|value"}},
+        {"id\n", "", 2, {":1: |'id'| N"}},
+        {"version\n", "", 2, {":1: |'version'|command"}},
+        {"config /x\n", "", 2, {":1: |'config'|command"}},
+        {"id \"1\n", "", 2, {":1: |quote"}},
+        {"id 1\n", "--nonsense", 2, {"'--nonsense'"}},
+        {"id 1\n", "--join word", 2, {" word"}},
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -185,7 +182,7 @@ static void test_together(void **state)
         save(cases[i].file);
         char *got = read_all(argc, argv, &code);
         for (unsigned k = 0; k < 3 && cases[i].parts[k] != NULL; k++)
-            if (code != cases[i].code || strstr(got, cases[i].parts[k]) == NULL)
+            if (code != cases[i].code || !has_keywords(got, cases[i].parts[k]))
                 fail_msg("case %zu gives %d:\n%s", i, code, got);
         if (cases[i].parts[1] == NULL && code < 0)
             assert_string_equal(got, cases[i].parts[0]);

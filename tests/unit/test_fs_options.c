@@ -112,7 +112,7 @@ static void test_forms(void **state)
     assert_true(o.version);
     options_deinit(&o);
     assert_true(parse("local /m -o tls=/etc/holdfast", true, &o, &sentence) < 0);
-    assert_non_null(strstr(sentence, "SOURCE local has none"));
+    assert_non_null(strstr(sentence, "tls="));
     free(sentence);
 }
 

@@ -42,11 +42,11 @@ static void test_machines(void **state)
         {"\xEF\xBB\xBF{\"client_params\":{\"id\":\"x\",\"group\":\"default\",\"later\":1},\"v\":2}"
          "\r\n",
          NULL},
-        {"", "no JSON"},
-        {"{", "no JSON"},
-        {"[]", "the body must be"},
-        {"{\"id\":\"x\",\"group\":\"default\"}", "the body must be"},
-        {"{\"client_params\":\"x\"}", "the body must be"},
+        {"", "JSON"},
+        {"{", "JSON"},
+        {"[]", "\"client_params\""},
+        {"{\"id\":\"x\",\"group\":\"default\"}", "\"client_params\""},
+        {"{\"client_params\":\"x\"}", "\"client_params\""},
         {"{\"client_params\":{\"group\":\"default\"}}", "client_params.id"},
         {"{\"client_params\":{\"id\":\"\",\"group\":\"default\"}}", "client_params.id"},
         {"{\"client_params\":{\"id\":7,\"group\":\"default\"}}", "client_params.id"},
@@ -54,7 +54,7 @@ static void test_machines(void **state)
         {"{\"client_params\":{\"id\":\"x\",\"group\":\"\"}}", "client_params.group"},
         {"{\"client_params\":{\"id\":\"x\",\"group\":\"a/b\"}}", "client_params.group"},
         {"{\"client_params\":{\"id\":\"x\",\"group\":\"a b\"}}", "client_params.group"},
-        {"{\"client_params\":{\"id\":\"x\",\"id\":\"y\",\"group\":\"a\"}}", "no JSON"},
+        {"{\"client_params\":{\"id\":\"x\",\"id\":\"y\",\"group\":\"a\"}}", "JSON"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {

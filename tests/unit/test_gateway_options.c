@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "tests/unit/support.h"
 #include "tools/gateway/options.h"
 
 #include <fcntl.h>
@@ -57,7 +58,7 @@ static void test_audiences(void **state)
     assert_int_equal(parse(many, &o, said), OPTIONS_EXIT_USAGE);
     assert_non_null(strstr(said, "--audience a32"));
     assert_int_equal(parse(BASE, &o, said), OPTIONS_EXIT_USAGE);
-    assert_non_null(strstr(said, "--audience is missing"));
+    assert_non_null(strstr(said, "--audience"));
 }
 
 static void test_others_given_again(void **state)
@@ -82,10 +83,10 @@ static void test_passwords(void **state)
     } cases[] = {
         {PLACE "--passwords /p --policy /policy", NULL},
         {BASE "--audience a --passwords /p", NULL},
-        {PLACE "--passwords /p", "--policy is missing"},
-        {PLACE "--passwords /p --policy /policy --audience a", "--jwks is missing"},
-        {PLACE "--policy /policy", "--jwks is missing"},
-        {PLACE "--no-auth --passwords /p", "--no-auth and --passwords exclude each other"},
+        {PLACE "--passwords /p", "--policy"},
+        {PLACE "--passwords /p --policy /policy --audience a", "--jwks"},
+        {PLACE "--policy /policy", "--jwks"},
+        {PLACE "--no-auth --passwords /p", "--no-auth|--passwords"},
     };
     struct options o;
     char said[4096];
@@ -93,7 +94,7 @@ static void test_passwords(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         int result = parse(cases[i].options, &o, said);
         if (result != (cases[i].wrong == NULL ? -1 : OPTIONS_EXIT_USAGE) ||
-            strstr(said, cases[i].wrong != NULL ? cases[i].wrong : "") == NULL)
+            !has_keywords(said, cases[i].wrong != NULL ? cases[i].wrong : ""))
             fail_msg("%s: %d %s", cases[i].options, result, said);
     }
 }

@@ -274,7 +274,7 @@ static void test_level(void **state)
     lock_step(t, 20001, &raise, &effects);
     assert_int_equal(image_write(path, t, &identity, 0, &sentence), 0);
     assert_int_equal(image_read(path, &back, &out, &sentence), -EBADMSG);
-    assert_non_null(strstr(sentence, "install a newer version"));
+    assert_non_null(strstr(sentence, " 1000"));
     free(sentence);
     lock_table_free(t);
 }

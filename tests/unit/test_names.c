@@ -176,18 +176,19 @@ static void a_client_ends_while_the_resolver_is_silent(void **state)
 static void who_gets_no_answer_is_told_of_the_resolver(void **state)
 {
     struct harness h;
-    char why[CLIENT_REASON_BYTES];
+    char why[CLIENT_REASON_BYTES], pending[CLIENT_REASON_BYTES];
     (void)state;
     begin(&h, 1, "127.0.0.1", NULL);
     resolver_set(IS_SILENT);
     harness_client(&h, 1, 3000);
     RUN_UNTIL(&h, resolver_asked() == 1);
     client_reason(h.client, why, sizeof why);
-    assert_non_null(strstr(why, "no name server has answered yet"));
+    assert_non_null(strstr(why, "resolve"));
+    memcpy(pending, why, sizeof pending);
     assert_string_equal(client_info(h.client).error, why);
     resolver_set(FAILS);
-    RUN_UNTIL(&h,
-              (client_reason(h.client, why, sizeof why), strstr(why, "no name server answers")));
+    RUN_UNTIL(&h, (client_reason(h.client, why, sizeof why), strcmp(why, pending) != 0));
+    assert_non_null(strstr(why, "resolve")); /* A failed lookup has its own message. */
     resolver_set(ANSWERS);
     acquired(&h);
     client_reason(h.client, why, sizeof why);

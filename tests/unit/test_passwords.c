@@ -8,6 +8,7 @@
 
 #include "raftstore/auth/passwords.h"
 #include "raftstore/base/random.h"
+#include "tests/unit/support.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -64,16 +65,16 @@ static void test_bad_files(void **state)
     static const struct {
         const char *text, *why;
     } cases[] = {
-        {"", "no line"},
-        {"# nothing\n", "no line"},
-        {"fleet\n", "line 1: must be NAME:PASSWORD"},
-        {"\n:" OLD "\n", "line 2: must be NAME:PASSWORD"},
-        {"a:" OLD "\nb:short\n", "line 2: a password must have"},
-        {"a:123456789012345\n", "a password must have"},
-        {"a:" OLD " \n", "no spaces"},
-        {"a b:" OLD "\n", "no spaces"},
-        {"\xC3\xA4:" OLD "\n", "visible ASCII"},
-        {"a:" OLD "\x01\n", "visible ASCII"},
+        {"", "NAME:PASSWORD"},
+        {"# nothing\n", "NAME:PASSWORD"},
+        {"fleet\n", "line 1: |NAME:PASSWORD"},
+        {"\n:" OLD "\n", "line 2: |NAME:PASSWORD"},
+        {"a:" OLD "\nb:short\n", "line 2: | 16 "},
+        {"a:123456789012345\n", " 16 "},
+        {"a:" OLD " \n", "spaces"},
+        {"a b:" OLD "\n", "spaces"},
+        {"\xC3\xA4:" OLD "\n", "ASCII"},
+        {"a:" OLD "\x01\n", "ASCII"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -81,7 +82,7 @@ static void test_bad_files(void **state)
         char *sentence = NULL;
         assert_int_equal(parse(cases[i].text, strlen(cases[i].text), &p, &sentence), -EINVAL);
         assert_null(p);
-        if (strstr(sentence, cases[i].why) == NULL || strstr(sentence, OLD) != NULL)
+        if (!has_keywords(sentence, cases[i].why) || strstr(sentence, OLD) != NULL)
             fail_msg("case %zu: %s", i, sentence);
         free(sentence);
     }

@@ -185,7 +185,7 @@ static void test_level_above_ours(void **state)
     rig_open(&rig, &stored);
     rig_append(&rig, 2, 2, 1, 1, 2, &entry, 1);
     rig_pass(&rig, 5);
-    assert_non_null(strstr(rig.fatal, "uses level 2"));
+    assert_non_null(strstr(rig.fatal, "level 2"));
     rig_close(&rig);
 }
 

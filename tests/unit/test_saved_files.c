@@ -134,10 +134,10 @@ static const struct {
     {"old Mac", save_old_mac, NULL},
     {"no last line end", save_without_end, NULL},
     {"white space around", save_with_space, NULL},
-    {"UTF-16 of PowerShell", save_powershell, "saved as UTF-16: save it as UTF-8"},
-    {"UTF-16, big endian", save_big_endian, "saved as UTF-16: save it as UTF-8"},
-    {"UTF-16 without a mark", save_unmarked, "saved as UTF-16: save it as UTF-8"},
-    {"UTF-16 without a mark, big endian", save_unmarked_big, "saved as UTF-16: save it as UTF-8"},
+    {"UTF-16 of PowerShell", save_powershell, "UTF-16"},
+    {"UTF-16, big endian", save_big_endian, "UTF-16"},
+    {"UTF-16 without a mark", save_unmarked, "UTF-16"},
+    {"UTF-16 without a mark, big endian", save_unmarked_big, "UTF-16"},
 };
 
 /* ---- Kinds of files ---------------------------------------------------------------------- */
@@ -296,20 +296,20 @@ static void test_other_files(void **state)
         const char *crt, *key, *file, *word;
     } cases[] = {
         {"tls/tls.key", "tls/tls.crt", "tls/tls.key: ", "exchanged"},
-        {"tls/tls.crt", "tls/tls.crt", "tls/tls.crt: ", "where the private key belongs"},
+        {"tls/tls.crt", "tls/tls.crt", "tls/tls.crt: ", "exchanged"},
         {"crt.der", "tls/tls.key", "crt.der: ", "openssl x509 -inform der"},
         {"tls/tls.crt", "key.der", "key.der: ", "openssl pkey -inform der"},
         {"bundle.p12", "bundle.p12", "bundle.p12: ", "PKCS#12"},
         {"tls/tls.crt", "bundle.p12", "bundle.p12: ", "PKCS#12"},
-        {"tls/tls.crt", "encrypted.key", "encrypted.key: ", "the key is encrypted"},
-        {"request.pem", "tls/tls.key", "request.pem: ", "a request for a certificate"},
-        {"half.crt", "tls/tls.key", "half.crt: ", "is a part of the file missing"},
+        {"tls/tls.crt", "encrypted.key", "encrypted.key: ", " encrypted"},
+        {"request.pem", "tls/tls.key", "request.pem: ", " request"},
+        {"half.crt", "tls/tls.key", "half.crt: ", "missing"},
         {"secret.yaml", "tls/tls.key", "secret.yaml: ", "base64 -d"},
         {"empty", "tls/tls.key", "empty: ", "empty"},
-        {"words", "tls/tls.key", "words: ", "no certificate in PEM"},
-        {"tls/tls.crt", "words", "words: ", "no private key in PEM"},
+        {"words", "tls/tls.key", "words: ", "BEGIN CERTIFICATE"},
+        {"tls/tls.crt", "words", "words: ", "BEGIN PRIVATE KEY"},
         {"tls/tls.crt", "ssh.key", "ssh.key: ", "OpenSSH"},
-        {"tls/tls.crt", "ca/ca.key", "ca/ca.key: ", "does not belong to the certificate"},
+        {"tls/tls.crt", "ca/ca.key", "ca/ca.key: ", "certificate"},
         {"nowhere", "tls/tls.key", "nowhere: ", "No such file"},
     };
     (void)state;

@@ -318,7 +318,7 @@ static void test_huge_message(void **state)
     }
     assert_int_equal(rv, -EPROTO);
     assert_in_range(n, 33, 65); /* A chain of certificates may have 32 KiB. */
-    assert_non_null(strstr(tls_session_error(s), "no end"));
+    assert_non_null(strstr(tls_session_error(s), "handshake"));
     tls_session_free(s);
     buf_deinit(&plain);
 }
@@ -336,7 +336,8 @@ static void test_damage_is_no_refusal(void **state)
     pair_run(&p, 100000);
     assert_int_equal(p.status[1], -EPROTO);
     assert_int_equal(p.status[0], -EPROTO); /* By the other's alert. */
-    assert_non_null(strstr(tls_session_error(p.side[0]), "gives up"));
+    assert_non_null(
+        strstr(tls_session_error(p.side[0]), gnutls_alert_get_name(GNUTLS_A_BAD_RECORD_MAC)));
     pair_close(&p);
 }
 

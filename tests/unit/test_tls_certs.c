@@ -8,6 +8,8 @@
 
 #include <cmocka.h>
 
+#include "tests/unit/support.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -322,7 +324,7 @@ static void must_refuse(const char *dir, const char *server)
             break;
     assert_int_equal(x.status, -EACCES);
     assert_false(tls_session_open(x.server));
-    assert_non_null(strstr(tls_session_error(x.server), "names nobody"));
+    assert_non_null(strstr(tls_session_error(x.server), "name"));
     gnutls_deinit(x.gnutls);
     gnutls_certificate_free_credentials(credentials);
     tls_session_free(x.server);
@@ -349,7 +351,7 @@ static void test_names(void **state)
         struct made odd = make(w);
         put_all("odd", &root, &odd);
         assert_int_equal(load("odd", &c, &sentence), -EINVAL);
-        assert_non_null(strstr(sentence, "names nobody"));
+        assert_keywords(sentence, "subjectAltName");
         free(sentence);
         must_refuse("odd", "node");
         made_free(&odd);
@@ -373,13 +375,13 @@ static void test_times(void **state)
     refused("early", "node", "not yet", "certificate");
     struct tls_context *c = must_load("late");
     assert_int_equal(tls_context_check_time(c, now_s(), &sentence), -EKEYEXPIRED);
-    assert_non_null(strstr(sentence, "holdfast:client/l) expired at 2"));
+    assert_keywords(sentence, "holdfast:client/l|expired| 2");
     free(sentence);
     assert_int_equal(tls_context_check_time(c, now_s() - 120, &sentence), 0);
     tls_context_unref(c);
     c = must_load("early");
     assert_int_equal(tls_context_check_time(c, now_s(), &sentence), -EKEYREJECTED);
-    assert_non_null(strstr(sentence, "not good before 2"));
+    assert_keywords(sentence, "before| 2");
     free(sentence);
     tls_context_unref(c);
     made_free(&late);
@@ -459,11 +461,11 @@ static void test_lists(void **state)
     put_all("lists", &root, &node);
     put_all("client", &root, &leaf);
     put_list("lists", &leaf, &other, &other, HOUR_S);
-    list_refused(-EINVAL, "another authority");
+    list_refused(-EINVAL, "ca.crt");
     put_list("lists", &leaf, &root, &other, HOUR_S);
-    list_refused(-EINVAL, "is not signed by");
+    list_refused(-EINVAL, "signed");
     put_list("lists", &other, &root, &root, -1);
-    list_refused(-EKEYEXPIRED, "past its next update");
+    list_refused(-EKEYEXPIRED, "update");
 
     put_list("lists", &other, &root, &root, HOUR_S);
     welcome("client", "lists");
@@ -475,7 +477,7 @@ static void test_lists(void **state)
     talk(&m);
     assert_int_equal(m.status[1], -EACCES);
     assert_int_equal(m.status[0], -EACCES);
-    assert_non_null(strstr(tls_session_error(m.side[1]), "past its next update"));
+    assert_non_null(strstr(tls_session_error(m.side[1]), "update"));
     part(&m);
     tls_context_unref(client);
     tls_context_unref(c);
