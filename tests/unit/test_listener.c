@@ -2,6 +2,8 @@
 #include "tests/unit/listener_harness.h"
 
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -168,6 +170,15 @@ static void test_silent_ones_make_room(void **state)
     lt_end(&t);
 }
 
+/* Send pings 1 to `n`.  Corking avoids the cost of one TCP segment for each ping. */
+static void send_pings(struct raw *r, unsigned n)
+{
+    assert_int_equal(setsockopt(r->fd, IPPROTO_TCP, TCP_CORK, &(int){1}, sizeof(int)), 0);
+    for (unsigned i = 0; i < n; i++)
+        lt_send_ping(r, 1 + i);
+    assert_int_equal(setsockopt(r->fd, IPPROTO_TCP, TCP_CORK, &(int){0}, sizeof(int)), 0);
+}
+
 /* A client that asks and does not read is disconnected when its answers pile up. */
 static void test_slow_client(void **state)
 {
@@ -178,8 +189,7 @@ static void test_slow_client(void **state)
     lt_greet(&t, &good);
     lt_greet(&t, &slow);
     for (unsigned i = 0; i < 50000 && listener_stats(t.listener).connections == 2; i++) {
-        for (unsigned j = 0; j < 200; j++)
-            lt_send_ping(&slow, 1 + j);
+        send_pings(&slow, 200);
         net_run_for(&t.net, 0);
     }
     assert_int_equal(listener_stats(t.listener).dropped_slow, 1);
@@ -250,8 +260,7 @@ static void test_turns_are_bounded(void **state)
     for (unsigned i = 0; i < CLIENTS; i++)
         lt_greet(&t, &r[i]);
     for (unsigned i = 0; i < CLIENTS; i++)
-        for (unsigned k = 0; k < PINGS; k++)
-            lt_send_ping(&r[i], 1 + k);
+        send_pings(&r[i], PINGS);
     for (unsigned k = 0; k < PINGS; k++) {
         for (unsigned i = 0; i < CLIENTS; i++) {
             const Hf__NodeFrame *f = lt_receive(&t, &r[i]);
@@ -275,8 +284,7 @@ static void test_slow_clients_together(void **state)
     lt_greet(&t, &good);
     lt_greet(&t, &slow);
     for (unsigned i = 0; i < 50000 && listener_stats(t.listener).connections == 2; i++) {
-        for (unsigned j = 0; j < 200; j++)
-            lt_send_ping(&slow, 1 + j);
+        send_pings(&slow, 200);
         net_run_for(&t.net, 0);
         lt_send_ping(&good, 5);
         assert_non_null(lt_receive(&t, &good));

@@ -41,16 +41,28 @@
 
 #define RANDOM_SEED 1
 
-static _Atomic uint64_t now_ns = 1000000 * NS_PER_S;
 static uint64_t advanced_since_pause_ns;
 static uint64_t timer_expiry_ns[TIMER_FDS]; /* Indexed by descriptor; 0 if disarmed. */
+
+/* Advance the clock and return the new time.  Relaxed ordering keeps the clock from synchronizing
+ * threads, which would hide data races from ThreadSanitizer. */
+static uint64_t advance(uint64_t ns)
+{
+    static _Atomic uint64_t clock_ns = 1000000 * NS_PER_S;
+    return atomic_fetch_add_explicit(&clock_ns, ns, memory_order_relaxed) + ns;
+}
+
+static uint64_t now_ns(void)
+{
+    return advance(0);
+}
 
 uint64_t __wrap_random_system(void);
 
 uint64_t __wrap_random_system(void)
 {
     static _Atomic uint64_t n_calls;
-    uint64_t n = n_calls++;
+    uint64_t n = atomic_fetch_add_explicit(&n_calls, 1, memory_order_relaxed);
     if (n == 0)
         (void)printf("random seed: %d\n", RANDOM_SEED);
     return random_next(&(struct random){((uint64_t)RANDOM_SEED << 32) + n});
@@ -61,7 +73,7 @@ EXPORTED int clock_gettime(clockid_t id, struct timespec *ret)
     if (id != CLOCK_MONOTONIC && id != CLOCK_MONOTONIC_COARSE && id != CLOCK_MONOTONIC_RAW &&
         id != CLOCK_BOOTTIME)
         return (int)syscall(SYS_clock_gettime, id, ret);
-    uint64_t ns = ++now_ns; /* Successive readings differ, as they do on a real clock. */
+    uint64_t ns = advance(1); /* Successive readings differ, as they do on a real clock. */
     ret->tv_sec = (time_t)(ns / NS_PER_S);
     ret->tv_nsec = (long)(ns % NS_PER_S);
     return 0;
@@ -95,14 +107,14 @@ timerfd_settime(int fd, int flags, const struct itimerspec *spec, struct itimers
     assert(fd >= 0 && fd < TIMER_FDS && flags == 0 && old == NULL);
     assert(spec->it_interval.tv_sec == 0 && spec->it_interval.tv_nsec == 0);
     uint64_t ns = (uint64_t)spec->it_value.tv_sec * NS_PER_S + (uint64_t)spec->it_value.tv_nsec;
-    timer_expiry_ns[fd] = ns == 0 ? 0 : now_ns + ns;
+    timer_expiry_ns[fd] = ns == 0 ? 0 : now_ns() + ns;
     return real_timer_set(fd, 0);
 }
 
 /* Make each expired timerfd readable.  Return the next expiry, or UINT64_MAX. */
 static uint64_t fire_timers(void)
 {
-    uint64_t now = now_ns, next = UINT64_MAX;
+    uint64_t now = now_ns(), next = UINT64_MAX;
     for (int fd = 0; fd < TIMER_FDS; fd++) {
         uint64_t expiry = timer_expiry_ns[fd];
         if (expiry > now && expiry < next)
@@ -127,11 +139,11 @@ EXPORTED int poll(struct pollfd *fds, nfds_t n, int timeout_ms)
         return timeout_ms < 0 ? ppoll(fds, n, NULL, NULL)
                               : real_poll(fds, n, (uint64_t)timeout_ms * NS_PER_MS);
     uint64_t wait_ns = timeout_ms > 0 ? (uint64_t)timeout_ms * NS_PER_MS : EMPTY_POLL_NS;
-    uint64_t deadline = timeout_ms < 0 ? UINT64_MAX : now_ns + wait_ns;
+    uint64_t deadline = timeout_ms < 0 ? UINT64_MAX : now_ns() + wait_ns;
     for (;;) {
         uint64_t next_timer = fire_timers();
         int ready = real_poll(fds, n, 0);
-        if (ready != 0 || now_ns >= deadline)
+        if (ready != 0 || now_ns() >= deadline)
             return ready;
         bool idle = threads_are_idle();
         if (!idle && timeout_ms == 0)
@@ -145,10 +157,10 @@ EXPORTED int poll(struct pollfd *fds, nfds_t n, int timeout_ms)
             continue;
         if (pause)
             advanced_since_pause_ns = 0;
-        uint64_t now = now_ns, until = earlier(deadline, next_timer);
+        uint64_t now = now_ns(), until = earlier(deadline, next_timer);
         uint64_t step = until > now ? earlier(until - now, STEP_NS) : 0;
         advanced_since_pause_ns += step;
-        now_ns += step;
+        (void)advance(step);
     }
 }
 
