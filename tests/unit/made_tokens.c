@@ -21,7 +21,8 @@ int made_tokens_load(void **state)
     assert_true(fd >= 0);
     pid_t child = fork();
     if (child == 0) {
-        execlp("python3", "python3", getenv("MAKE_TOKENS"), path, (char *)NULL);
+        /* Another python3 on PATH would lack Debian's python3-cryptography. */
+        execl("/usr/bin/python3", "/usr/bin/python3", getenv("MAKE_TOKENS"), path, (char *)NULL);
         _exit(127);
     }
     int status = -1;

@@ -1,13 +1,13 @@
 #!/usr/bin/python3
 """`holdfast` as a person meets it: help, "did you mean", and completion in real shells.
 
-    test_cli_help.py PROGRAM
+    test_cli_help.py PROGRAM [OtherShells]
 
-Exit status: 0 passed; 1 not.  Asks no cluster.  zsh and fish are tried where they are installed.
+Exit status: 0 passed; 1 not.  Asks no cluster.  OtherShells tests completion in zsh and fish;
+tests/interop/case_completion.py runs that.
 """
 import json
 import os
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -134,20 +134,15 @@ class Completion(unittest.TestCase):
     def test_bash(self):
         self.check(["bash", "--norc", "-c", BASH, "bash", HOLDFAST])
 
-    def require(self, shell):
-        if not shutil.which(shell):
-            print(f"skipped cli_help.test_{shell}: {shell} is not installed (Debian package {shell})", flush=True)
-            self.skipTest(shell)
 
+class OtherShells(Completion):
     def test_zsh(self):
-        self.require("zsh")
         self.check(["zsh", "-f", "-c", ZSH, "zsh", HOLDFAST])
 
     def test_fish(self):
-        self.require("fish")
         self.check(["fish", "--no-config", "-c", 'eval "$argv[1] completion fish" | source; complete -C "$argv[2]"',
                     HOLDFAST])
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(defaultTest=["Help", "Completion"])
