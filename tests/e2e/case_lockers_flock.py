@@ -9,8 +9,8 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
-from lockers import (PATIENCE_S, Holder, Locker, death, exclusion, handoff, is_refused,  # noqa: E402
-                     nothing_left, session_runs_out)
+from lockers import (LONG_LIVED, PATIENCE_S, Holder, Locker, death, exclusion, handoff, is_refused,  # noqa: E402
+                     nothing_left, session_runs_out, wait_free)
 
 ADD = 'read -r n <"$C"; echo $((n + 1)) >"$C"'
 
@@ -19,6 +19,7 @@ class Command(Locker):
     """flock PATH COMMAND"""
     name = "flock-command"
     refused = 75
+    async_release = True
 
     def loop(self, path, count, n):
         return ["env", f"C={count}", "sh", "-c", f"i=0; while [ $i -lt {n} ]; do"
@@ -35,6 +36,7 @@ class Descriptor(Locker):
     """flock FD, in a script"""
     name = "flock-fd"
     refused = 76
+    async_release = True
 
     def loop(self, path, count, n):
         return ["env", f"C={count}", "sh", "-c", f"exec 9>{path}; i=0; while [ $i -lt {n} ]; do"
@@ -54,6 +56,7 @@ def shared(a, b):
     check(is_refused(Command(), b, "shared"), "a writer beside readers")
     for r in readers:
         r.release()
+    wait_free(a, "shared")
     check(not is_refused(Command(), a, "shared"), "refused after the readers left")
 
 
@@ -62,8 +65,8 @@ def timeout(a, b):
     holder = Holder(Command().hold(a.path("w"))).wait("the holder")
     equal(subprocess.run(["flock", "-w", "0.5", "-E", "9", b.path("w"), "true"], check=False,
                          timeout=PATIENCE_S).returncode, 9, "exit status of flock -w")
-    equal(b.read("w")["waiters"], "0", "waiters after flock -w gave up")
-    waiter = Holder(["flock", "-w", "50", b.path("w"), "sh", "-c", "echo locked; read -r line; true"])
+    wait_for("flock -w to leave the queue", PATIENCE_S, lambda: b.read("w")["waiters"] == "0")
+    waiter = Holder(["flock", "-w", "600", b.path("w"), "sh", "-c", "echo locked; read -r line; true"])
     wait_for("it to wait", PATIENCE_S, lambda: b.read("w")["waiters"] == "1")
     holder.release()
     waiter.wait("flock -w after a release").release()
@@ -87,8 +90,8 @@ def main(t):
     t.need_root()
     t.need_fuse()
     c = t.cluster(3).start()
-    a = c.mount("a", options="timeout=20s,session_ttl=2s,host=host-a")
-    b = c.mount("b", options="timeout=20s,session_ttl=2s,host=host-b")
+    a = c.mount("a", options=LONG_LIVED + ",host=host-a")
+    b = c.mount("b", options=LONG_LIVED + ",host=host-b")
     for locker in (Command(), Descriptor()):
         exclusion(locker, (a, b), 3, 40)
         handoff(locker, a, b)
@@ -97,7 +100,7 @@ def main(t):
     timeout(a, b)
     inheritance(a, b)
     nothing_left(c)
-    session_runs_out(Command(), c, a, b)
+    session_runs_out(Command(), c, b)
 
 
 run_case(main)

@@ -7,7 +7,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import run_case  # noqa: E402
-from lockers import Locker, death, exclusion, handoff, nothing_left, session_runs_out  # noqa: E402
+from lockers import LONG_LIVED, Locker, death, exclusion, handoff, nothing_left, session_runs_out  # noqa: E402
 
 
 class Lockf(Locker):
@@ -31,14 +31,14 @@ def main(t):
     t.need_root()
     t.need_fuse()
     c = t.cluster(3).start()
-    a = c.mount("a", options="timeout=20s,session_ttl=2s,host=host-a")
-    b = c.mount("b", options="timeout=20s,session_ttl=2s,host=host-b")
+    a = c.mount("a", options=LONG_LIVED + ",host=host-a")
+    b = c.mount("b", options=LONG_LIVED + ",host=host-b")
     locker = Lockf(t.program("lockf_locker"))
     exclusion(locker, (a, b), 3, 200)
     handoff(locker, a, b)
     death(locker, a, b)
     nothing_left(c)
-    session_runs_out(locker, c, a, b)
+    session_runs_out(locker, c, b)
 
 
 run_case(main)

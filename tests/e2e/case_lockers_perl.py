@@ -7,7 +7,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import run_case  # noqa: E402
-from lockers import Locker, death, exclusion, handoff, nothing_left, session_runs_out  # noqa: E402
+from lockers import LONG_LIVED, Locker, death, exclusion, handoff, nothing_left, session_runs_out  # noqa: E402
 
 SCRIPT = r"""
 use strict;
@@ -57,6 +57,7 @@ class Perl(Locker):
     def __init__(self, kind):
         self.kind = kind
         self.name = "perl-" + kind
+        self.async_release = kind == "flock"
 
     def run(self, *arguments):
         return ["perl", "-e", SCRIPT, self.kind, *map(str, arguments)]
@@ -75,14 +76,14 @@ def main(t):
     t.need_root()
     t.need_fuse()
     c = t.cluster(3).start()
-    a = c.mount("a", options="timeout=20s,session_ttl=2s,host=host-a")
-    b = c.mount("b", options="timeout=20s,session_ttl=2s,host=host-b")
+    a = c.mount("a", options=LONG_LIVED + ",host=host-a")
+    b = c.mount("b", options=LONG_LIVED + ",host=host-b")
     for kind in ("flock", "fcntl"):
         exclusion(Perl(kind), (a, b), 3, 150)
         handoff(Perl(kind), a, b)
         death(Perl(kind), a, b)
     nothing_left(c)
-    session_runs_out(Perl("flock"), c, a, b)
+    session_runs_out(Perl("flock"), c, b)
 
 
 run_case(main)

@@ -8,8 +8,8 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case  # noqa: E402
-from lockers import (Holder, Locker, death, exclusion, handoff, is_refused, nothing_left,  # noqa: E402
-                     session_runs_out)
+from lockers import (LONG_LIVED, Holder, Locker, death, exclusion, handoff, is_refused,  # noqa: E402
+                     nothing_left, session_runs_out, wait_free)
 
 SCRIPT = r"""
 import fcntl, struct, sys
@@ -49,6 +49,7 @@ class Python(Locker):
     def __init__(self, kind):
         self.kind = kind
         self.name = "python-" + kind
+        self.async_release = kind != "lockf"
 
     def run(self, *arguments):
         return [sys.executable, "-c", SCRIPT, self.kind, *map(str, arguments)]
@@ -72,6 +73,7 @@ def kinds_exclude_each_other(a, b):
             check(is_refused(second, b, "mixed"), f"{second.name} beside {first.name}")
         check(b.try_acquire("mixed") is None, f"O_EXCL beside {first.name}")
         holder.release()
+    wait_free(a, "mixed")
     lease = a.acquire("mixed")
     for second in kinds:
         check(is_refused(second, b, "mixed"), f"{second.name} beside O_EXCL")
@@ -84,15 +86,15 @@ def main(t):
     t.need_fuse()
     equal(fcntl.F_OFD_SETLK, 37, "F_OFD_SETLK of this Python")
     c = t.cluster(3).start()
-    a = c.mount("a", options="timeout=20s,session_ttl=2s,host=host-a")
-    b = c.mount("b", options="timeout=20s,session_ttl=2s,host=host-b")
+    a = c.mount("a", options=LONG_LIVED + ",host=host-a")
+    b = c.mount("b", options=LONG_LIVED + ",host=host-b")
     for kind in ("flock", "lockf", "ofd"):
         exclusion(Python(kind), (a, b), 3, 100)
         handoff(Python(kind), a, b)
         death(Python(kind), a, b)
     kinds_exclude_each_other(a, b)
     nothing_left(c)
-    session_runs_out(Python("lockf"), c, a, b)
+    session_runs_out(Python("lockf"), c, b)
 
 
 run_case(main)

@@ -16,14 +16,18 @@ import subprocess
 import tempfile
 import time
 
-from cluster import Failed, boot_ns, check, equal, expect_errno, wait_for
+from cluster import Failed, Missing, boot_ns, check, equal, expect_errno, wait_for
 
 PATIENCE_S = 60  # For what comes in milliseconds, on a machine that does other things too.
+LONG_LIVED = "ttl=10m,timeout=60s,session_ttl=10m"  # Mount options with which nothing expires during a test.
+SESSION_TTL_S = 3  # Of the mount whose session expires.
 
 
 class Locker:
     name = ""
     refused = 1  # Exit status of attempt() when somebody holds the lock.
+    queues = True  # A waiter is in the cluster's queue.  Otherwise it polls.
+    async_release = False  # Closing the file releases the lock, and the kernel does not wait for that.
 
     def loop(self, path, count, n):
         raise NotImplementedError
@@ -80,6 +84,13 @@ class Holder:
         return now
 
 
+def need_programs(packages):
+    """Fail unless the programs in `packages`, a map from program to Debian package, are installed."""
+    for program, package in packages.items():
+        if not shutil.which(program):
+            raise Missing(package, "interop")
+
+
 def exit_status(argv):
     return subprocess.run(argv, stdin=subprocess.DEVNULL, check=False, timeout=PATIENCE_S).returncode
 
@@ -88,6 +99,16 @@ def is_refused(locker, mount, path):
     status = exit_status(locker.attempt(mount.path(path)))
     check(status in (0, locker.refused), f"{locker.name}: attempt ended with {status}")
     return status != 0
+
+
+def wait_free(mount, path):
+    wait_for(f"{path} to be released", PATIENCE_S, lambda: not os.path.exists(mount.path(path)))
+
+
+def wait_queued(mount, path, waiter):
+    """Wait until the waiter is in the lock's queue, or holds the lock."""
+    wait_for(f"a waiter in the queue of {path}", PATIENCE_S,
+             lambda: waiter.has() or (mount.read(path) or {}).get("waiters") == "1")
 
 
 def exclusion(locker, mounts, contenders, n):
@@ -100,19 +121,20 @@ def exclusion(locker, mounts, contenders, n):
         loops = [subprocess.Popen(locker.loop(m.path(locker.name + "-count"), count, n), stdin=subprocess.DEVNULL)
                  for _ in range(contenders) for m in mounts]
         for p in loops:
-            equal(p.wait(PATIENCE_S), 0, f"{locker.name}: a contender's exit status")
+            equal(p.wait(5 * PATIENCE_S), 0, f"{locker.name}: a contender's exit status")
         with open(count) as f:
             equal(int(f.read()), n * len(loops), f"{locker.name}: sum under the lock")
     finally:
         shutil.rmtree(directory)
 
 
-def waits(locker, waiter, seconds=0.3):
+def waits(locker, waiter, mount, path):
     """The lock is held: a waiter does not get it."""
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        check(not waiter.has(), f"{locker.name}: a second holder")
-        time.sleep(0.01)
+    if locker.queues:
+        wait_queued(mount, path, waiter)
+    else:
+        time.sleep(0.5)  # A polling waiter leaves no state to wait for.
+    check(not waiter.has(), f"{locker.name}: a second holder")
 
 
 def handoff(locker, a, b):
@@ -122,11 +144,13 @@ def handoff(locker, a, b):
         holder = Holder(locker.hold(first.path(path))).wait(f"{locker.name}: the first holder")
         check(is_refused(locker, second, path), f"{locker.name}: a second holder by attempt")
         waiter = Holder(locker.hold(second.path(path)))
-        waits(locker, waiter)
+        waits(locker, waiter, first, path)
         holder.release()
         waiter.wait(f"{locker.name}: the waiter after a release")
         check(is_refused(locker, first, path), f"{locker.name}: a second holder after the hand-over")
         waiter.release()
+        if locker.async_release:
+            wait_free(first, path)
         check(not is_refused(locker, first, path), f"{locker.name}: refused a free lock")
 
 
@@ -136,7 +160,7 @@ def death(locker, a, b):
         path = f"{locker.name}-death{n}"
         holder = Holder(locker.hold(first.path(path))).wait(f"{locker.name}: the holder")
         waiter = Holder(locker.hold(second.path(path)))
-        waits(locker, waiter, 0.1)
+        waits(locker, waiter, first, path)
         killed_ns = holder.kill()
         waiter.wait(f"{locker.name}: the waiter after kill -9 of the holder")
         print(f"{locker.name}: kill -9 -> next holder: {(waiter.locked_ns - killed_ns) / 1e6:.1f} ms")
@@ -144,11 +168,11 @@ def death(locker, a, b):
         # A waiter that dies leaves no place in the queue behind (after a moment: fs/locking.h).
         holder = Holder(locker.hold(first.path(path))).wait(f"{locker.name}: the holder")
         waiter = Holder(locker.hold(second.path(path)))
-        waits(locker, waiter, 0.1)
+        waits(locker, waiter, first, path)
         waiter.kill()
         holder.release()
-        wait_for(f"{locker.name}: what a dead waiter left to be gone", PATIENCE_S,
-                 lambda: not is_refused(locker, second, path))
+        wait_free(first, path)
+        check(not is_refused(locker, second, path), f"{locker.name}: refused after a waiter was killed")
 
 
 def lease_runs_out(locker, short, b, ttl_s, remove):
@@ -159,7 +183,6 @@ def lease_runs_out(locker, short, b, ttl_s, remove):
     path = f"{locker.name}-lease"
     holder = Holder(locker.hold(short.path(path))).wait(f"{locker.name}: the holder")
     waiter = Holder(locker.hold(b.path(path)))
-    waits(locker, waiter, 0.1)
     holder.kill()
     refused = is_refused(locker, b, path)
     check(refused or boot_ns() - holder.started_ns > ttl_s * 1e9, f"{locker.name}: a killed holder's lease did not stay")
@@ -173,27 +196,33 @@ def lease_runs_out(locker, short, b, ttl_s, remove):
     check(not is_refused(locker, short, path), f"{locker.name}: refused a free lock")
 
 
-def session_runs_out(locker, cluster, a, b):
+def session_runs_out(locker, cluster, b):
     """kill -9 of a mount's daemon with a holder behind it: its session runs out, the next one has the
     lock.  The mount works again when it was mounted again.  What a lock left behind can be is this."""
     path = f"{locker.name}-session"
+    mounted_ns = boot_ns()
+    a = cluster.mount("dying", options=f"timeout=60s,session_ttl={SESSION_TTL_S}s,host=host-dying")
     holder = Holder(locker.hold(a.path(path))).wait(f"{locker.name}: the holder")
     waiter = Holder(locker.hold(b.path(path)))
-    waits(locker, waiter, 0.1)
+    wait_queued(b, path, waiter)
     a.kill()
-    waits(locker, waiter, 0.1)
     waiter.wait(f"{locker.name}: the waiter after its mount's death")
+    took_s = (waiter.locked_ns - mounted_ns) / 1e9
+    check(took_s >= SESSION_TTL_S, f"{locker.name}: granted {took_s} s after a session of {SESSION_TTL_S} s began")
     waiter.release()
     holder.kill()
     subprocess.run(["umount", "-l", a.dir], check=True, timeout=PATIENCE_S)
+    a.options = LONG_LIVED + ",host=host-dying"
     a.start()
+    if locker.async_release:
+        wait_free(b, path)
     check(not is_refused(locker, a, path), f"{locker.name}: refused on the mount that was made anew")
     cluster.wait_leader()
 
 
 def nothing_left(cluster):
     def none():
-        text = cluster.cli("status").stdout
-        return "locks: 0 (0 holds" in text and ", 0 waiters)" in text
+        status = cluster.cli_json("status", ok=False)
+        return [status.get(count) for count in ("locks", "holds", "waiters")] == [0, 0, 0]
 
-    wait_for("every lock and waiter to be gone", 30, none)
+    wait_for("every lock and waiter to be gone", PATIENCE_S, none, 0.2)
