@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """liblockfile's dotlockfile and lockfile-progs on two mounts: open(O_EXCL) of a file of one's own, link
 it to the lock, see by inode numbers whether that worked, unlink."""
-# seconds: 35
+# seconds: 60
 # sanitized: no
 import os
 import signal
@@ -10,10 +10,10 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
-from lockers import (PATIENCE_S, Holder, Locker, exclusion, exit_status, handoff, is_refused,  # noqa: E402
-                     lease_runs_out, nothing_left)
+from lockers import (LONG_LIVED, PATIENCE_S, Holder, Locker, exclusion, exit_status, handoff,  # noqa: E402
+                     is_refused, lease_runs_out, need_programs, nothing_left)
 
-TTL_S = 3  # Of leases on the mount `short`.
+TTL_S = 6  # Of leases on the mount `short`.
 # What a try may end with when somebody has the lock: 4, or 8 when the lock was let go of between link
 # and stat.  The library takes that for a stale lock and unlinks it; by then it is the next holder's,
 # who would lose it on a local disk.  Here the unlink is refused, and the library gives up, leaving
@@ -26,6 +26,7 @@ class Dotlockfile(Locker):
     """dotlockfile -l LOCK COMMAND: its process acquires, runs the command, releases."""
     name = "dotlockfile"
     refused = 4  # "Could not acquire after all retries."
+    queues = False
 
     def loop(self, path, count, n):
         # It sleeps whole seconds between its tries: the loop asks again instead.
@@ -44,6 +45,7 @@ class Script(Locker):
     """dotlockfile -l, -u in a script: the process that acquires ends, and the script is its heir."""
     name = "dotlockfile-script"
     refused = 4
+    queues = False
     lock, unlock = "dotlockfile -l -r 60 -i 1 -p {}.lock", "dotlockfile -u {}.lock"
     try_lock = "dotlockfile -l -r 0 -p {}.lock"
 
@@ -123,13 +125,21 @@ def interrupted(a, b):
     holder.release()
 
 
+def break_leftovers(cluster, mount):
+    """Break the leases on temporary files that liblockfile abandoned (see TAKEN); they outlast the test."""
+    for name in os.listdir(mount.dir):
+        if name.startswith(".lk") and (token := mount.token(name)):
+            cluster.cli("break", name, "--token", token)
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
+    need_programs({"dotlockfile": "liblockfile-bin", "lockfile-create": "lockfile-progs"})
     c = t.cluster(3).start()
-    a = c.mount("a", options="ttl=20s,timeout=20s,host=host-a")
-    b = c.mount("b", options="ttl=20s,timeout=20s,host=host-b")
-    short = c.mount("short", options=f"ttl={TTL_S}s,timeout=20s,host=host-short")
+    a = c.mount("a", options=LONG_LIVED + ",host=host-a")
+    b = c.mount("b", options=LONG_LIVED + ",host=host-b")
+    short = c.mount("short", options=f"ttl={TTL_S}s,timeout=60s,session_ttl=10m,host=host-short")
     for locker in (Dotlockfile(), Script(), Progs()):
         exclusion(locker, (a, b), 2, 15)
         handoff(locker, a, b)
@@ -138,6 +148,7 @@ def main(t):
     inherited(a, b)
     touched(short, b)
     interrupted(a, b)
+    break_leftovers(c, a)
     nothing_left(c)
 
 

@@ -2,7 +2,7 @@
 """npm's lockfile and proper-lockfile on two mounts.
 
 The packages are those of npm/package-lock.json (lib/npm.py)."""
-# seconds: 40
+# seconds: 60
 # sanitized: no
 import os
 import sys
@@ -12,16 +12,17 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "lib"))
 import npm  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
-from lockers import (PATIENCE_S, Holder, Locker, exclusion, handoff, is_refused, lease_runs_out,  # noqa: E402
-                     nothing_left)
+from lockers import (LONG_LIVED, PATIENCE_S, Holder, Locker, exclusion, handoff, is_refused,  # noqa: E402
+                     lease_runs_out, nothing_left)
 
 SOURCES = os.path.join(HERE, "npm")
-TTL_S = 3  # Of leases on the mount `short`.
+TTL_S = 6  # Of leases on the mount `short`.
 LOST = 78
 
 
 class Package(Locker):
     refused = 77
+    queues = False
 
     def __init__(self, directory, name):
         self.name = name
@@ -37,10 +38,10 @@ class Package(Locker):
         return [*self.node, "attempt", path]
 
     def lock_path(self, path):
-        return path + ".lock" if self.name == "proper-lockfile" else path
+        return path + ".lock" if self.name.startswith("proper-lockfile") else path
 
     def remove(self, mount, path):
-        if self.name == "proper-lockfile":
+        if self.name.startswith("proper-lockfile"):
             os.rmdir(mount.path(self.lock_path(path)))
         else:
             os.unlink(mount.path(path))
@@ -57,8 +58,8 @@ def stale(locker, short, b):
     holder.kill()
     waiter.kill()
     waiter = Holder(locker.hold(b.path(path))).wait("the one that takes the stale lock away")
-    equal(b.read(locker.lock_path(path))["pid"] if locker.name != "proper-lockfile" else None,
-          str(waiter.pid) if locker.name != "proper-lockfile" else None, "the process that has the lock")
+    equal(b.cluster.cli_json("show", locker.lock_path(path))["holds"][0]["pid"], waiter.pid,
+          "the process that has the lock")
     waiter.release()
     check(not is_refused(locker, short, path), f"{locker.name}: refused a free lock")
     equal([n for n in os.listdir(b.dir) if n.endswith(".STALE")], [], "what was left behind")
@@ -96,16 +97,16 @@ def main(t):
     t.need_fuse()
     directory = npm.install(t, "npm")
     c = t.cluster(3).start()
-    a = c.mount("a", options="ttl=40s,timeout=20s,host=host-a")
-    b = c.mount("b", options="ttl=40s,timeout=20s,host=host-b")
-    short = c.mount("short", options=f"ttl={TTL_S}s,timeout=20s,host=host-short")
+    a = c.mount("a", options=LONG_LIVED + ",host=host-a")
+    b = c.mount("b", options=LONG_LIVED + ",host=host-b")
+    short = c.mount("short", options=f"ttl={TTL_S}s,timeout=60s,session_ttl=10m,host=host-short")
     plain, aged, proper = [Package(directory, name) for name in ("lockfile", "lockfile-stale", "proper-lockfile")]
     for locker in (plain, proper):
         exclusion(locker, (a, b), 3, 15)
         handoff(locker, a, b)
         lease_runs_out(locker, short, b, TTL_S, locker.remove)
     stale(aged, short, b)
-    stale(proper, short, b)
+    stale(Package(directory, "proper-lockfile-stale"), short, b)
     renewed(proper, short, b)
     told(proper, c, a, b)
     nothing_left(c)

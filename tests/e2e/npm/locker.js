@@ -4,8 +4,9 @@
 //     node locker.js PACKAGE hold PATH            lock, print "locked", keep it until a line comes on stdin
 //     node locker.js PACKAGE attempt PATH         lock without waiting: exit status 0, or 77 if it is held
 //
-// PACKAGE: lockfile, lockfile-stale (recovering what is older than 300 ms), proper-lockfile.  Exit
-// status 78: the package found out that it lost the lock.
+// PACKAGE: lockfile, lockfile-stale (recovering what is older than 300 ms), proper-lockfile,
+// proper-lockfile-stale (recovering what is older than 2 s).
+// Exit status 78: the package found out that it lost the lock.
 'use strict'
 const fs = require('fs')
 const [name, action, path, count, n] = process.argv.slice(2)
@@ -26,7 +27,7 @@ function lockfile (stale) {
 }
 
 // proper-lockfile: mkdir PATH.lock, utimes and stat again and again, rmdir.
-function properLockfile () {
+function properLockfile (stale) {
   const lib = require('proper-lockfile')
   const retries = { retries: PATIENCE_MS / POLL_MS, factor: 1, minTimeout: POLL_MS, maxTimeout: POLL_MS }
   const lost = e => {
@@ -36,14 +37,19 @@ function properLockfile () {
   let release
   return {
     lock: async wait => {
-      release = await lib.lock(path, { realpath: false, stale: 2000, update: 1000, onCompromised: lost, ...(wait ? { retries } : {}) })
+      release = await lib.lock(path, { realpath: false, stale, update: 1000, onCompromised: lost, ...(wait ? { retries } : {}) })
     },
     unlock: () => release(),
     held: e => e.code === 'ELOCKED'
   }
 }
 
-const lockers = { lockfile: () => lockfile(0), 'lockfile-stale': () => lockfile(300), 'proper-lockfile': properLockfile }
+const lockers = {
+  lockfile: () => lockfile(0),
+  'lockfile-stale': () => lockfile(300),
+  'proper-lockfile': () => properLockfile(600000),
+  'proper-lockfile-stale': () => properLockfile(2000)
+}
 
 async function main () {
   const locker = lockers[name]()
