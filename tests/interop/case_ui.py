@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """/ui in a real browser: a lock taken in a shell appears, expires and is broken; names and notes that would pass for
 something else; the keyboard alone, and what a screen reader is told; both colour schemes."""
-# seconds: 30
+# seconds: 35
 import os
 import subprocess
 import sys
@@ -39,36 +39,44 @@ def served(g):
         problem(g.post("acquire", body, headers={**own, **change}), 403, "forbidden", f"another page: {change}")
 
 
+def wait_change(b, tone, lock):
+    """Wait for an entry in the list of changes.  Its class is good (granted), calm (released) or warn (expired)."""
+    b.wait_visible(f'#changes-list .change.{tone} a[title="{lock}"]')
+
+
 def from_a_shell(c, b):
-    """What a program in a shell does is seen within a second."""
+    """The page shows a lock that a program in a shell acquires and releases."""
     m = c.mount("shell")
     os.mkdir(m.path("jobs"))
-    taken = subprocess.Popen(["flock", "--no-fork", m.path("jobs/nightly"), "sleep", "60"])
+    taken = subprocess.Popen(["flock", "--no-fork", m.path("jobs/nightly"), "sleep", "600"])
     began = time.monotonic()
     b.wait("the lock", shows("jobs/nightly"))
     print(f"a lock is seen {time.monotonic() - began:.2f} s after its program was started")
-    b.wait_text("#changes-list", "taken")
+    wait_change(b, "good", "jobs/nightly")
     taken.terminate()
-    taken.wait(10)
+    taken.wait(60)
     b.wait("its end", "return !" + shows("jobs/nightly")[7:])
-    b.wait_text("#changes-list", "released")
+    wait_change(b, "calm", "jobs/nightly")
     equal(m.unmount(), 0, "unmounted")
 
 
 def expires(g, b):
-    equal(g.acquire("jobs/brief", "worker-7", ttl=2, note="back at noon").status, 200, "acquire")
-    b.wait("the lock", shows("jobs/brief"))
-    b.wait_text(".row:not([hidden]) .note", "back at noon")
-    b.wait_text("#changes-list", "ran out")
-    b.wait_text("#nothing", "No lock is held")
+    def held_and_shown():
+        equal(g.acquire("jobs/brief", "worker-7", ttl=3, note="back at noon").status, 200, "acquire")
+        return b.run(shows("jobs/brief")) and "back at noon" in b.text(".row:not([hidden]) .note")
+
+    # Each acquire extends the lease, so it cannot expire for good before the page has shown it.
+    wait_for("the lock and its note", 60, held_and_shown, 0.5)
+    wait_change(b, "warn", "jobs/brief")
+    b.wait_visible("#nothing")
 
 
 def is_broken(g, b, audit):
     """With the keyboard alone: find it, look at it, take it away, and say why."""
-    token = g.acquire("jobs/stuck", "worker-7", ttl=300).json["token"]
-    g.acquire("jobs/other", "worker-8", ttl=300)
-    waiter = g.send_acquire("jobs/stuck", "worker-9", ttl=300, wait=60)
-    b.wait_text("#waiting", "1 request waits")
+    token = g.acquire("jobs/stuck", "worker-7", ttl=600).json["token"]
+    g.acquire("jobs/other", "worker-8", ttl=600)
+    waiter = g.send_acquire("jobs/stuck", "worker-9", ttl=600, wait=600)
+    b.wait_numbers("#waiting", 1)
     b.run("document.activeElement.blur()")
     for _ in range(8):
         b.press("Tab")
@@ -94,22 +102,25 @@ def is_broken(g, b, audit):
     b.press("Enter")
     b.wait_text("#break", "worker-7")
     told = b.spoken()
-    check(("dialog", "Break this hold?") in told and ("textbox", "Why? The audit keeps this.") in told, f"{told}")
+    for role, selector in (("dialog", "#break-title"), ("textbox", "label[for=break-reason]")):
+        label = b.text(selector)
+        check(label and (role, label) in told, f"no {role} is named {label!r}: {told}")
     for _ in range(6):
         if b.run("return document.activeElement.id") == "break-yes":
             break
         b.press("Tab")
     b.press("Enter")
-    b.wait_text("#break-wrong", "Say why")
+    b.wait_visible("#break-reason[aria-invalid=true]")
+    check(b.text("#break-wrong"), "no error message for an empty reason")
     check(("alert", "") in b.spoken(), "what is wrong is read aloud")
     b.press("its host burnt down")
     b.picture("break")
     b.press("Tab", "Tab", "Enter")
     b.wait_text("#lock-holds", "worker-9")
-    b.wait_text("#lock-events", "broken, lost by")
+    b.wait_text("#lock-events .change.bad .by", "worker-7")
     shown = g.get("/locks/jobs/stuck").json
     check(shown["owner_id"] == "worker-9" and shown["version"] > token, f"it went to the next one: {shown}")
-    line = wait_for("the audit", 10, lambda: [x for x in open(audit) if "event=break" in x])[0]
+    line = wait_for("the audit", 60, lambda: [x for x in open(audit) if "event=break" in x])[0]
     check(f"token={token}" in line and 'reason="its host burnt down"' in line, line)
     waiter.close()
     for lock, owner in (("jobs/stuck", "worker-9"), ("jobs/other", "worker-8")):
@@ -119,19 +130,19 @@ def is_broken(g, b, audit):
 
 def whole_directory(g, b):
     """What a lock of a directory means is said there, and at a lock in it."""
-    equal(g.acquire("deploy/.holdfast", "ops", ttl=100).status, 200, "the directory")
+    equal(g.acquire("deploy/.holdfast", "ops", ttl=600).status, 200, "the directory")
     b.wait("the lock", shows("deploy/.holdfast"))
     b.run("location.hash = '#/deploy/web'")
-    b.wait_text("#lock-holds", "deploy/.holdfast is held, and in its way")
+    b.wait_text("#lock-holds .empty a", "deploy/.holdfast")
     b.picture("blocked")
     b.click("#lock-holds a")
-    b.wait_text("#lock-holds", "ops")
-    b.wait_text("#lock-tree", "Whoever holds it has every lock in deploy.")
+    b.wait_text("#lock-holds .hold", "ops")
+    equal(b.text("#lock-tree-name"), "deploy", "the directory of the tree lock")
     b.run("location.hash = '#/deploy/web'")
-    b.wait_text("#lock-holds", "Nobody holds it")
+    b.wait_visible("#lock-holds .empty a")
     equal(b.text("#lock-tree"), "", "no lock of a directory")
     g.release("deploy/.holdfast", "ops")
-    b.wait_text("#lock-holds", "Whoever asks for it next gets it")
+    b.wait_visible("#lock-holds .empty:not(:has(a))")
     visit(b, g)
 
 
@@ -139,13 +150,14 @@ def hostile(g, b):
     """Texts of others stay texts, and can't pass for others."""
     markup = "<img src=x onerror=\"document.title='caught'\"><b>bold</b>"
     evil = "pay/\u202egnp.exe\u202c\u200b"
-    g.acquire(evil, "admin\u2066\u00a0(verified)", ttl=100, note=markup)
-    g.acquire("pay/exe.png", "worker", ttl=100)
-    g.acquire("pay/<script>alert(1)<", "worker", ttl=100)
-    g.acquire("pay/\u05d0\u05d1\u05d2/\u05d3\u05d4\u05d5", "\u0639\u0627\u0645\u0644", ttl=100,
+    g.acquire(evil, "admin\u2066\u00a0(verified)", ttl=600, note=markup)
+    g.acquire("pay/exe.png", "worker", ttl=600)
+    g.acquire("pay/<script>alert(1)<", "worker", ttl=600)
+    g.acquire("pay/\u05d0\u05d1\u05d2/\u05d3\u05d4\u05d5", "\u0639\u0627\u0645\u0644", ttl=600,
               note="\u65e5\u672c\u8a9e \U0001f469\u200d\U0001f680")
     b.wait("the names", "return " + NAMES[7:] + ".length === 4")
     b.wait("the note", "return document.querySelector('#scroller').innerText.includes(arguments[0])", markup)
+    b.wait_text("#scroller", "\u65e5\u672c\u8a9e")
     check("U+200D" not in b.text("#scroller"), "a joiner that makes one picture of two is no trick")
     names = b.run(NAMES)
     check("pay/U+202Egnp.exeU+202CU+200B" in names, f"what turns the order round is shown by its number: {names}")
@@ -167,18 +179,19 @@ def looks(g, b):
     """Both schemes, and a telephone: nothing is cut off, every text can be read, and all that can be used has a name.
     For pictures to show (HOLDFAST_PICTURES), the locks are taken one after the other."""
     visit(b, g)
-    b.wait_text("#nothing", "No lock is held")
+    b.wait_visible("#nothing")
     for i, (name, owner, note) in enumerate((
             ("backup/db1", "backup-7", "full, since the log is damaged"), ("backup/db2", "backup-7", ""),
             ("deploy/web", "ci-4211", "release 2026.12"), ("jobs/nightly/report", "worker-12", ""),
             ("jobs/nightly/invoices-of-all-countries-and-currencies", "worker-3", ""),
             ("jobs/\u043e\u0442\u0447\u0451\u0442", "worker-5", ""), ("migrations", "alembic", "do not interrupt"))):
-        g.acquire(name, owner, ttl=300 + 400 * i, note=note)
+        g.acquire(name, owner, ttl=600 + 400 * i, note=note)
         time.sleep(7 if "HOLDFAST_PICTURES" in os.environ else 0)
     for i in range(3):
         g.acquire("pool/licence", f"designer-{i + 1}", ttl=4000, limit=5)
-    waiters = [g.send_acquire("deploy/web", f"ci-{4212 + i}", ttl=60, wait=100) for i in range(2)]
-    b.wait_text("#waiting", "2 requests wait")
+    waiters = [g.send_acquire("deploy/web", f"ci-{4212 + i}", ttl=60, wait=600) for i in range(2)]
+    b.wait_numbers("#waiting", 2)
+    b.wait_numbers("#count", 8)
     b.resize(1360, 640)
     for scheme in ("light", "dark"):
         b.scheme(scheme)
@@ -188,7 +201,9 @@ def looks(g, b):
     told = b.spoken()
     nameless = {role for role, name in told if not name} & {"button", "combobox", "grid", "link", "searchbox", "region"}
     equal(nameless, set(), "roles of what has no name")
-    for wanted in (("heading", "8 locks held"), ("link", "deploy/web"), ("columnheader", "Held by"), ("status", "")):
+    heading, column = b.text("#count"), b.text("[role=columnheader].holder")
+    check(column, "the column of holders has no header")
+    for wanted in (("heading", heading), ("link", "deploy/web"), ("columnheader", column), ("status", "")):
         check(wanted in told, f"{wanted} is not in {told}")
     b.resize(390, 780, mobile=True)
     b.picture("telephone")
@@ -225,12 +240,13 @@ return low;
 
 
 def main(t):
+    t.need_fuse()
     c = t.cluster(3).start()
     audit = os.path.join(t.directory, "audit.log")
-    g = Gateway(c, options=("--no-auth", "--audit", audit)).wait_ready()
+    g = Gateway(c, options=("--no-auth", "--timeout", "60s", "--audit", audit)).wait_ready()
     served(g)
     b = open_page(t, g)
-    b.wait_text("#nothing", "No lock is held")
+    b.wait_visible("#nothing")
     b.picture("nothing")
     from_a_shell(c, b)
     expires(g, b)

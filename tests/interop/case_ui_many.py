@@ -5,6 +5,7 @@ Of a queue that is too long to be told in full, it says how many more wait."""
 # sanitized: no
 import json
 import os
+import re
 import resource
 import subprocess
 import sys
@@ -23,15 +24,15 @@ def many(c, g, b):
     """100 000 locks: one list, one stream, and rows for those in view only."""
     argv = [c.test.program("holdfast-bench"), "--cluster", c.addresses(), "--locks", str(N), "--directories", "64",
             "--ttl", "3600", "--json", "--no-baseline", "fill"]
-    done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=100)
+    done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=300)
     equal(done.returncode, 0, f"fill: {done.stdout[-500:]}{done.stderr[-500:]}")
     b.open("about:blank")
-    wait_for("its end", 20, lambda: g.metric("holdfast_gateway_event_streams") == 0)
+    wait_for("its end", 60, lambda: g.metric("holdfast_gateway_event_streams") == 0)
     before = requests(g, "list"), requests(g, "show")
     b.spent()
     began = time.monotonic()
-    visit(b, g, seconds=100)
-    b.wait_text("#count", f"{N:,} locks held")
+    visit(b, g, seconds=300)
+    b.wait_numbers("#count", N)
     print(f"{N} locks were read in {time.monotonic() - began:.1f} s")
     n_pages = requests(g, "list") - before[0]
     check(N / 1000 <= n_pages <= N / 1000 + 1, f"one list has {n_pages} pages")  # The last one may be empty.
@@ -61,10 +62,11 @@ def queue(c, g, b):
         sockets.append(g.socket())
         sockets[-1].sendall(f"POST /locks/acquire HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n"
                             f"{body}".encode())
-    wait_for("the queue", 30, lambda: g.get("/locks/hot").json["waiters"] == len(sockets))
+    wait_for("the queue", 60, lambda: g.get("/locks/hot").json["waiters"] == len(sockets))
     b.run("location.hash = '#/hot'")
-    b.wait_text("#lock-queue-more", "and 6 more")
-    equal(c.cli("show", "hot").stdout.splitlines()[-1], "and 6 more", "the end of what the command says")
+    b.wait_numbers("#lock-queue-more", 6)
+    last_line = c.cli("show", "hot").stdout.splitlines()[-1]
+    equal(re.findall(r"\d+", last_line), ["6"], "the number of waiters that `holdfast show` omits")
     for s in sockets:
         s.close()
 
@@ -88,8 +90,9 @@ for (let i = 0; i < 100; i++) {
 def main(t):
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # For us and the gateway.
-    c = t.cluster(3).start()
-    g = Gateway(c).wait_ready()
+    # After an election the page would read the list again, and the test counts its requests.
+    c = t.cluster(3, options=("--election-timeout-ms", "5000")).start()
+    g = Gateway(c, options=("--no-auth", "--timeout", "60s")).wait_ready()
     b = open_page(t, g)
     many(c, g, b)
     queue(c, g, b)

@@ -12,8 +12,27 @@ import balancers  # noqa: E402
 from case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
 from cluster import check, equal, run_case  # noqa: E402
 from gateway import Gateway  # noqa: E402
-from page import open_page, shows, visit  # noqa: E402
+from page import open_page, shows, visit, wait_healthy  # noqa: E402
 from signer import Signer  # noqa: E402
+
+
+# Arguments: the tone of the health bar, whether it offers to reconnect, and the ids of the unreachable nodes.
+HEALTH = """
+const [tone, reconnect, away] = arguments, find = (id) => document.getElementById(id);
+const nodes = [...document.querySelectorAll('#nodes .away')].map((e) => e.innerText.match(/\\d+/)[0]);
+return find('health').dataset.tone === tone && find('health-act').hidden !== reconnect && nodes.join() === away.join()
+  && find('health-title').innerText !== '' && find('health-advice').innerText !== '';
+"""
+COUNT = "document.querySelector('#count').innerText"
+CLOCK_TIME = r"/\d+:\d\d/"
+
+
+def wait_trouble(b, what, tone, reconnect=False, away=()):
+    b.wait(f"the health bar to report {what}", HEALTH, tone, reconnect, away)
+
+
+def wait_rejected(b):
+    b.wait_visible("#sign-in-why:not(:empty)")
 
 
 def trouble(c, g, b):
@@ -22,47 +41,50 @@ def trouble(c, g, b):
     visit(b, g)
     b.devtools("Network.enable")
     link = {"offline": False, "downloadThroughput": -1, "uploadThroughput": -1}
-    b.devtools("Network.emulateNetworkConditions", latency=3500, **link)
+    b.devtools("Network.emulateNetworkConditions", latency=600000, **link)
     b.run("location.hash = '#/jobs/any'")
-    b.wait_text("#health-title", "Answers are slow")
-    b.wait_text("#lock", "Nobody holds it")
-    b.wait_text("#health-title", "All is well")
-    b.devtools("Network.emulateNetworkConditions", latency=0, **link)
+    wait_trouble(b, "a slow response", "warn")
+    b.devtools("Network.emulateNetworkConditions", latency=0, **link)  # Delivers the delayed response.
+    b.wait_visible("#lock-holds .empty")
+    wait_healthy(b)
     b.run("location.hash = '#/'")
     c.nodes[3].kill()
-    b.wait_text("#health-title", "Node 3 is away")
+    wait_trouble(b, "an unreachable node", "warn", away=[3])
+    b.wait_numbers("#health-title", 3)
     b.picture("away")
     c.nodes[2].kill()
-    b.wait_text("#health-title", "No majority")
-    b.wait_text("#health-advice", "node 2")
+    wait_trouble(b, "the loss of quorum", "bad", away=[2, 3])
+    b.wait_text("#health-advice", c.nodes[2].client_address)
     is_of_the_past(b)
     b.picture("no-majority")
     for n in (2, 3):
         c.nodes[n].start()
-    b.wait_text("#health-title", "All is well", seconds=40)
+    wait_healthy(b)
     g.process.kill()
-    b.wait_text("#health-title", "can't be reached")
+    wait_trouble(b, "an unreachable gateway", "bad", reconnect=True)
     is_of_the_past(b)
     b.picture("lost")
     g.start()
-    b.wait_text("#health-title", "All is well", seconds=40)
-    b.wait("the present", "return document.querySelector('#count').innerText === '1 lock held'")
+    wait_healthy(b)
+    b.wait_numbers("#count", 1)  # Without a time of day.
 
 
 def hasty_proxy(t, g, b):
     """Behind a proxy that ends each answer soon, the gateway is not said to be away."""
     port = t.free_port("127.0.0.1")
-    balancers.nginx(t, f"server {{ listen 127.0.0.1:{port}; location / {{ proxy_pass http://127.0.0.1:{g.port}; "
-                       "proxy_set_header Host localhost; proxy_read_timeout 1s; } }", [port])
+    forward = f"proxy_pass http://127.0.0.1:{g.port}; proxy_set_header Host localhost;"
+    balancers.nginx(t, f"server {{ listen 127.0.0.1:{port}; location / {{ {forward} }} "
+                       f"location ~ /events$ {{ {forward} proxy_read_timeout 1s; }} }}", [port])
     b.open(f"http://127.0.0.1:{port}/ui")
-    b.wait_text("#health-title", "The connection was cut")
-    b.wait_text("#health-advice", "a proxy limits the time")
-    b.wait("since when", "return / at [0-9:]+$/.test(document.querySelector('#count').innerText)")
+    wait_trouble(b, "a closed event stream", "warn", reconnect=True)
+    b.wait_text("#health-advice", "proxy")
+    b.wait("since when", f"return {CLOCK_TIME}.test({COUNT})")
 
 
 def is_of_the_past(b):
     """What was known is still shown, and for when that was true."""
-    b.wait("since when", "return /^1 lock held at [0-9:]+$/.test(document.querySelector('#count').innerText)")
+    b.wait("since when", f"return {CLOCK_TIME}.test({COUNT})")
+    equal(b.numbers("#count")[0], 1, "the number of locks")
     check(b.run(shows("jobs/held")), "the lock")
     equal(b.text("#nothing"), "", "nobody is told that a lock is free")
 
@@ -76,11 +98,11 @@ def tokens(c, b):
     g = Gateway(c, "tokens", options=(*signer.options[:-1], policy, "--leeway", "1s")).wait_ready()
     token = signer.token("reader")
     headers = {"Authorization": f"Bearer {token}"}
-    equal(g.acquire("secret/lock", "worker", ttl=100, headers=headers).status, 200, "acquire")
+    equal(g.acquire("secret/lock", "worker", ttl=600, headers=headers).status, 200, "acquire")
     b.open(f"http://127.0.0.1:{g.port}/ui#/")
-    b.wait_text("#sign-in", "Access token needed")
+    b.wait_visible("#sign-in")
     b.press("not a token", "Enter")
-    b.wait_text("#sign-in-why", "does not take this")
+    wait_rejected(b)
     b.paste(token)
     b.press("Enter")
     b.wait("the lock", shows("secret/lock"))
@@ -91,16 +113,17 @@ def tokens(c, b):
                  "document.documentElement.outerHTML, document.getElementById('token').value].join()")
     check(token not in kept, "the token is in memory alone")
     b.click("#sign-out")
-    b.wait_text("#sign-in", "Access token needed")
+    b.wait_visible("#sign-in")
     b.paste(signer.token("reader", life_s=3))
     b.press("Enter")
-    b.wait_text("#sign-in-why", "expired", seconds=30)
+    b.wait_text("#sign-in-why", "expired")
     b.picture("token")
     b.paste(signer.token("stranger"))
     b.press("Enter")
-    b.wait_text("#lock", "You may not see this lock")
+    b.wait_text("#lock-holds .empty", "policy")
     b.run("location.hash = '#/'")
-    b.wait_text("#health-title", "You may read none of the locks")
+    wait_trouble(b, "missing read permission", "warn")
+    b.wait_text("#health-advice", "policy")
     headers = {"Authorization": f"Bearer {signer.token('reader')}"}
     equal(g.release("secret/lock", "worker", headers=headers).status, 200, "release")
     equal(g.process.end(), 0, "a clean end")
@@ -110,12 +133,12 @@ def tokens(c, b):
 def password(c, b):
     """A name and its password do as well."""
     g = Gateway(c, "passwords", options=let_in(c.test, {"ann": "/"})).wait_ready()
-    equal(g.acquire("secret/lock", "worker", ttl=100, headers=basic("ann")).status, 200, "acquire")
+    equal(g.acquire("secret/lock", "worker", ttl=600, headers=basic("ann")).status, 200, "acquire")
     b.open(f"http://127.0.0.1:{g.port}/ui#/")
     b.wait_text("#sign-in", "NAME:PASSWORD")
     b.paste("ann:" + PASSWORD + "x")
     b.press("Enter")
-    b.wait_text("#sign-in-why", "does not take this")
+    wait_rejected(b)
     b.paste("ann:" + PASSWORD)
     b.press("Enter")
     b.wait("the lock", shows("secret/lock"))

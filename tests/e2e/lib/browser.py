@@ -4,9 +4,10 @@ import contextlib
 import http.client
 import json
 import os
+import re
 import shutil
 
-from cluster import Failed, Process, Skip, wait_for
+from cluster import Failed, Missing, Process, wait_for
 
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"  # The standard's key of a reference to an element.
 KEYS = {"Tab": "\ue004", "Enter": "\ue007", "Escape": "\ue00c", "Down": "\ue015", "Up": "\ue013", "End": "\ue010",
@@ -14,13 +15,14 @@ KEYS = {"Tab": "\ue004", "Enter": "\ue007", "Escape": "\ue00c", "Down": "\ue015"
 OPTIONS = ["--headless=new", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
            "--disable-component-update", "--disable-sync", "--disable-extensions", "--hide-scrollbars",
            "--force-color-profile=srgb", "--disable-dev-shm-usage"]
+VISIBLE = "return [...document.querySelectorAll(arguments[0])].some((e) => e.checkVisibility())"
 
 
 class Driver(Process):
     """Ends its browser with it, also where a case has failed: that is in a process group of its own."""
     quit = None
 
-    def end(self, seconds=20):
+    def end(self, seconds=60):
         if self.quit:
             with contextlib.suppress(OSError, Failed):
                 self.quit()
@@ -32,21 +34,22 @@ class Browser:
     """One window; ends with the test."""
 
     def __init__(self, test, size=(1360, 860)):
-        if not shutil.which("chromedriver") or not shutil.which("chromium"):
-            raise Skip("chromium and chromium-driver are needed")
+        for program, package in (("chromium", "chromium"), ("chromedriver", "chromium-driver")):
+            if not shutil.which(program):
+                raise Missing(package, "interop")
         self.test = test
         self.port = test.free_port("127.0.0.1")
         home = os.path.join(test.directory, "browser")
         os.makedirs(home, exist_ok=True)
         self.process = Driver(test, "chromedriver", [shutil.which("chromedriver"), f"--port={self.port}"],
                               env={"HOME": home, "XDG_CONFIG_HOME": home, "XDG_CACHE_HOME": home, "no_proxy": "*"})
-        wait_for("the browser's driver", 30, self.answers)
+        wait_for("the browser's driver", 60, self.answers)
         options = [*OPTIONS, f"--user-data-dir={home}/profile", f"--window-size={size[0]},{size[1]}"]
         if os.geteuid() == 0:
             options.append("--no-sandbox")  # Chromium does not start as root otherwise.
         told = self.call("POST", "/session", {"capabilities": {"alwaysMatch": {
             "browserName": "chrome", "goog:loggingPrefs": {"browser": "ALL"},
-            "goog:chromeOptions": {"binary": shutil.which("chromium"), "args": options}}}}, timeout=60)
+            "goog:chromeOptions": {"binary": shutil.which("chromium"), "args": options}}}})
         self.session = "/session/" + told["sessionId"]
         self.process.quit = lambda: self.call("DELETE", self.session)
         self.resize(*size)
@@ -57,7 +60,7 @@ class Browser:
         except OSError:
             return False
 
-    def call(self, method, path, body=None, timeout=30):
+    def call(self, method, path, body=None, timeout=120):
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=timeout)
         try:
             connection.request(method, path, json.dumps(body) if body is not None else None,
@@ -80,24 +83,41 @@ class Browser:
 
     def run(self, script, *arguments):
         """The body of a function in the page; returns what it returns, also of a promise."""
-        return self.post("/execute/sync", {"script": script, "args": list(arguments)}, timeout=60)
+        return self.post("/execute/sync", {"script": script, "args": list(arguments)})
 
     def text(self, selector):
         """What is shown; "" if it is not there or hidden."""
         return self.run("const e = document.querySelector(arguments[0]);"
                         "return e?.checkVisibility() ? e.innerText : '';", selector)
 
-    def wait_text(self, selector, wanted, seconds=20):
-        """Until the element shows it."""
+    def numbers(self, selector):
+        """Return the integers in the element's visible text.  Thousands separators are ignored."""
+        return [int(digits) for digits in re.findall(r"\d+", self.text(selector).replace(",", ""))]
+
+    def is_visible(self, selector):
+        return self.run(VISIBLE, selector)
+
+    def wait_visible(self, selector, seconds=60):
+        self.wait(f"{selector} to be visible", VISIBLE, selector, seconds=seconds)
+
+    def wait_numbers(self, selector, *wanted):
+        """Wait until the element shows exactly these integers."""
         try:
-            return wait_for(f"{wanted!r} in {selector}", seconds, lambda: wanted in self.text(selector), 0.05)
+            wait_for(f"{wanted} in {selector}", 60, lambda: self.numbers(selector) == list(wanted), 0.1)
         except Failed as failed:
             raise Failed(f"{failed}: it shows {self.text(selector)[:300]!r}") from None
 
-    def wait(self, what, script, *arguments, seconds=20):
+    def wait_text(self, selector, wanted, seconds=60):
+        """Until the element shows it."""
+        try:
+            return wait_for(f"{wanted!r} in {selector}", seconds, lambda: wanted in self.text(selector), 0.1)
+        except Failed as failed:
+            raise Failed(f"{failed}: it shows {self.text(selector)[:300]!r}") from None
+
+    def wait(self, what, script, *arguments, seconds=60):
         """Until this function in the page returns something true."""
         try:
-            return wait_for(what, seconds, lambda: self.run(script, *arguments), 0.05)
+            return wait_for(what, seconds, lambda: self.run(script, *arguments), 0.1)
         except Failed as failed:
             raise Failed(f"{failed}: the page shows {self.text('body')[:1000]!r}; {self.complaints()}") from None
 

@@ -18,6 +18,10 @@ def open_page(t, g):
     return b
 
 
-def visit(b, g, seconds=20):
+def wait_healthy(b, seconds=60):
+    b.wait_visible("#health[data-tone=good]", seconds)
+
+
+def visit(b, g, seconds=60):
     b.open(f"http://127.0.0.1:{g.port}/ui")
-    b.wait_text("#health-title", "All is well", seconds)
+    wait_healthy(b, seconds)
