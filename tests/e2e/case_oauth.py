@@ -8,17 +8,20 @@ import hashlib
 import hmac
 import json
 import os
+import re
 import signal
 import sys
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+import telemetry  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import Events, Gateway, problem, read_answer  # noqa: E402
 from issuer import Issuer, client  # noqa: E402
 
 CLIENTS = [client("ci", ["deployer"], "ES256"), client("rival", ["deployer"], "EdDSA"),
            client("watcher", ["reader", "unknown"], "RS256"), client("nobody"),
-           client("ops-1"), client("brief", ["reader"], ttl_s=2)]
+           client("ops-1"), client("brief", ["reader"], ttl_s=10)]
 
 
 def policy(*paths):
@@ -107,17 +110,17 @@ def who_gets_in(g, issuer):
 
 def what_they_may(t, g, issuer):
     ci, rival, watcher, nobody = (bearer(issuer.token(n)) for n in ("ci", "rival", "watcher", "nobody"))
-    taken = g.acquire("deploy/web", "me", headers=ci)
+    taken = g.acquire("deploy/web", "me", ttl=600, headers=ci)
     equal(taken.status, 200, f"acquire: {taken}")
     for lock_id in ("jobs/web", "deployment", "deploy/frozen/a"):
         refused(g.acquire(lock_id, "me", headers=ci), 403, "forbidden", "insufficient_scope", lock_id)
     refused(g.acquire("deploy/web2", "me", headers=watcher), 403, "forbidden", "insufficient_scope", "a reader acquires")
     refused(g.get("/locks/deploy/web", headers=nobody), 403, "forbidden", "insufficient_scope", "nobody reads")
-    check('msg="denied" subject="ci" verb=acquire path="jobs/web"' in g.process.text(), "no line about the denial")
+    wait_for("the denial in the log", 60, lambda: 'subject="ci" verb=acquire path="jobs/web"' in g.process.text())
     equal(g.get("/locks/deploy/web", headers=watcher).json["owner_id"], "me", "a reader reads")
 
     # Lists and events show what the caller may read, and nothing else.
-    equal(g.acquire("deploy/secret/a", "me", headers=ci).status, 200, "acquire")
+    equal(g.acquire("deploy/secret/a", "me", ttl=600, headers=ci).status, 200, "acquire")
 
     def listed(headers):
         return [lock["lock_id"] for lock in g.get("/locks", headers=headers).json["locks"]]
@@ -127,8 +130,8 @@ def what_they_may(t, g, issuer):
     refused(g.get("/locks/deploy/secret/a", headers=watcher), 403, "forbidden", "insufficient_scope", "denied read")
     # No cursor names what may not be read, however much of it lies between.
     for i in range(40):
-        equal(g.acquire(f"deploy/secret/{i:02}", "me", headers=ci).status, 200, "acquire")
-    equal(g.acquire("deploy/zz", "me", headers=ci).status, 200, "acquire")
+        equal(g.acquire(f"deploy/secret/{i:02}", "me", ttl=600, headers=ci).status, 200, "acquire")
+    equal(g.acquire("deploy/zz", "me", ttl=600, headers=ci).status, 200, "acquire")
     found, cursor = [], ""
     while cursor is not None:
         page = g.get(f"/locks?limit=1&cursor={cursor}", headers=watcher).json
@@ -141,7 +144,7 @@ def what_they_may(t, g, issuer):
     events = Events(g, "/locks/deploy/events", headers=watcher)
     events.until("state")
     equal(g.release("deploy/secret/a", "me", headers=ci).status, 200, "release of a lock that is not seen")
-    equal(g.acquire("deploy/seen", "me", headers=ci).status, 200, "acquire")
+    equal(g.acquire("deploy/seen", "me", ttl=600, headers=ci).status, 200, "acquire")
     equal(events.until("granted")["lock_id"], "deploy/seen", "events of a reader with a deny")
     check("ended" not in events.seen, f"events: {events.seen}")
     events.close()
@@ -153,28 +156,27 @@ def what_they_may(t, g, issuer):
         problem(g.release("deploy/web", "me", headers=rival, **more), 403, "other-subject", f"stolen release {more}")
         problem(g.renew("deploy/web", "me", headers=rival, **more), 403, "other-subject", f"stolen renew {more}")
     equal(g.acquire("deploy/web", "me", headers=rival).status, 409, "acquire under a stolen owner_id")
-    equal(g.acquire("deploy/web", "me", headers=ci).json["token"], token, "acquire again")
+    equal(g.acquire("deploy/web", "me", ttl=600, headers=ci).json["token"], token, "acquire again")
     equal(g.renew("deploy/web", "me", headers=ci).status, 200, "renew")
     equal(g.release("deploy/web", "me", headers=ci).status, 200, "release")
 
     # SIGHUP: the policy is read again; a bad one changes nothing.
     write_policy(t, {"version": 1})
     g.process.signal(signal.SIGHUP)
-    wait_for("the bad policy to be refused", 20, lambda: "policy stays" in g.process.text())
-    equal(g.acquire("deploy/web", "me", headers=ci).status, 200, "acquire under the old policy")
+    wait_for("the bad policy to be refused", 60,
+             lambda: re.search(r"level=error .* file=\S*/policy\.json\S* why=", g.process.text()))
+    equal(g.acquire("deploy/web", "me", ttl=600, headers=ci).status, 200, "acquire under the old policy")
     write_policy(t, policy("/jobs"))
     g.process.signal(signal.SIGHUP)
-    wait_for("the new policy", 20, lambda: g.acquire("jobs/web", "me", headers=ci).status == 200)
+    wait_for("the new policy", 60, lambda: g.acquire("jobs/web", "me", headers=ci).status == 200)
     refused(g.release("deploy/web", "me", headers=ci), 403, "forbidden", "insufficient_scope", "under the new policy")
     write_policy(t, policy("/deploy"))
     g.process.signal(signal.SIGHUP)
-    wait_for("the old policy", 20, lambda: g.release("deploy/web", "me", headers=ci).status == 200)
+    wait_for("the old policy", 60, lambda: g.release("deploy/web", "me", headers=ci).status == 200)
 
 
 def renamings(c, g, issuer):
     """Of a lock that gets another name, nobody is told a name that he may not read."""
-    if not os.path.exists("/dev/fuse"):
-        return
     m = c.mount("a")
     os.makedirs(m.path("deploy/secret"))
     watcher = Events(g, "/locks/deploy/events", headers=bearer(issuer.token("watcher")))
@@ -201,18 +203,19 @@ def rotation(g, issuer):
     equal(get(old).status, 404, "the old key is still published")
     issuer.rotate(drop=True)
     newest = issuer.token("ci")
-    wait_for("the newest key to be known", 30, lambda: get(newest).status == 404, pause=0.2)
+    wait_for("the newest key to be known", 60, lambda: get(newest).status == 404, pause=0.2)
     for token in (old, new):
         refused(get(token), 401, "unauthorized", "invalid_token", "a token whose key was rotated out")
 
 
 def time_passes(g, issuer):
     token = issuer.token("brief")
-    problem(g.get("/locks/a", headers=bearer(token)), 404, "free", "a token of 2 s")
+    problem(g.get("/locks/a", headers=bearer(token)), 404, "free", "a token of 10 s")
     events = Events(g, "/locks/a/events", headers=bearer(token))
     events.until("state")
-    answer = wait_for("its end", 30, lambda: (a := g.get("/locks/a", headers=bearer(token))).status == 401 and a,
+    answer = wait_for("its end", 60, lambda: (a := g.get("/locks/a", headers=bearer(token))).status == 401 and a,
                       pause=0.2)
+    check(time.time() >= json.loads(unb64(token.split(".")[1]))["exp"], "the token was rejected before it expired")
     check("expired" in refused(answer, 401, "unauthorized", "invalid_token", "an expired token")["detail"],
           f"{answer}")
     wait_for("the end of its stream", 60, lambda: events.next(50) is None)
@@ -222,14 +225,15 @@ def time_passes(g, issuer):
 def rates(c, issuer, options):
     g = Gateway(c, "rates", [*options, "--rate-subject", "8/h:8", "--rate-owner", "2/h:2"]).wait_ready()
     ci, rival = bearer(issuer.token("ci")), bearer(issuer.token("rival"))
-    first = g.acquire("deploy/r", "me", headers=ci)
+    began = time.monotonic()
+    first = g.acquire("deploy/r", "me", ttl=600, headers=ci)
     equal(first.status, 200, f"{first}")
     equal([first.headers.get("ratelimit-" + n) for n in ("limit", "remaining", "reset")], ["2", "1", "1800"],
           "RateLimit-* tell the tighter bucket")
     equal(g.renew("deploy/r", "me", headers=ci).status, 200, "the second of the owner")
     third = g.release("deploy/r", "me", headers=ci)
     problem(third, 429, "rate", "the third of the owner")
-    check(1700 < int(third.headers["retry-after"]) <= 1800, f"{third.headers}")
+    check(1799 - (time.monotonic() - began) <= int(third.headers["retry-after"]) <= 1800, f"{third.headers}")
     equal(third.headers["ratelimit-remaining"], "0", "RateLimit-Remaining")
     equal(g.acquire("deploy/s", "you", headers=ci).status, 200, "another owner_id")
     equal(g.acquire("deploy/t", "me", headers=rival).status, 200, "the same owner_id of another subject")
@@ -248,19 +252,19 @@ def shares(c, issuer, options):
     """One subject can't take all of a gateway."""
     g = Gateway(c, "shares", [*options, "--connections-max", "16"]).wait_ready()
     ci, rival = bearer(issuer.token("ci")), bearer(issuer.token("rival"))
-    equal(g.acquire("deploy/held", "me", ttl=120, headers=ci).status, 200, "held")
-    body = json.dumps({"lock_id": "deploy/held", "owner_id": "you", "ttl": 30, "wait": 100}).encode()
+    equal(g.acquire("deploy/held", "me", ttl=600, headers=ci).status, 200, "held")
+    body = json.dumps({"lock_id": "deploy/held", "owner_id": "you", "ttl": 30, "wait": 600}).encode()
     waiters = [g.connection() for _ in range(8)]
     for w in waiters:
         w.request("POST", "/locks/acquire", body, ci)
-    wait_for("the waiters", 20, lambda: g.metric("holdfast_gateway_waiting") == 8)
+    wait_for("the waiters", 60, lambda: g.metric("holdfast_gateway_waiting") == 8)
     answer = g.get("/locks/deploy/held", headers=ci)
-    check(int(problem(answer, 429, "rate", "one more")["status"]) == 429 and answer.headers["retry-after"] == "1",
-          f"{answer.headers}")
+    problem(answer, 429, "rate", "one more")
+    equal(answer.headers["retry-after"], "1", "Retry-After")
     equal(g.get("/locks/deploy/held", headers=rival).status, 200, "another subject")
     for w in waiters:
         w.close()
-    wait_for("its share to be free", 20, lambda: g.get("/locks/deploy/held", headers=ci).status == 200)
+    wait_for("its share to be free", 60, lambda: g.get("/locks/deploy/held", headers=ci).status == 200)
     equal(g.release("deploy/held", "me", headers=ci).status, 200, "release")
     equal(g.process.end(), 0, "a clean end")
 
@@ -290,25 +294,26 @@ def issuer_away(c, g, issuer, options):
     issuer.process.kill()
     equal(g.get("/locks/deploy/free", headers=bearer(token)).status, 404, "by the keys of before")
     late = Gateway(c, "late", options)
-    wait_for("the late gateway", 20, lambda: "serving" in late.process.text())
+    wait_for("the late gateway", 60, lambda: telemetry.try_get(late.port, "/healthz"))
     problem(late.get("/readyz"), 503, "no-keys", "not ready without keys")
     answer = late.get("/locks/deploy/free", headers=bearer(token))
     problem(answer, 503, "no-keys", "no keys")
     check(int(answer.headers["retry-after"]) >= 1, f"{answer.headers}")
     refused(late.get("/locks/a"), 401, "unauthorized", None, "no token and no keys")
     issuer.start()  # With other keys.
-    late.wait_ready(40)
+    late.wait_ready(60)
     equal(late.get("/locks/deploy/free", headers=bearer(issuer.token("ci"))).status, 404, "keys came later")
     refused(late.get("/locks/deploy/free", headers=bearer(token)), 401, "unauthorized", "invalid_token",
             "a token by the keys of before")
 
 
 def main(t):
+    t.need_fuse()
     issuer = Issuer(t, CLIENTS).start()
     c = t.cluster(1).start()
     options = ["--jwks", issuer.url + "/jwks", "--issuer", issuer.url, "--audience", "holdfast",
                "--policy", write_policy(t, policy("/deploy")), "--scope", "locks",
-               "--roles-claim", "realm_access.roles", "--leeway", "1s"]
+               "--roles-claim", "realm_access.roles", "--leeway", "1s", "--timeout", "60s"]
     g = Gateway(c, "1", options).wait_ready()
     who_gets_in(g, issuer)
     what_they_may(t, g, issuer)

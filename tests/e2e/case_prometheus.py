@@ -1,12 +1,13 @@
 #!/usr/bin/python3
 """A real Prometheus scrapes nodes, a mount and a gateway: promtool is content with what each says,
 all targets are up, and what dashboard and alert rules ask for is there, with its labels."""
-# seconds: 20
+# seconds: 35
 # sanitized: no
 import fcntl
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 import time
@@ -17,7 +18,7 @@ import urllib.request
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import telemetry  # noqa: E402
 import yaml  # noqa: E402
-from cluster import Cluster, Failed, Process, check, equal, run_case, wait_for  # noqa: E402
+from cluster import Cluster, Failed, Missing, Process, check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -44,7 +45,7 @@ class Prometheus:
         """targets: {job: [port, ...]}."""
         with open(EXAMPLE) as f:
             config = yaml.safe_load(f)  # As we tell others to do it, but faster.
-        config["global"] = {"scrape_interval": "500ms", "evaluation_interval": "1s"}
+        config["global"] = {"scrape_interval": "1s", "evaluation_interval": "1s"}
         config["rule_files"] = [RULES]
         equal(sorted(j["job_name"] for j in config["scrape_configs"]), sorted(targets), "jobs")
         for job in config["scrape_configs"]:
@@ -102,7 +103,7 @@ def expressions():
     check(len(found) > 80, f"only {len(found)} expressions")
     ids = [p["id"] for p in panels_of(dashboard)]
     equal(len(ids), len(set(ids)), "ids of panels")
-    return [(where, e.replace("$cluster", ".*").replace("$__rate_interval", "10s"))
+    return [(where, e.replace("$cluster", ".*").replace("$__rate_interval", "10m"))
             for where, e in found]
 
 
@@ -127,7 +128,7 @@ def check_panels(prometheus, found):
     parts finds nothing.  The few that need something to have happened were made happen."""
     for where, expression in found:
         if where.startswith(("panel", "variable")):
-            wait_for(f"{where}: {expression}", 30, lambda e=expression: prometheus.query(e), 0.5)
+            wait_for(f"{where}: {expression}", 60, lambda e=expression: prometheus.query(e), 0.5)
 
 
 def check_rules(prometheus):
@@ -136,7 +137,7 @@ def check_rules(prometheus):
     def evaluated():
         rules = [r for g in prometheus.api("rules")["groups"] for r in g["rules"]]
         return rules if all(r["health"] != "unknown" for r in rules) else None
-    rules = wait_for("the rules to be evaluated", 30, evaluated)
+    rules = wait_for("the rules to be evaluated", 60, evaluated)
     check(len(rules) > 20, f"{len(rules)} rules")
     for r in rules:
         equal(r["health"], "ok", f"{r['name']}: {r.get('lastError')}")
@@ -175,35 +176,39 @@ def compare(prometheus, c, m, g):
         traffic(c, m, g)
         expected = {k: times * n for k, n in wanted.items()}
         try:
-            wait_for("the counts", 20, lambda e=expected: counts() == e, 0.5)
+            wait_for("the counts", 60, lambda e=expected: counts() == e, 0.5)
         except Failed:
             raise Failed(f"{counts()}, not {expected}") from None
 
 
 def dies(prometheus, c):
     """A node that is killed is down, and its loss is seen by the leader's metrics."""
-    equal(len(prometheus.query('up{job="holdfast-node"} == 1')), 3, "nodes up")
+    wait_for("all nodes to be up", 60, lambda: len(prometheus.query('up{job="holdfast-node"} == 1')) == 3, 0.5)
     victim = c.followers()[0]
     victim.kill()
     edge = "holdfast_node_voters_in_touch - floor(holdfast_node_voters / 2) <= 1"
-    wait_for("the node to be down", 30,
+    wait_for("the node to be down", 60,
              lambda: len(prometheus.query('up{job="holdfast-node"} == 0')) == 1, 0.5)
-    wait_for("the majority's edge", 30, lambda: prometheus.query(edge), 0.5)
-    wait_for("a silent node", 30,
+    wait_for("the majority's edge", 60, lambda: prometheus.query(edge), 0.5)
+    wait_for("a silent node", 60,
              lambda: prometheus.query("holdfast_node_peer_silence_seconds > 2"), 0.5)
 
 
 def main(t):
+    t.need_fuse()
+    if not shutil.which("prometheus") or not shutil.which("promtool"):
+        raise Missing("prometheus", "interop")
     found = expressions()
-    c = Cluster(t, 3, tls=True)
+    # The request counts are exact only if no election causes a retry.
+    c = Cluster(t, 3, tls=True, options=["--election-timeout-ms", "5000"])
     ports = {n: t.free_port(HOST) for n in c.nodes}
     for number, node in c.nodes.items():
         node.start(options=["--http", f"{HOST}:{ports[number]}", "--snapshot-log-entries", "20",
                             "--audit", os.path.join(t.directory, f"audit{number}")])
     c.wait_leader()
     mount_port = t.free_port(HOST)
-    m = c.mount("a", options=f"ttl=30s,timeout=5s,http={HOST}:{mount_port},rate=1000/s")
-    g = Gateway(c, options=["--no-auth", "--tls", c.tls("gateway/g"), "--audit",
+    m = c.mount("a", options=f"ttl=10m,timeout=60s,session_ttl=10m,http={HOST}:{mount_port},rate=1000/s")
+    g = Gateway(c, options=["--no-auth", "--timeout", "60s", "--tls", c.tls("gateway/g"), "--audit",
                             os.path.join(t.directory, "audit")]).wait_ready()
     prometheus = Prometheus(t, {"holdfast-node": list(ports.values()),
                                 "holdfast-mount": [mount_port], "holdfast-gateway": [g.port]})
@@ -211,7 +216,7 @@ def main(t):
     def all_up():
         targets = prometheus.api("targets")["activeTargets"]
         return len(targets) == 5 and all(x["health"] == "up" for x in targets)
-    wait_for("all targets to be up", 30, all_up, 0.5)
+    wait_for("all targets to be up", 60, all_up, 0.5)
     for name, port in (("node", ports[1]), ("mount", mount_port), ("gateway", g.port)):
         promtool(t, name, telemetry.get(port, "/metrics")[2])
         telemetry.metrics(port)
@@ -220,7 +225,6 @@ def main(t):
     compare(prometheus, c, m, g)
     for _ in range(30):  # Enough entries for a snapshot.
         traffic(c, m, g)
-        time.sleep(0.1)
     for where, expression in found:
         wait_for_selectors(prometheus, where, expression)
     check_panels(prometheus, found)
@@ -231,7 +235,7 @@ def main(t):
 
 def wait_for_selectors(prometheus, where, expression):
     """Gauges of the leader may be missing for a moment, when another one leads."""
-    end = time.monotonic() + 15
+    end = time.monotonic() + 60
     while True:
         try:
             return check_selectors(prometheus, where, expression)

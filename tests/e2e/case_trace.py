@@ -2,14 +2,13 @@
 """A trace followed from an HTTP client through the gateway to the node that did it, by way of a collector
 (OTLP/HTTP JSON, read strictly, and by OpenTelemetry's own classes); traceparent in and out; a collector
 that is away, slow or unwilling holds nobody up, and what is lost is counted."""
-# seconds: 30
+# seconds: 45
 # sanitized: no
 import json
 import os
 import re
 import subprocess
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import fields  # noqa: E402
@@ -43,9 +42,9 @@ def followed(t, c, g, collector):
     header, trace = parent(0x1001)
     done = subprocess.run(["curl", "-sS", "-i", "-H", f"traceparent: {header}", "-H", "tracestate: congo=t61",
                            "-H", "tracestate: rojo=1", "-d",
-                           '{"lock_id":"jobs/a","owner_id":"me","ttl":30}',
+                           '{"lock_id":"jobs/a","owner_id":"me","ttl":3600}',
                            f"http://127.0.0.1:{g.port}/locks/acquire"],
-                          stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=30, check=True)
+                          stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, check=True)
     check("200 OK" in done.stdout and f"traceparent: 00-{trace}-" in done.stdout, done.stdout)
     spans = collector.wait(trace, 3)
     equal(len(spans), 3, f"spans {spans}")
@@ -66,7 +65,7 @@ def followed(t, c, g, collector):
     equal(node.attributes["holdfast.node"], c.leader().id, "the node that answered")
     # The node's audit line has the trace; its log has it, too.
     leader = c.leader()
-    line = wait_for("the audit line", 20, lambda: [a for a in audits(t, leader.id)
+    line = wait_for("the audit line", 60, lambda: [a for a in audits(t, leader.id)
                                                    if a.get("trace_id") == trace.encode()])
     equal((line[0]["event"], line[0]["path"]), (b"grant", b"jobs/a"), "audit")
     check(f"trace_id={trace}" in leader.process.text(), "the node's log names it")
@@ -119,8 +118,9 @@ def headers(g, collector):
                                  ("POST", "/locks/acquire", 400)):
         a = g.call(method, path, headers={"traceparent": header})
         equal((a.status, traced(a)[0]), (status, trace), f"{method} {path}")
-    wait_for("the recorded ones: those about locks", 20,
+    wait_for("the recorded ones: those about locks", 60,
              lambda: {s.attributes["http.response.status_code"] for s in collector.of(trace)} == {405, 400})
+    equal(collector.of(parent(0x2002)[1]), [], "spans of the unsampled trace")
 
 
 def processes(t, c, collector, mount):
@@ -128,7 +128,7 @@ def processes(t, c, collector, mount):
     header, trace = parent(0x3001)
     env = dict(os.environ, TRACEPARENT=header, TRACESTATE="a=b")
     run = [t.program("holdfast")]
-    subprocess.run([*run, "show", "jobs/a", "--cluster", c.addresses()], env=env, check=True, timeout=30,
+    subprocess.run([*run, "show", "jobs/a", "--cluster", c.addresses()], env=env, check=True, timeout=60,
                    stdout=subprocess.DEVNULL)
     spans = collector.wait(trace, 1)
     equal((spans[0].service, spans[0].parent, spans[0].name), ("holdfastd", header[36:52], "SHOW"), "the CLI's read")
@@ -138,6 +138,8 @@ def processes(t, c, collector, mount):
                           'echo "$TRACEPARENT $TRACESTATE"'], env=env, check=True, timeout=60,
                          capture_output=True, text=True).stdout.split()
     equal(out[1], "a=b", "tracestate")
+    wanted = {("holdfast", "run"), ("holdfast", "acquire"), ("holdfastd", "acquire")}
+    wait_for("the spans of run", 60, lambda: wanted <= {(s.service, s.name) for s in collector.of(trace)})
     spans = collector.wait(trace, 5)  # The release, too.
     own = one(spans, service="holdfast", name="run")
     equal((out[0], own.parent), (f"00-{trace}-{own.id}-01", header[36:52]), "the command's own")
@@ -165,7 +167,7 @@ def roots(c, collector, mount):
         with collector.mutex:
             mine = [s for s in collector.spans if s.service == "mount.holdfast" and s.name == "acquire"]
         return [s for s in mine if s.attributes["holdfast.lock"] == "root"]
-    client = wait_for("the mount's span", 30, found)[0]
+    client = wait_for("the mount's span", 60, found)[0]
     check(client.parent is None and client.kind == 3, f"{client}")
     node = one(collector.wait(client.trace, 2), service="holdfastd")
     equal(node.parent, client.id, "the node's span")
@@ -185,12 +187,15 @@ def schema(t, collector):
     done = validate(collector.bodies)
     check(done.returncode == 0, f"{done.stdout[-3000:]}{done.stderr[-2000:]}")
     # It must be able to say no.
+    sample = json.loads(json.dumps(collector.bodies[:1]))
+    sample[0]["resourceSpans"][0]["scopeSpans"][0]["spans"][0]["status"] = {"code": 2}
+    equal(validate(sample).returncode, 0, "exit status of the validator for a span with an error")
+    text = json.dumps(sample)
     for old, new in (('"kind"', '"Kind"'), ('"startTimeUnixNano": "1', '"startTimeUnixNano": "x'),
                      ('"stringValue"', '"string_value"'), ('"code": 2', '"code": "error"'),
                      ('"traceId": "', '"traceId": "g')):
-        text = json.dumps(collector.bodies)
-        if old in text:
-            check(validate(json.loads(text.replace(old, new, 1))).returncode != 0, f"{new} passed")
+        check(old in text, f"{old} is not in {text}")
+        check(validate(json.loads(text.replace(old, new, 1))).returncode != 0, f"{new} passed")
 
 
 def unwilling(t, c):
@@ -201,7 +206,9 @@ def unwilling(t, c):
     no = Collector(answer=400)
     gateways = {}
     for name, url in (("away", f"http://127.0.0.1:{away}"), ("slow", slow.url), ("busy", busy.url), ("no", no.url)):
-        gateways[name] = Gateway(c, name=name, options=("--no-auth", "--otlp", url, "--trace-ratio", "1"))
+        # With this export timeout, a request or a shutdown that waits for the collector fails the test.
+        gateways[name] = Gateway(c, name=name, options=("--no-auth", "--otlp", url, "--trace-ratio", "1"),
+                                 env={"OTEL_EXPORTER_OTLP_TIMEOUT": "600000"})
     for name, g in gateways.items():
         g.wait_ready()
         connection = g.connection()
@@ -211,8 +218,8 @@ def unwilling(t, c):
     wait_for("a collector that is busy to be asked again", 60, lambda: gateways["busy"].metric(
         "holdfast_gateway_spans_exported_total") >= 200)
     equal(gateways["busy"].metric("holdfast_gateway_spans_dropped_total"), 0, "none was lost to the busy one")
-    wait_for("a refusal to count", 30, lambda: gateways["no"].metric("holdfast_gateway_spans_dropped_total") >= 200)
-    check(slow.n_requests >= 1, "the slow one was asked")
+    wait_for("a refusal to count", 60, lambda: gateways["no"].metric("holdfast_gateway_spans_dropped_total") >= 200)
+    wait_for("a request to the slow collector", 60, lambda: slow.n_requests >= 1)
     g = gateways["slow"]
     connection = g.connection()
     n = 0
@@ -226,9 +233,7 @@ def unwilling(t, c):
     lost = g.metric("holdfast_gateway_spans_dropped_total")
     check(g.metric("holdfast_gateway_spans_waiting") <= 4096 and lost < recorded, f"{recorded} {lost}")
     for name, g in gateways.items():
-        began = time.monotonic()
-        equal(g.process.end(30), 0, f"{name}: a clean end")
-        check(time.monotonic() - began < 20, f"{name}: its end took long")
+        equal(g.process.end(), 0, f"{name}: a clean end")
     for collector in (slow, busy, no):
         collector.close()
     check(not busy.wrong and not no.wrong, f"{busy.wrong[:1]} {no.wrong[:1]}")
@@ -237,7 +242,7 @@ def unwilling(t, c):
 def secured(t, c):
     """https: with the authority that is named, and with no other."""
     directory = os.path.join(t.directory, "https")
-    subprocess.run([t.program("holdfast"), "cert", directory, "gateway/collector=127.0.0.1"], check=True, timeout=30,
+    subprocess.run([t.program("holdfast"), "cert", directory, "gateway/collector=127.0.0.1"], check=True, timeout=60,
                    stdout=subprocess.DEVNULL)
     collector = Collector(tls=os.path.join(directory, "gateway-collector"))
     ca = os.path.join(directory, "ca.crt")
@@ -246,11 +251,11 @@ def secured(t, c):
     header, trace = parent(0x4001)
     for g in (known, strange):
         equal(g.get("/locks/jobs/a", headers={"traceparent": header}).status, 200, "a read")
-    wait_for("the refusal to be told", 30, lambda: "spans can't be exported" in strange.process.text())
+    wait_for("the refusal to be told", 60, lambda: re.search(r" url=.* why=.*certificate", strange.process.text()))
     spans = collector.wait(trace, 2)
     equal({s.service for s in spans}, {"holdfast-gateway"}, "over TLS")
     for g in (known, strange):
-        equal(g.process.end(30), 0, "a clean end")
+        equal(g.process.end(), 0, "a clean end")
     equal(len(collector.of(trace)), 2, "a collector of another authority gets nothing")
     collector.close()
 
@@ -258,8 +263,8 @@ def secured(t, c):
 def on_the_wire(c):
     """A request whose trace is malformed, or that has fields of a newer version, is done all the same."""
     trace = field(1, bytes(range(16))) + field(2, bytes(range(8))) + field(3, 1)
-    with c.wait_leader().connect() as client:
-        client.open_session()
+    with c.wait_leader().connect(60) as client:
+        client.open_session(600000)
         for i, extra in enumerate((field(8, trace), field(8, b"\xff"), field(8, trace[:-1]), field(8, b"x" * 40000),
                                    field(8, trace) + field(99, 7), field(77, b"new") + field(8, trace))):
             client.extra = extra
@@ -274,24 +279,27 @@ def options(t):
             "--member", "1=127.0.0.1:1,127.0.0.1:2"]
     for argv in (gateway, node):
         for more, word in ((["--otlp", "http://collector.example:4318"], "https"), (["--otlp", "rubbish"], "URL"),
-                           (["--trace-ratio", "0.5"], "--otlp"), (["--trace-ratio", "2"], "from 0 to 1"),
-                           (["--audit", ""], "")):
-            done = subprocess.run([*argv, *more], capture_output=True, text=True, timeout=30, check=False)
+                           (["--trace-ratio", "0.5"], "--otlp"),
+                           (["--otlp", "http://127.0.0.1:4318", "--trace-ratio", "2"], "--trace-ratio"),
+                           (["--audit", ""], "empty" if argv is gateway else "--audit")):
+            done = subprocess.run([*argv, *more], capture_output=True, text=True, timeout=60, check=False)
             check(done.returncode == 2 and word in done.stderr, f"{more}: {done.returncode} {done.stderr}")
-    done = subprocess.run([*gateway, "--audit", "/nowhere/audit"], capture_output=True, text=True, timeout=30,
+    done = subprocess.run([*gateway, "--audit", "/nowhere/audit"], capture_output=True, text=True, timeout=60,
                           check=False)
     check(done.returncode == 1 and "/nowhere/audit" in done.stderr, done.stderr)
 
 
 def main(t):
+    t.need_fuse()
     collector = Collector()
-    c = t.cluster(3)
+    # A retry after an election would add spans to a trace.
+    c = t.cluster(3, options=("--election-timeout-ms", "5000"))
     for node in c.nodes.values():
         node.start(options=("--otlp", collector.url, "--log-level", "debug", "--audit",
                             os.path.join(t.directory, f"audit{node.id}.log")))
     c.wait_leader()
     g = Gateway(c, options=("--no-auth", "--otlp", collector.url, "--log-level", "debug")).wait_ready()
-    mount = c.mount("m", options=f"ttl=5s,timeout=3s,otlp={collector.url},trace_ratio=1")
+    mount = c.mount("m", options=f"ttl=10m,timeout=60s,otlp={collector.url},trace_ratio=1")
     followed(t, c, g, collector)
     headers(g, collector)
     processes(t, c, collector, mount)

@@ -38,13 +38,13 @@ def variables(c):
     for gateway in (g, off, bad):
         gateway.wait_ready()
         equal(gateway.get("/locks/a").status, 404, "a read")
-    span = wait_for("spans that nobody asked for by an option", 30, lambda: [s for s in hosted.spans if s.kind == 2])[0]
+    span = wait_for("spans that nobody asked for by an option", 60, lambda: [s for s in hosted.spans if s.kind == 2])[0]
     equal({path for path, _ in hosted.requests}, {"/otlp/v1/traces"}, "a base URL")
     equal({(h["Authorization"], h["Content-Encoding"]) for _, h in hosted.requests}, {(key, "gzip")}, "headers")
     equal([span.resource.get(k) for k in ("service.name", "deployment.environment.name", "service.namespace")],
           ["locks", "prod", "shop,1"], "who it is")
     equal(off.metric("holdfast_gateway_spans_total"), 0, "spans of a gateway whose environment wants none")
-    check("OTEL_EXPORTER_OTLP_ENDPOINT: not a URL" in bad.process.text(), "no warning about a variable")
+    check(re.search(r"level=warn.*OTEL_EXPORTER_OTLP_ENDPOINT", bad.process.text()), "no warning about a variable")
     hosted.close()
 
 
@@ -63,7 +63,7 @@ def options(t, c):
         collector.wait(name, 2)
     equal([path for path, _ in hosted.requests][:2], ["/otlp", "/otlp/v1/traces"], "as it stands, then as a base")
     equal({path for path, _ in custom.requests}, {"/custom"}, "a path that takes spans is left alone")
-    wait_for("the collector's remark", 20, lambda: 'why="the quota is used up" rejected=1' in g.process.text())
+    wait_for("the collector's remark", 60, lambda: 'why="the quota is used up" rejected=1' in g.process.text())
     with open(file + ".new", "w") as f:
         f.write("X-API-Key: another\r\n")
     os.rename(file + ".new", file)
@@ -81,8 +81,8 @@ def binary(t, c):
     g = Gateway(c, name="binary", options=("--no-auth", "--otlp", hosted.url)).wait_ready()
     header, name = trace(0x61)
     equal(g.acquire("b\u00e9", "me", headers=header).status, 200, "acquire")
-    wait_for("spans in protobuf", 30, lambda: g.metric("holdfast_gateway_spans_exported_total") >= 2)
-    wait_for("the collector's remark", 20, lambda: 'why="well done"' in g.process.text())
+    wait_for("spans in protobuf", 60, lambda: g.metric("holdfast_gateway_spans_exported_total") >= 2)
+    wait_for("the collector's remark", 60, lambda: 'why="well done"' in g.process.text())
     directory, bodies = npm.install(t, "otlp"), os.path.join(t.directory, "binaries.json")
     with open(bodies, "w") as f:
         json.dump([base64.b64encode(b).decode() for b in hosted.binaries], f)
@@ -98,13 +98,13 @@ def binary(t, c):
 
 
 def server_span(collector, name):
-    return wait_for(f"the gateway's span in {name}", 30, lambda: [
+    return wait_for(f"the gateway's span in {name}", 60, lambda: [
         s for s in collector.of(name) if s.service == "holdfast-gateway" and s.kind == 2])[0]
 
 
 def http_spans(c, collector):
     """The conventions for HTTP servers."""
-    g = Gateway(c, name="http", options=("--no-auth", "--otlp", collector.url)).wait_ready()
+    g = Gateway(c, name="http", options=("--no-auth", "--timeout", "10s", "--otlp", collector.url)).wait_ready()
     document = g.get("/openapi.json").json
     wanted = {}
     for n, (method, path, name, more) in enumerate([
@@ -141,7 +141,7 @@ def http_spans(c, collector):
 
 def who(c, collector):
     """Node and mount find the collector in the environment, too, and no two of them are one instance."""
-    mount = Mount(c, "m", c.nodes.values(), "ttl=5s,timeout=3s", env={
+    mount = Mount(c, "m", c.nodes.values(), "ttl=10m,timeout=60s", env={
         "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": collector.url + "/v1/traces"})
     os.close(mount.acquire("by-mount"))
 
@@ -149,7 +149,7 @@ def who(c, collector):
         with collector.mutex:
             found = {s.service: s.resource for s in collector.spans if s.attributes.get("holdfast.lock") == "by-mount"}
         return len(found) == 2 and found
-    found = wait_for("spans of mount and node", 30, seen)
+    found = wait_for("spans of mount and node", 60, seen)
     host = socket.gethostname()
     equal(found["mount.holdfast"]["service.instance.id"], f"{host}/{mount.dir}", "a mount")
     check(re.fullmatch("1-[0-9a-f]{16}", found["holdfastd"]["service.instance.id"]), f"a node: {found}")

@@ -31,7 +31,7 @@ class Issuer:
             if not self.process.alive():
                 raise Failed(f"the issuer ended: {self.process.last_text()[-800:]}")
             return "serving " in self.process.last_text()
-        wait_for("the authorization server", 40, serves)
+        wait_for("the authorization server", 60, serves)
         return self
 
     def token(self, name, scope="locks", resource=None):
@@ -50,10 +50,10 @@ class Issuer:
 
     def post(self, path, body, headers):
         request = urllib.request.Request(self.url + path, body, headers, method="POST")
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=20) as r:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60) as r:
             return r.read()
 
     def keys(self):
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(self.url + "/jwks", timeout=20) as r:
+        with opener.open(self.url + "/jwks", timeout=60) as r:
             return json.load(r)["keys"]

@@ -4,7 +4,7 @@ import json
 import os
 import time
 
-from cluster import Skip
+from cluster import Missing
 
 try:
     from cryptography.hazmat.primitives import serialization
@@ -25,7 +25,7 @@ class Signer:
     def __init__(self, test):
         """A policy lets every subject do everything."""
         if ed25519 is None:
-            raise Skip("needs python3-cryptography")
+            raise Missing("python3-cryptography", "interop")
         self.key = ed25519.Ed25519PrivateKey.generate()
         public = self.key.public_key().public_bytes(serialization.Encoding.Raw, serialization.PublicFormat.Raw)
         keys = self.write(test, "keys.json", {"keys": [{"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": b64(public)}]})
