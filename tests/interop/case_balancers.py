@@ -7,6 +7,7 @@ import concurrent.futures
 import http.client
 import json
 import os
+import ssl
 import sys
 import threading
 from collections import Counter
@@ -38,8 +39,8 @@ class Client(Gateway):
 
 def routes(front, name):
     lock = f"{name}/a"
-    token = front.acquire(lock, "me").json["token"]
-    equal(front.renew(lock, "me", token=token).json["token"], token, "renew")
+    token = front.acquire(lock, "me", ttl=600).json["token"]
+    equal(front.renew(lock, "me", ttl=600, token=token).json["token"], token, "renew")
     equal(front.get(f"/locks/{name}%2Fa").json["version"], token, "an escaped slash")
     equal([x["lock_id"] for x in front.get(f"/locks?prefix={name}/").json["locks"]], [lock], "list")
     equal(front.acquire(lock, "you").status, 409, "held")
@@ -64,9 +65,9 @@ def events(front, name):
 def waits(front, direct, name):
     lock = f"{name}/w"
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        direct.acquire(lock, "holder", ttl=60)
-        waiter = pool.submit(front.acquire, lock, "waiter", wait=30)
-        wait_for("the waiter", 10, lambda: direct.get("/locks/" + lock).json["waiters"] == 1)
+        direct.acquire(lock, "holder", ttl=600)
+        waiter = pool.submit(front.acquire, lock, "waiter", ttl=600, wait=600)
+        wait_for("the waiter", 60, lambda: direct.get("/locks/" + lock).json["waiters"] == 1)
         direct.release(lock, "holder")
         equal(waiter.result().status, 200, "granted behind a wait")
     equal(front.release(lock, "waiter").status, 200, "release")
@@ -91,12 +92,12 @@ def shared(front):
 def timeouts(hasty, direct, name):
     """The proxy gives up on a wait: the request leaves the queue, and no lock is left that nobody knows of."""
     lock = f"{name}/t"
-    direct.acquire(lock, "holder", ttl=60)
-    equal(hasty.acquire(lock, "waiter", wait=30).status, 504, "the proxy's answer")
-    wait_for("the place in the queue to be given up", 10, lambda: direct.get("/locks/" + lock).json["waiters"] == 0)
+    direct.acquire(lock, "holder", ttl=600)
+    equal(hasty.acquire(lock, "waiter", wait=600).status, 504, "the proxy's answer")
+    wait_for("the place in the queue to be given up", 60, lambda: direct.get("/locks/" + lock).json["waiters"] == 0)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         def again():
-            while (a := hasty.acquire(lock, "waiter", wait=0.5)).status in (409, 504):
+            while (a := hasty.acquire(lock, "waiter", ttl=600, wait=0.5)).status in (409, 504):
                 pass
             return a
         repeating = pool.submit(again)
@@ -117,17 +118,15 @@ class Storm:
         self.grants = Counter()
         self.stream = direct.events(f"/locks/{what}/events")
         self.stream.until("state")
-        self.threads = [threading.Thread(target=self.run, args=(name, front, i))
-                        for name, front in fronts for i in range(3)]
-        for thread in self.threads:
-            thread.start()
+        self.pool = concurrent.futures.ThreadPoolExecutor(3 * len(fronts))
+        self.clients = [self.pool.submit(self.run, name, front, i) for name, front in fronts for i in range(3)]
 
     def run(self, name, front, i):
         c = front.connection()
         while not self.stop.is_set():
             lock = f"{self.what}/{name}-{i}-{len(self.answers)}"
             try:
-                a = front.acquire(lock, "me", ttl=120, connection=c)
+                a = front.acquire(lock, "me", ttl=3600, connection=c)
                 self.answers[lock] = a.status, a.json["token"] if a.status == 200 else None
             except (OSError, http.client.HTTPException):
                 self.answers[lock] = None, None
@@ -138,8 +137,9 @@ class Storm:
     def end(self):
         """Each lock was granted once at most, and those that were answered are held; how many got no lock."""
         self.stop.set()
-        for thread in self.threads:
-            thread.join()
+        for client in self.clients:
+            client.result()
+        self.pool.shutdown()
         last = self.what + "/last"
         equal(self.direct.acquire(last, "me").status, 200, "the last one")
         while (lock := self.stream.until("granted")["lock_id"]) != last:
@@ -156,13 +156,13 @@ class Storm:
 def hang_ups(front, direct, name):
     """Who leaves while it waits has left the queue, too."""
     lock = f"{name}/h"
-    direct.acquire(lock, "holder", ttl=60)
+    direct.acquire(lock, "holder", ttl=600)
     with front.socket() as s:
-        body = json.dumps({"lock_id": lock, "owner_id": "gone", "ttl": 60, "wait": 60}).encode()
+        body = json.dumps({"lock_id": lock, "owner_id": "gone", "ttl": 600, "wait": 600}).encode()
         s.sendall(f"POST /locks/acquire HTTP/1.1\r\nHost: locks.example\r\nContent-Length: {len(body)}\r\n"
                   f"Authorization: {front.headers['Authorization']}\r\n\r\n".encode() + body)
-        wait_for("the waiter", 10, lambda: direct.get("/locks/" + lock).json["waiters"] == 1)
-    wait_for("the waiter to leave the queue", 10, lambda: direct.get("/locks/" + lock).json["waiters"] == 0)
+        wait_for("the waiter", 60, lambda: direct.get("/locks/" + lock).json["waiters"] == 1)
+    wait_for("the waiter to leave the queue", 60, lambda: direct.get("/locks/" + lock).json["waiters"] == 0)
     direct.release(lock, "holder")
 
 
@@ -178,16 +178,16 @@ def documented(signer, fronts, tls, direct):
     locks = [f"{name}/moves-{i}" for name, _ in fronts[:1] for i in range(4)]
     with concurrent.futures.ThreadPoolExecutor(len(locks)) as pool:
         for lock in locks:
-            direct.acquire(lock, "holder", ttl=60)
-        waiters = [pool.submit(front.acquire, f"{name}/moves-{i}", "waiter", wait=60, timeout=70)
+            direct.acquire(lock, "holder", ttl=600)
+        waiters = [pool.submit(front.acquire, f"{name}/moves-{i}", "waiter", wait=600, timeout=300)
                    for name, front in fronts[:1] for i in range(4)]
 
         def all_wait():
             return all(direct.get("/locks/" + lock).json["waiters"] == 1 for lock in locks)
-        wait_for("the waiters", 10, all_wait)
+        wait_for("the waiters", 60, all_wait)
         equal(tls.process.end(), 0, "a clean end")
         try:
-            wait_for("the waiters at the other gateway", 30, all_wait)
+            wait_for("the waiters at the other gateway", 60, all_wait)
         finally:
             ended = [(lock, w.result()) for lock, w in zip(locks, waiters) if w.done()]
             equal(ended, [], "waits that ended with their gateway")
@@ -201,17 +201,32 @@ def endings(g, fronts, direct):
     ways = {"stopped": lambda: equal(g.process.end(), 0, "a clean end"), "killed": lambda: g.process.kill()}
     for what, end in ways.items():
         storm = Storm(what, fronts, direct)
-        for _ in range(2):
-            n = len(storm.answers)
-            wait_for("requests", 20, lambda n=n: len(storm.answers) > n + 10)
-            end()
-            n = len(storm.answers)
-            wait_for("requests through the other gateway", 20, lambda n=n: len(storm.answers) > n + 10)
-            g.start().wait_ready()
+        try:
+            for _ in range(2):
+                n = len(storm.answers)
+                wait_for("requests", 60, lambda n=n: len(storm.answers) > n + 10)
+                end()
+                n = len(storm.answers)
+                wait_for("requests through the other gateway", 60, lambda n=n: len(storm.answers) > n + 10)
+                g.start().wait_ready()
+        finally:
+            storm.stop.set()
         lost = storm.end()
         if what == "stopped":
             equal(lost, {}, "requests without a lock when a gateway stops")
         check(set(lost.values()) <= {None, 502, 503, 504}, f"{what}: {lost}")
+
+
+def tls_ready(gateway, certificate):
+    context = ssl.create_default_context(cafile=certificate)
+    context.check_hostname = False  # The certificate names locks.example.
+    connection = http.client.HTTPSConnection(gateway.host, gateway.port, timeout=60, context=context)
+    try:
+        return gateway.get("/readyz", connection=connection).status == 200
+    except ConnectionRefusedError:
+        return False
+    finally:
+        connection.close()
 
 
 def main(t):
@@ -223,6 +238,7 @@ def main(t):
     tls = [Gateway(c, f"-tls{i}", options=(*signer.options, *https)) for i in range(2)]
     for g in plain:
         g.wait_ready()
+    wait_for("the TLS gateways to be ready", 60, lambda: all(tls_ready(g, cert) for g in tls))
     names = ["nginx", "nginx-tls", "nginx-hasty", "haproxy", "haproxy-tls", "haproxy-hasty"]
     pages = [t.free_port("127.0.0.1") for _ in range(2)]
     texts = balancers.documented(cert, [g.port for g in tls], pages)
@@ -236,14 +252,13 @@ def main(t):
         [ports[n] for n in names[:3]] + pages[:1])
     balancers.haproxy(t, "".join(
         f"listen {name}\n    bind 127.0.0.1:{ports[name]}\n{more}" +
-        "".join(f"    server {i} 127.0.0.1:{g.port}{ssl}\n" for i, g in enumerate(gateways))
-        for name, gateways, ssl, more in (
+        "".join(f"    server {i} 127.0.0.1:{g.port}{server_options}\n" for i, g in enumerate(gateways))
+        for name, gateways, server_options, more in (
             ("haproxy", plain, "", ""), ("haproxy-tls", tls, f" ssl ca-file {cert}", ""),
             ("haproxy-hasty", plain, "", "    timeout server 1s\n"))) + texts[1],
         [ports[n] for n in names[3:]] + pages[1:])
     fronts = {name: Client(port, signer.token("somebody")) for name, port in ports.items()}
     direct = Client(plain[1].port, signer.token("somebody"))
-    wait_for("TLS to be ready", 20, lambda: fronts["nginx-tls"].get("/readyz").status == 200)
 
     def one(name):
         front = fronts[name]

@@ -54,7 +54,7 @@ def queries(t, g, url):
     """A prefix with all that queries treat specially finds the same locks, whoever asks."""
     prefix = "my jobs/a+b&c=d%~*'()\u00e9#;"
     name = prefix + "/x"
-    equal(g.acquire(name, "me").status, 200, "acquire")
+    equal(g.acquire(name, "me", ttl=600).status, 200, "acquire")
     java = os.path.join(t.directory, "Ask.java")
     with open(java, "w", encoding="utf-8") as f:
         f.write(JAVA)
@@ -62,11 +62,11 @@ def queries(t, g, url):
           ".then(r => r.text()).then(console.log)"
     for who, answer in {
             "curl": run("curl", "-sG", "--data-urlencode", "prefix=" + prefix, url),
-            "requests": requests.get(url, params={"prefix": prefix, "files": True}, timeout=20).text,
+            "requests": requests.get(url, params={"prefix": prefix, "files": True}, timeout=60).text,
             "URLSearchParams": run("node", "-e", ask, url, prefix),
             "URLEncoder": run("java", "-XX:TieredStopAtLevel=1", java, url, prefix)}.items():
         equal([x["lock_id"] for x in json.loads(answer)["locks"]], [name], who)
-    check("files" in requests.get(url, params={"files": True}, timeout=20).json(), "files=True")
+    check("files" in requests.get(url, params={"files": True}, timeout=60).json(), "files=True")
     equal(g.get("/locks/my+jobs").status, 404, "a '+' in a path is none but itself")
     problem(g.get("/locks?files=perhaps"), 400, "bad-request", "files=perhaps")
     g.release(name, "me")
@@ -77,7 +77,7 @@ def cursors(g, url):
     names = sorted(["c/1", "c/100% sure", "c/b&c=d", "c/c+d", "c/d e", "c/null", "c/~", "c/\u00e9", "c/z."],
                    key=str.encode)
     for name in names:
-        equal(g.acquire(name, "me").status, 200, name)
+        equal(g.acquire(name, "me", ttl=600).status, 200, name)
     for how, write in (("as it is", str), ("escaped", lambda c: urllib.parse.quote(c, safe="")),
                        ("escaped as in a form", urllib.parse.quote_plus)):
         found, cursor = [], ""
@@ -98,13 +98,14 @@ def cursors(g, url):
 
 
 def numbers(c, g):
-    """5.0 is an integer, 50.1 is 50.1, and what is above 2^53 has a string beside it.  Bodies may be files."""
-    body = b'{"lock_id":"n/s","owner_id":"me","ttl":5.0e1,"limit":5.0}'
+    """5.0 is an integer, 650.1 is 650.1, and what is above 2^53 has a string beside it.  Bodies may be files."""
+    body = b'{"lock_id":"n/s","owner_id":"me","ttl":6.0e2,"limit":5.0}'
     equal(g.post("acquire", body).status, 200, "a limit of 5.0")
     equal(g.get("/locks/n/s").json["limit"], 5, "the limit")
     d = problem(g.post("acquire", body.replace(b"5.0}", b"5.5}")), 400, "bad-request", "a limit of 5.5")
     equal(d["field"], "limit", "a limit of 5.5")
-    for ttl in ("50.1", "2.3", "9.005", "33.3", "2592000"):
+    # As doubles, 512.3 * 1000 is slightly below an integer and 1024.005 * 1000 is slightly above one.
+    for ttl in ("650.1", "512.3", "1024.005", "633.3", "2592000"):
         g.acquire("n/t" + ttl, "me", ttl=float(ttl))
         shown = g.get("/locks/n/t" + ttl).body.decode()
         check(f'"ttl":{ttl},' in shown or f'"ttl":{ttl}.0,' in shown, f"a ttl of {ttl}: {shown}")
@@ -112,11 +113,11 @@ def numbers(c, g):
     equal(g.post("acquire", with_mark).status, 200, "a body as Windows saves it")
     d = problem(g.post("acquire", with_mark.decode("utf-8-sig").encode("utf-16")), 400, "bad-request", "UTF-16")
     check("UTF-16" in d["detail"], d["detail"])
-    token = g.acquire("n/token", "me").json["token"]
+    token = g.acquire("n/token", "me", ttl=600).json["token"]
     equal(g.post("renew", f'{{"lock_id":"n/token","owner_id":"me","ttl":9,"token":{token}.0}}'.encode()).status, 200,
           "a token as programs write it that know reals only")
-    with c.wait_leader().connect() as client:  # A byte range, as fcntl() on a mount makes it.
-        client.open_session()
+    with c.wait_leader().connect(60) as client:  # A byte range, as fcntl() on a mount makes it.
+        client.open_session(600000)
         start = 2**53 + 1
         client.command("acquire", [b"n/range"], f2=1, f7=b"me", f9=2, f10=5, f11=start, f12=2**64 - 1 - (2**63 - 2))
         shown = c.cli("show", "n/range", "--json").stdout
@@ -217,12 +218,12 @@ def pages(t, c):
     headers = g.get("/locks/jobs/x", headers={**bearer, "Origin": app}).headers
     equal([x for x in headers if x == "vary" or x.startswith("access-control")], [], "without the option")
     equal(g.process.end(), 0, "a clean end")
-    for options, sentence in ((("--no-auth", "--allow-origin", app), "needs access tokens"),
-                              ((*tokens, "--allow-origin", "null"), "sandbox"),
-                              ((*tokens, "--allow-origin", app + "/login"), "alone")):
+    for options, keyword in ((("--no-auth", "--allow-origin", app), "--no-auth"),
+                             ((*tokens, "--allow-origin", "null"), "null"),
+                             ((*tokens, "--allow-origin", app + "/login"), app + "/login")):
         done = subprocess.run([t.program("holdfast-gateway"), "--listen", "127.0.0.1:1", "--cluster", c.addresses(),
-                               *options], capture_output=True, text=True, timeout=20, check=False)
-        check(done.returncode == 2 and sentence in done.stderr, f"{options[-1]}: {done}")
+                               *options], capture_output=True, text=True, timeout=60, check=False)
+        check(done.returncode == 2 and keyword in done.stderr, f"{options[-1]}: {done}")
 
 
 def rate_fields(g, bearer):

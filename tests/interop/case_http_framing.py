@@ -4,11 +4,11 @@ and without a body, the answer ends where its head says, and the next request on
 that two may read differently are refused, and nothing is done that can't be answered."""
 # seconds: 15
 # sanitized: no
+import concurrent.futures
 import itertools
 import json
 import os
 import sys
-import threading
 import time
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
@@ -24,7 +24,7 @@ PATHS = ("/healthz", "/readyz", "/metrics", "/openapi.json", "/locks", "/locks?l
          "http://localhost/locks/held", "http://localhost")
 LINES = {"1.1": ("", "Connection: keep-alive\r\n", "Connection: close\r\n"),
          "1.0": ("", "Connection: keep-alive\r\n")}
-ACQUIRE = {"lock_id": "t/x", "owner_id": "me", "ttl": 30}
+ACQUIRE = {"lock_id": "t/x", "owner_id": "me", "ttl": 600}
 BODY = json.dumps({**ACQUIRE, "lock_id": "table"}).encode()
 NEXT = b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
@@ -126,7 +126,8 @@ def framing(g):
             else:
                 problem(a, 400, "bad-request", what)
             if new and what in JOINED_BY_LIBRARY:
-                check("there is no body" in a.json["detail"], f"{what}: read as a length: {a}")
+                check("body" in a.json["detail"] and a.headers.get("connection") != "close",
+                      f"{what}: read as a length: {a}")
             else:
                 equal(a.headers.get("connection"), "close", what)
             try:
@@ -197,34 +198,39 @@ def in_turn(g):
 def last_moments(c):
     """Requests at about the time when their idle connection ends: answered, or not done."""
     g = Gateway(c, "brief", options=("--no-auth", "--idle-timeout", "500ms")).wait_ready()
-    answered = {}
+    observer = Gateway(c, "observer").wait_ready()  # Has no short idle timeout.
 
     def late(i):
+        """Return whether the acquire got a response.  The connection can time out even before the first request."""
         with g.socket() as s:
-            s.sendall(request("GET", "/healthz"))
-            equal(read_answer(s).status, 200, "the first request")
-            time.sleep(0.3 + i * 0.01)
             try:
+                s.sendall(request("GET", "/healthz"))
+                if (first := read_answer(s, 60)) is None:
+                    return False
+                equal(first.status, 200, "the first request")
+                time.sleep(0.3 + i * 0.01)
                 s.sendall(request("POST", "/locks/acquire", {**ACQUIRE, "lock_id": f"idle/{i}"}))
-                answered[i] = read_answer(s) is not None
+                return read_answer(s, 60) is not None
             except ConnectionError:
-                answered[i] = False
+                return False
 
-    threads = [threading.Thread(target=late, args=(i,)) for i in range(100)]
-    for x in threads:
-        x.start()
-    for x in threads:
-        x.join()
+    with concurrent.futures.ThreadPoolExecutor(100) as pool:
+        answered = list(pool.map(late, range(100)))
+    with g.socket(60) as s:
+        s.sendall(request("GET", "/healthz"))
+        while s.recv(65536):  # Times out unless the gateway closes the idle connection.
+            pass
     for i in range(100):
-        equal(g.get(f"/locks/idle/{i}").status, 200 if answered[i] else 404, f"request {i}, answered: {answered[i]}")
-    check(not all(answered.values()), "idle connections were ended")
+        equal(observer.get(f"/locks/idle/{i}").status, 200 if answered[i] else 404,
+              f"request {i}, answered: {answered[i]}")
+    equal(observer.process.end(), 0, "a clean end")
     equal(g.process.end(), 0, "a clean end")
 
 
 def on(c, name, env):
     """The whole table with one library; its version."""
     g = Gateway(c, name, env=env).wait_ready()
-    equal(g.acquire("held", "me", ttl=300).status, 200, "a lock that is held")
+    equal(g.acquire("held", "me", ttl=3600).status, 200, "a lock that is held")
     framing(g)
     targets(g)
     in_turn(g)

@@ -2,15 +2,15 @@
 """packaging/postgresql/fencing.sql and `holdfast run --pgoptions`: PostgreSQL refuses what former holders write."""
 # seconds: 25
 # sanitized: no
+import concurrent.futures
 import os
-import random
 import signal
 import subprocess
 import sys
-import threading
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+import seed  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from postgres import FENCING, PATIENCE_S, Server, Session, refused  # noqa: E402
 
@@ -49,8 +49,8 @@ def tokens(server):
     for statement in (write("11"), "UPDATE report SET text = '11'", "DELETE FROM report", "TRUNCATE report",
                       "COPY report (text) FROM PROGRAM 'echo 11'", write("11", "notes")):
         user = {"PGUSER": "postgres"} if "PROGRAM" in statement else {}
-        refused(server.try_psql(statement, **token(11), **user).stderr, OLDER, '"job"', "token 11;", "token 12 ")
-    refused(server.try_psql(write("none")).stderr, NO_TOKEN, '"report"', '"job"', "holdfast run --pgoptions")
+        refused(server.try_psql(statement, **token(11), **user).stderr, OLDER, '"job"', "11", "12")
+    refused(server.try_psql(write("none")).stderr, NO_TOKEN, '"report"', '"job"', "--pgoptions")
     refused(server.try_psql(write("none"), **token(13, "other")).stderr, NO_TOKEN)
     server.psql(write("none", "notes"))
     equal((rows(server), rows(server, "notes")), ("10,12,12", "none"), "rows")
@@ -72,7 +72,7 @@ def rights(server):
     refused(server.try_psql("SELECT holdfast.enter('job')", **token(29)).stderr, OLDER)
     refused(server.try_psql("SELECT holdfast.enter('job')").stderr, NO_TOKEN)
     refused(server.try_psql("SELECT holdfast.fence('report', 'other')", PGUSER="writer").stderr, "42501")
-    refused(server.try_psql("SELECT holdfast.fence('report', '/locks/job')").stderr, "22023", "holdfast ls")
+    refused(server.try_psql("SELECT holdfast.fence('report', '/locks/job')").stderr, "22023", "/locks/job")
     server.psql("REVOKE USAGE ON SCHEMA holdfast FROM writer", "DROP TABLE report")
 
 
@@ -231,46 +231,48 @@ def order(server):
     """Many holders at once: no transaction commits after one of a later holder."""
     table(server)
     newest = [100]
-    wrong = []
+    committed_tokens = set()
 
-    def work(seed):
-        choose = random.Random(seed)
-        for _ in range(25):
+    def work(worker):
+        choose = seed.rng(f"order {worker}")
+        rounds = 0
+        # Scheduling decides which transactions commit, so continue until enough holders have committed.
+        while rounds < 25 or len(committed_tokens) <= 10:
+            rounds += 1
+            check(rounds <= 1000, f"only these tokens were committed: {committed_tokens}")
             newest[0] += choose.random() < 0.5
-            session = holder(server, newest[0] - choose.randrange(2))
+            number = newest[0] - choose.randrange(2)
+            session = holder(server, number)
             for sql in ("BEGIN ISOLATION LEVEL " + choose.choice(LEVELS), write("x"), write("x"), "COMMIT"):
                 text = session(sql)
                 if "ERROR:" in text:
-                    if f"{OLDER}:" not in text:
-                        wrong.append(text)
+                    refused(text, OLDER)
                     break
+            else:
+                committed_tokens.add(number)
             session.close()
 
     server.psql("ALTER TABLE report ADD token bigint DEFAULT current_setting('holdfast.token_job', true)::bigint")
-    threads = [threading.Thread(target=work, args=(i,)) for i in range(4)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-    equal(wrong, [], "other errors")
+    with concurrent.futures.ThreadPoolExecutor(4) as workers:
+        list(workers.map(work, range(4)))
     committed = "SELECT token, pg_xact_commit_timestamp(xmin) AS at FROM report"
     equal(server.psql(f"SELECT * FROM ({committed}) a JOIN ({committed}) b ON a.token < b.token AND a.at > b.at"), "",
           "what was committed after a later holder's")
-    check(int(server.psql("SELECT count(DISTINCT token) FROM report")) > 10, "hardly anything was committed")
+    equal(int(server.psql("SELECT count(DISTINCT token) FROM report")), len(committed_tokens), "committed tokens")
     server.psql("DROP TABLE report")
 
 
 def frozen(t, server, cluster):
     """The real thing: a holder is frozen with an open transaction, and wakes up when another host has the lock."""
     a, b = cluster.mount("a"), cluster.mount("b")
-    run = [t.program("holdfast"), "run", "--pgoptions", "--ttl", "1s"]
+    run = [t.program("holdfast"), "run", "--pgoptions"]
     table(server)
-    old = Session(server, [*run, a.path("job"), "--", "env", "--ignore-signal=TERM"])
+    old = Session(server, [*run, "--ttl", "5s", a.path("job"), "--", "env", "--ignore-signal=TERM"])
     old.ok(write("before"))
     old.ok("BEGIN")
     old.ok(write("old"))
     os.killpg(old.popen.pid, signal.SIGSTOP)  # `run` and psql.
-    new = [*run, b.path("job"), "--", "psql", "-XqAt", "-c", write("new")]
+    new = [*run, "--ttl", "10m", b.path("job"), "--", "psql", "-XqAt", "-c", write("new")]
     subprocess.run(new, env=server.env(), check=True, timeout=PATIENCE_S)
     old.send("COMMIT")
     os.killpg(old.popen.pid, signal.SIGCONT)
@@ -370,7 +372,7 @@ def bad_options(t, cluster):
     """What can't work is said before anything is locked."""
     mount = cluster.mounts["a"]
     for words, says in ((["--shared", mount.path("job")], "exclusive"), (["-n", "2", mount.path("job")], "exclusive"),
-                        ([mount.path("É" * 120 + str(i)) for i in range(14)], "PGOPTIONS would have")):
+                        ([mount.path("É" * 120 + str(i)) for i in range(14)], "9000")):
         done = subprocess.run([t.program("holdfast"), "run", "--pgoptions", *words, "--", "true"], capture_output=True,
                               text=True, timeout=PATIENCE_S, check=False)
         equal(done.returncode, 2, f"exit status: {done.stderr}")

@@ -3,7 +3,7 @@ import os
 import shutil
 
 import pages
-from cluster import Process, Skip, check, wait_for
+from cluster import Missing, Process, check, wait_for
 
 NGINX = """daemon off;
 user root;
@@ -59,13 +59,13 @@ class Balancer:
             def ready(port=port):
                 check(self.process.alive(), f"{name} ended: {self.process.last_text()}")
                 return serves(port)
-            wait_for(f"{name} to serve", 20, ready)
+            wait_for(f"{name} to serve", 60, ready)
 
 
 def need(program):
     path = shutil.which(program, path=os.environ["PATH"] + ":/usr/sbin")
     if path is None:
-        raise Skip(f"needs {program}")
+        raise Missing(program, "interop")
     return path
 
 

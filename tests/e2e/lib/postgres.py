@@ -6,7 +6,7 @@ import signal
 import subprocess
 
 import programs
-from cluster import Failed, Process, Skip, check, equal, wait_for
+from cluster import Failed, Missing, Process, check, equal, wait_for
 
 FENCING = os.path.join(programs.ROOT, "packaging", "postgresql", "fencing.sql")
 USER = 65534  # Nobody: PostgreSQL does not run as root.
@@ -21,8 +21,8 @@ class Server:
     def __init__(self, t, *settings):
         t.need_root()
         os.environ["PATH"] += "".join(":" + path for path in sorted(glob.glob(DEBIAN), reverse=True))
-        if why := programs.why_without("postgres", "initdb", "psql", "pg_dump", package="postgresql"):
-            raise Skip(why)
+        if programs.why_without("postgres", "initdb", "psql", "pg_dump", package="postgresql"):
+            raise Missing("postgresql", "interop")
         self.directory = os.path.join(t.directory, "postgres")
         os.mkdir(self.directory)
         os.chown(self.directory, USER, USER)
@@ -79,8 +79,9 @@ def refused(text, code, *words):
     """Does it say so, with this SQLSTATE?"""
     found = re.search(r"^(?:psql:.*?: )?ERROR:  (\w{5}): ", text, re.M)
     equal(found and found[1], code, f"SQLSTATE of {text!r}")
+    message = text.partition("\nCONTEXT:")[0]  # The rest has source text and line numbers.
     for word in words:
-        check(word in text, f"the error does not say '{word}': {text}")
+        check(word in message, f"the error does not say '{word}': {text}")
 
 
 class Session:

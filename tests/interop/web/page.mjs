@@ -22,7 +22,7 @@ async function call(what, path, options = {}) {
 }
 
 function post(what, lock, more = {}) {
-  const body = JSON.stringify({ lock_id: lock, owner_id: "page", ttl: 30, ...more });
+  const body = JSON.stringify({ lock_id: lock, owner_id: "page", ttl: 600, ...more });
   return call(what, "/locks/acquire", { method: "POST", headers, body });
 }
 
