@@ -5,13 +5,13 @@
 import http.server
 import json
 import os
-import shutil
 import subprocess
 import sys
 import threading
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+import programs  # noqa: E402
 from case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
 from cluster import Skip, check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
@@ -119,8 +119,8 @@ def program(t, g):
 
 
 def main(t):
-    if not shutil.which("terraform"):
-        raise Skip("there is no terraform on this machine")
+    if why := programs.why_without("terraform", package="terraform"):
+        raise Skip(why)
     g = Gateway(t.cluster(1).start(), options=let_in(t, {"ann": "/terraform"})).wait_ready()
     program(t, g)
     equal(g.process.end(), 0, "a clean end")
