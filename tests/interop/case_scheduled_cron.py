@@ -3,6 +3,7 @@
 # seconds: 10
 # sanitized: no
 import os
+import re
 import sys
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
@@ -31,6 +32,9 @@ def main(t):
     with open(PAGE) as f:
         crontab = next(b.text for b in pages.blocks("docs/scheduled.md", f.read()) if b.file == "/etc/cron.d/report")
     check("@reboot" not in crontab and "\n* * * * * root " in crontab, f"the page's lines: {crontab}")
+    # The lock must outlast the test, however long the second host takes to start its job.
+    crontab, replaced = re.subn(r"--at-least \S+", "--at-least 10m", crontab)
+    equal(replaced, 1, "--at-least options in the crontab")
     with two_hosts(t) as hosts:
         said = []
         for host in hosts:

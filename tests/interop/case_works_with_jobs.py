@@ -4,6 +4,7 @@
 # sanitized: no
 import os
 import sys
+import time
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
@@ -19,7 +20,9 @@ until [ -s /run/status ]; do sleep 0.02; done
 kill $!
 exit "$(cat /run/status)"
 """
-ANACRON = """
+# In this time zone it is about noon, so the date does not change during the test.
+ANACRON = f"""
+export TZ=NOON{time.gmtime().tm_hour - 12:+}
 LINE
 printf 'START_HOURS_RANGE=0-23\\n1 0 report /usr/local/bin/work\\n' >anacrontab
 anacron -d -t anacrontab $ANACRON_ARGS

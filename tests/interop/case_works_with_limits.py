@@ -3,7 +3,6 @@
 # seconds: 3
 # sanitized: no
 import os
-import re
 import sys
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
@@ -15,30 +14,30 @@ from cluster import check, equal, run_case  # noqa: E402
 from works_with import rows, two_hosts  # noqa: E402
 
 PID_FILE = 'use Proc::PID::File; exit 1 if Proc::PID::File->running(dir => "/locks", name => "perl"); system "work"'
-# The first words of a row: scripts that fail with one of the texts that the row names.
+SQLITE_ERRORS = ["disk I/O error", "no such table"]
+# Keys are keywords in the first cell of a row.  Values map a script to the errors that the program may print.
 FAIL = {
-    "SQLite databases": ["sqlite3 /locks/app.db 'CREATE TABLE t(x); INSERT INTO t VALUES (zeroblob(100000))'",
-                         "sqlite3 /locks/wal.db 'PRAGMA journal_mode=WAL; CREATE TABLE t(x)'"],
-    "git repositories": ["git init -q /locks/git && cd /locks/git && seq 20000 | git hash-object -w --stdin"],
+    "SQLite": {"sqlite3 /locks/app.db 'CREATE TABLE t(x); INSERT INTO t VALUES (zeroblob(100000))'": SQLITE_ERRORS,
+               "sqlite3 /locks/wal.db 'PRAGMA journal_mode=WAL; CREATE TABLE t(x)'": SQLITE_ERRORS},
+    "git": {"git init -q /locks/git && cd /locks/git && seq 20000 | git hash-object -w --stdin": ["File too large"]},
 }
 # Scripts that run `work` on both hosts at once.
 TWICE = {
     "Proc::PID::File": [f"perl -e '{PID_FILE}'",
                         "start-stop-daemon --start --make-pidfile --pidfile /locks/pid --startas /usr/local/bin/work"],
-    "`flock` on a directory": ["flock -n /locks/directory work"],
+    "directory": ["flock -n /locks/directory work"],
 }
 
 
 def main(t):
     programs = [p.name for p in jobs.PROGRAMS + services.PROGRAMS + libraries.PROGRAMS]
     equal(sorted(programs), sorted(row[1] for row in rows()), "the programs with a test, and those on the page")
-    row_of = {name: row for row in rows(1) for name in [*FAIL, *TWICE] if row[0].startswith(name)}
-    equal(len(row_of), len(rows(1)), "rows about what can't work that have a test")
+    equal(sorted([name for name in [*FAIL, *TWICE] if name in row[0]] for row in rows(1)),
+          sorted([name] for name in [*FAIL, *TWICE]), "the tests of each documented limitation")
     with two_hosts(t) as (one, two):
-        for name, scripts in FAIL.items():
-            for script in scripts:
+        for scripts in FAIL.values():
+            for script, expected in scripts.items():
                 text = one.run(script + " && echo it works", status=None)
-                expected = re.findall("`(.*?)`", row_of[name][1])
                 check("it works" not in text and any(e in text for e in expected), f"{script}\nprints:\n{text}")
         one.run("mkdir /locks/directory; chmod 755 /locks/directory")
         for script in sum(TWICE.values(), []):

@@ -20,11 +20,12 @@ PATIENCE_S = 60  # For what comes at once, on a machine that does other things t
 MOUNTS = {"any": ["/plain", "/locks"], "`files`": ["/locks"]}
 NODE = "mkdir -p /var/lib/holdfast && exec holdfastd --insecure --id 1 --data /var/lib/holdfast/node" \
     " --member 1=web1:7000,web1:7100"
-# Leases are kept while their makers live; a ttl of 15 s leaves time for a busy machine.
+# No lease or session expires during a test, so a lock that becomes free was released.
 MOUNT = """
 mkdir -p /locks /plain
-for options in /locks,files,ttl=15s /plain,ttl=15s; do
-    until mount -t holdfast web1:7100 "${options%%,*}" -o "${options#*,}"; do sleep 0.1; done
+for options in /locks,files,ttl=10m /plain,ttl=10m; do
+    until mount -t holdfast web1:7100 "${options%%,*}" -o "${options#*,},timeout=60s,session_ttl=10m"
+    do sleep 0.1; done
 done
 until echo x >/locks/x && rm /locks/x; do sleep 0.1; done 2>/dev/null
 cat /proc/[0-9]*/stat | cut -d' ' -f1 | xargs
@@ -228,6 +229,7 @@ def two_hosts(t, prepare=lambda machine: None):
 
 def run(t, programs, prepare=lambda machine: None):
     """Try the programs that were named, or all."""
+    equal(set(t.arguments) - {program.name for program in programs}, set(), "unknown programs")
     with two_hosts(t, prepare) as hosts:
         for program in programs:
             if not t.arguments or program.name in t.arguments:
