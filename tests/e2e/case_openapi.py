@@ -29,7 +29,7 @@ def of_others(g):
 def main(t):
     directory = npm.install(t, "openapi")
     c = t.cluster(1).start()
-    g = Gateway(c, options=("--no-auth", "--timeout", "2s", "--rate-subject", "1000000",
+    g = Gateway(c, options=("--no-auth", "--timeout", "60s", "--rate-subject", "1000000",
                             "--rate-owner", "1000000")).wait_ready()
     g.record = []
     served = g.get("/openapi.json")
@@ -44,18 +44,20 @@ def main(t):
     case_http_trees.all_of_it(g, g)
     of_others(g)
     g.post("acquire", b"x" * 70000)
-    g.acquire("o/d", "me")
-    waiter = g.send_acquire("o/d", "you", wait=30)
-    wait_for("the waiter", 10, lambda: g.get("/locks/o/d?details=true").json["queue"])
+    g.acquire("o/d", "me", ttl=600)
+    waiter = g.send_acquire("o/d", "you", wait=600)
+    wait_for("the waiter", 60, lambda: g.get("/locks/o/d?details=true").json["queue"])
     waiter.close()
     for path in ("/healthz", "/readyz", "/metrics", "/locks", "/locks/o", "/locks/o/events", "/events", "/nowhere"):
         g.call("HEAD", path)
         g.call("OPTIONS", path)
         if not path.endswith("/events"):
             g.get(path)
+    hasty = Gateway(c, "hasty", options=("--no-auth", "--timeout", "1s")).wait_ready(60)
+    hasty.record = g.record
     c.nodes[1].process.stop()
-    for body in (g.acquire("o/x", "me"), g.renew("o/x", "me"), g.release("o/x", "me"),
-                 g.get("/locks/o/x"), g.get("/locks")):
+    for body in (hasty.acquire("o/x", "me"), hasty.renew("o/x", "me"), hasty.release("o/x", "me"),
+                 hasty.get("/locks/o/x"), hasty.get("/locks")):
         equal(body.status, 503, "without a majority")
     c.nodes[1].process.cont()
     document, answers = (os.path.join(t.directory, n) for n in ("openapi.json", "answers.json"))

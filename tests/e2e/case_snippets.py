@@ -7,12 +7,12 @@ import os
 import re
 import subprocess
 import sys
-import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "lib"))
+import telemetry  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
-from lockers import PATIENCE_S, nothing_left  # noqa: E402
+from lockers import LONG_LIVED, PATIENCE_S, need_programs, nothing_left  # noqa: E402
 
 PAGE = os.path.join(HERE, "..", "..", "docs", "languages.md")
 LANGUAGES = {"sh", "python", "go", "java", "js"}
@@ -58,10 +58,10 @@ class Snippet:
             program = os.path.join(directory, "job")
             env = dict(os.environ, GOCACHE=os.path.join(self.directory, "cache"), GO111MODULE="off", CGO_ENABLED="0",
                        GOPATH=os.path.join(self.directory, "path"), GOFLAGS="", GOTOOLCHAIN="local")
-            subprocess.run(["go", "build", "-o", program, source], check=True, timeout=120, env=env)
+            subprocess.run(["go", "build", "-o", program, source], check=True, timeout=300, env=env)
             return [program]
         if self.language == "java":
-            subprocess.run(["javac", "-d", directory, source], check=True, timeout=120)
+            subprocess.run(["javac", "-d", directory, source], check=True, timeout=300)
             return ["java", "-Xshare:auto", "-XX:TieredStopAtLevel=1", "-cp", directory, "Job"]
         return [{"sh": "sh", "python": sys.executable, "js": "node"}[self.language], source]
 
@@ -85,20 +85,27 @@ class Snippet:
             return int(f.read() or 0)  # Empty: it is being written.
 
 
-def waits_and_works(snippet, a, b):
+def lookups(port):
+    """Return the number of lookups that a mount has served.  Asking over HTTP causes no lookup."""
+    found = re.search(r'_duration_seconds_count\{operation="lookup"\} (\d+)', telemetry.get(port, "/metrics")[2])
+    return int(found[1]) if found else 0
+
+
+def waits_and_works(snippet, a, b, port):
     """Somebody on another host has the lock: it waits, then works."""
     fd = os.open(b.path("job"), os.O_CREAT | os.O_RDWR)
     fcntl.flock(fd, fcntl.LOCK_EX)
+    before = lookups(port)
     p = snippet.start(a, b)
     if snippet.language in QUEUE:
         wait_for(f"{snippet.language} to wait", PATIENCE_S, lambda: b.read("job")["waiters"] == "1")
     else:
-        time.sleep(1)
+        wait_for(f"{snippet.language} to retry", PATIENCE_S, lambda: lookups(port) >= before + 5)
     equal((p.poll(), snippet.count()), (None, 0), f"{snippet.language}: status and work done while the lock was held")
     os.close(fd)
     equal(p.wait(PATIENCE_S), 0, f"{snippet.language}: exit status")
     equal(snippet.count(), 1, f"{snippet.language}: work done")
-    wait_for(f"{snippet.language} to have let go", 10, lambda: a.read("job") is None)
+    wait_for(f"{snippet.language} to have let go", PATIENCE_S, lambda: a.read("job") is None)
 
 
 def killed_at_work(snippet, a, b):
@@ -125,7 +132,7 @@ def killed_at_work(snippet, a, b):
     fcntl.flock(fd, fcntl.LOCK_EX)
     wait_for(f"the work of {snippet.language} to end", PATIENCE_S, lambda: snippet.count() == 1)
     os.close(fd)
-    wait_for(f"{snippet.language} to have let go", 10, lambda: a.read("job") is None)
+    wait_for(f"{snippet.language} to have let go", PATIENCE_S, lambda: a.read("job") is None)
 
 
 def all_together(found, a, b):
@@ -144,13 +151,15 @@ def all_together(found, a, b):
 def main(t):
     t.need_root()
     t.need_fuse()
+    need_programs({"go": "golang-go", "javac": "default-jdk-headless", "node": "nodejs"})
     c = t.cluster(3).start()
-    a = c.mount("a", options="timeout=20s,host=host-a")
-    b = c.mount("b", options="timeout=20s,host=host-b")
+    port = t.free_port("127.0.0.1")
+    a = c.mount("a", options=LONG_LIVED + f",host=host-a,http=127.0.0.1:{port}")
+    b = c.mount("b", options=LONG_LIVED + ",host=host-b")
     found = [Snippet(t, language, text, (a, b)) for language, text in snippets().items()]
     for s in found:
         s.put_work()
-        waits_and_works(s, a, b)
+        waits_and_works(s, a, b, port)
         killed_at_work(s, a, b)
     all_together(found, a, b)
     nothing_left(c)
