@@ -119,7 +119,7 @@ def program(t, g):
 
 
 def main(t):
-    if why := programs.why_without("terraform", package="terraform"):
+    if why := programs.why_without("terraform", package=programs.TERRAFORM):
         raise Skip(why)
     g = Gateway(t.cluster(1).start(), options=let_in(t, {"ann": "/terraform"})).wait_ready()
     program(t, g)
