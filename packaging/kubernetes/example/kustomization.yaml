@@ -13,7 +13,7 @@ components:
 images:
 - name: holdfast
   newName: registry.example.com/holdfast
-  newTag: 0.2.0
+  newTag: 0.3.0
 # Who may lock what: docs/access.md.
 configMapGenerator:
 - name: holdfast-gateway
