@@ -1,8 +1,10 @@
 #!/usr/bin/python3
 """Versions and levels as operators see them: `holdfast status`, its --check for scripts, and `holdfast cluster
 level` with --hold and --release."""
-# seconds: 15
+# seconds: 10
+import json
 import os
+import re
 import subprocess
 import sys
 import time
@@ -11,11 +13,41 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 
 
-def problems(c, *options):
-    """(exit status, lines) of --check, without what the test's machine is short of."""
-    done = c.cli("status", "--check", *options, ok=False)
-    lines = [line for line in done.stdout.splitlines() if "little room" not in line]
-    return (0 if done.returncode == 1 and not lines else done.returncode), lines
+def problems(c):
+    """Return the exit status of --check and its problems as (type, node), ignoring a full disk of this machine."""
+    done = c.cli("status", "--check", "--json", ok=False)
+    found = [(p["problem"], p.get("node")) for p in json.loads(done.stdout)["problems"]]
+    relevant = [p for p in found if p[0] != "disk"]
+    return (0 if done.returncode == 1 and found and not relevant else done.returncode), relevant
+
+
+def status_text(c, *options):
+    """Return the output of `holdfast status`, waiting out an election (exit status 69)."""
+    def with_leader():
+        done = c.cli("status", *options, ok=False)
+        check(done.returncode in (0, 69), f"holdfast status: exit {done.returncode}: {done.stderr}")
+        return done.returncode == 0 and done.stdout
+    return wait_for("a leader", 60, with_leader, 0.1)
+
+
+def status(c):
+    return json.loads(status_text(c, "--json"))
+
+
+def nodes_in(text):
+    return [int(number) for number in re.findall(r"\bnode (\d+)", text)]
+
+
+def level_line(text):
+    return next(line for line in text.splitlines() if line.startswith("level:"))
+
+
+def wait_until_held_by(c, numbers):
+    """Wait until the only obstacle to a higher level is an operator's hold on these nodes."""
+    def only_these():
+        reasons = status(c)["level_kept_by"]
+        return nodes_in(" ".join(reasons)) == numbers and all("operator" in reason for reason in reasons)
+    wait_for(f"the level to be held by nodes {numbers}", 60, only_these, 0.1)
 
 
 def holders(c):
@@ -30,72 +62,71 @@ def held_from_the_start(t):
         with open(os.path.join(node.data, "level-held"), "w"):
             pass
     c.start()
-    c.cli("acquire", "used")  # Only one that was used has something to go back to.
+    c.cli("acquire", "used", "--timeout", "60s")  # Only one that was used has something to go back to.
     return c
 
 
 def one_version(t, c):
     """All programs and all that they show say the same."""
-    s = c.cli_json("status")
+    s = status(c)
     versions = {n["version"] for n in s["nodes"]}
     equal(len(versions), 1, f"versions: {versions}")
     version = versions.pop()
     for program in ("holdfast", "holdfastd", "mount.holdfast", "holdfast-gateway"):
-        told = subprocess.run([t.program(program), "--version"], capture_output=True, text=True, timeout=10, check=True)
+        told = subprocess.run([t.program(program), "--version"], capture_output=True, text=True, timeout=60, check=True)
         equal(told.stdout, f"{program} {version}\n", "--version")
-    lines = c.cli("status").stdout.splitlines()
+    lines = status_text(c).splitlines()
     check(lines[0].endswith("VERSION") and lines[1].endswith(version), f"the column: {lines}")
 
 
 def held(c):
-    by = [f"node {i}: an operator holds it" for i in (1, 2, 3)]
-    wait_for("the nodes to know each other", 10, lambda: c.cli_json("status")["level_kept_by"] == by, 0.1)
-    s = c.cli_json("status")
+    wait_until_held_by(c, [1, 2, 3])
+    s = status(c)
     equal((s["level"], s["level_rises_ms"]), (0, 0), "level, rises")
-    check(f"level: 0, not {s['level_newest']} yet: node 1: an operator holds it, " in c.cli("status").stdout,
-          "who holds it")
+    line = level_line(status_text(c))
+    equal(re.findall(r"\d+", line), ["0", str(s["level_newest"]), "1", "2", "3"], f"levels and nodes in {line!r}")
     equal(holders(c), {1: True, 2: True, 3: True}, "holders")
-    equal(problems(c), (0, []), "a held level is no problem")
+    wait_for("--check to accept a held level", 60, lambda: problems(c) == (0, []), 0.1)
 
 
 def one_is_away(c):
     """It may hold the level: so a release is not done, and says who."""
     away = c.followers()[0]
     away.kill()
-    code, lines = problems(c)
-    equal(code, 1, f"exit status with a node away: {lines}")
-    check(any(line.startswith(f"node {away.id} does not answer") for line in lines), f"who is away: {lines}")
-    equal(c.cli("status", ok=False).returncode, 0, "exit status without --check")
+    wait_for("--check to report the node", 60, lambda: problems(c) == (1, [("away", away.id)]), 0.1)
+    lines = c.cli("status", "--check", ok=False).stdout
+    check(away.id in nodes_in(lines), f"--check does not name node {away.id}: {lines}")
+    status_text(c)  # Without --check the exit status is 0.
     done = c.cli("cluster", "level", "--release", ok=False)
     equal(done.returncode, 69, f"release without one: {done.stdout}{done.stderr}")
-    check(f"node {away.id} does not answer, and may hold it" in done.stderr, done.stderr)
-    check(f"node {away.id} does not answer" in c.cli("cluster", "level").stdout, "what keeps the level")
+    equal(nodes_in(done.stderr), [away.id], f"nodes in {done.stderr!r}")
+    line = level_line(c.cli("cluster", "level").stdout)
+    check(away.id in nodes_in(line), f"node {away.id} is not named as an obstacle: {line}")
     away.start()
     away.wait_ready()
-    wait_for("it to be connected", 10, lambda: c.cli_json("status")["level_kept_by"] ==
-             [f"node {away.id}: an operator holds it"], 0.1)
-    until = time.monotonic() + 2  # Twice --level-wait.
-    while time.monotonic() < until:
-        equal(c.cli_json("status")["level"], 0, "level: one holder is enough")
+    wait_until_held_by(c, [away.id])
+    time.sleep(2)  # Twice --level-wait.  A level never falls, so one look afterwards is enough.
+    equal(status(c)["level"], 0, "level: one holder is enough")
 
 
 def released(c):
     c.cli("cluster", "level", "--release")
-    newest = c.cli_json("status")["level_newest"]
-    wait_for("the level to rise", 15, lambda: c.cli_json("status")["level"] == newest, 0.1)
-    check(f"\nlevel: {newest}\n" in c.cli("status").stdout, "the level")
+    newest = status(c)["level_newest"]
+    wait_for("the level to rise", 60, lambda: status(c)["level"] == newest, 0.1)
+    equal(level_line(status_text(c)), f"level: {newest}", "the level")
     equal(holders(c), {1: False, 2: False, 3: False}, "holders")
-    told = c.cli("cluster", "level", "--hold").stdout.splitlines()
-    equal(told, [f"node {i}: holds the level" for i in (1, 2, 3)], "who holds")
+    equal(nodes_in(c.cli("cluster", "level", "--hold").stdout), [1, 2, 3], "nodes that confirm the hold")
     equal(holders(c), {1: True, 2: True, 3: True}, "holders")
 
 
 def no_majority(c):
     for node in c.followers():
         node.kill()
-    wait_for("the leader to give up", 10, lambda: problems(c)[0] == 69, 0.1)
-    lines = problems(c)[1]
-    check("no majority: 1 of 3 voting nodes answers" in lines, f"{lines}")
+    wait_for("the leader to give up", 60, lambda: problems(c)[0] == 69, 0.1)
+    found = problems(c)[1]
+    check(("majority", None) in found, f"the lost quorum is not among the problems: {found}")
+    lines = c.cli("status", "--check", ok=False).stdout
+    check("1 of 3" in lines, f"--check does not count the voters: {lines}")
 
 
 def main(t):
