@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """The package's script after an upgrade tells the mounts whose program was replaced to go on with the new one, and no
 others: neither those that have a program of their own, as in a container, nor those of 0.1.0, which it would end."""
-# seconds: 8
+# seconds: 3
+# released: yes
 import os
 import shutil
 import subprocess
@@ -18,27 +19,32 @@ POSTINST = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", 
 # It sees these processes alone.
 SCRIPT = r"""
 cd "$1"
-umount --all --lazy --types fuse.holdfast # Other tests' mounts end with the last name space that has them.
 field() { sed -n "s/^$2=//p" $1/.holdfast/status; }
-end() { umount -l new own old 2>/dev/null || true; }
+end() { umount -l new previous own old 2>/dev/null || true; }
 trap end EXIT
-for name in new own old; do
+for name in new previous own old; do
     mkdir $name
-    $name-program/mount.holdfast local $name -o data=$name.data,log=$name.log,ttl=60s
+    $name-program/mount.holdfast local $name -o data=$name.data,log=$name.log,ttl=10m,timeout=60s
     (set -C; : >$name/job)
     token=$(sed -n 's/^token=//p' $name/job)
     echo "$token" >$name.token
 done
-for name in new old; do
+for name in new previous old; do
     cp new-program/mount.holdfast $name-program/another
     mv $name-program/another $name-program/mount.holdfast
 done
 sh "$2" configure 0.1.0
-for _ in $(seq 200); do [ "$(field new restarts)" = 1 ] || sleep 0.1; done
-for name in new own old; do
+for name in new previous; do
+    while [ "$(field $name restarts)" = 0 ]; do
+        [ $SECONDS -lt 90 ] || { echo "mount $name was not upgraded" >&2; exit 1; }
+        sleep 0.1
+    done
+done
+for name in new previous own old; do
     echo "$name $(field $name restarts) $(sed -n 's/^token=//p' $name/job | diff - $name.token && echo held)"
 done
 umount old
+while grep -qsz '^old-program/' /proc/[0-9]*/cmdline; do sleep 0.1; done # It locks the data until it exits.
 old-program/mount.holdfast local old -o data=old.data,log=old.log
 echo "old $(field old restarts) $(sed -n 's/^token=//p' old/job | diff - old.token && echo held)"
 """
@@ -47,15 +53,16 @@ echo "old $(field old restarts) $(sed -n 's/^token=//p' old/job | diff - old.tok
 def main(t):
     t.need_root()
     t.need_fuse()
-    old = released.programs(released.RELEASED)
+    old, previous = (released.programs(released.RELEASES[version]) for version in ("0.1.0", "0.2.0"))
     for name, program in (("new", t.program("mount.holdfast")), ("own", t.program("mount.holdfast")),
+                          ("previous", os.path.join(previous, "mount.holdfast")),
                           ("old", os.path.join(old, "mount.holdfast"))):
         os.mkdir(f"{t.directory}/{name}-program")
         shutil.copy(program, f"{t.directory}/{name}-program")
     done = subprocess.run(["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-euc", SCRIPT,
-                           "script", t.directory, POSTINST], check=False, capture_output=True, text=True, timeout=100)
+                           "script", t.directory, POSTINST], check=False, capture_output=True, text=True, timeout=180)
     equal((done.stdout, done.stderr, done.returncode),
-          ("new 1 held\nown 0 held\nold  held\nold 0 held\n", "", 0), "the mounts")
+          ("new 1 held\nprevious 1 held\nown 0 held\nold  held\nold 0 held\n", "", 0), "the mounts")
 
 
 if __name__ == "__main__":

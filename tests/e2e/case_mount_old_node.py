@@ -2,15 +2,17 @@
 """A mount with more locks than a node tells at once, on a node of 0.1.0, which can't go on where it stopped: another
 daemon looks through them once, and does not ask for ever."""
 # seconds: 5
+# released: yes
 # sanitized: no
 import fcntl
 import os
+import resource
 import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import released  # noqa: E402
-from cluster import equal, run_case, wait_for  # noqa: E402
+from cluster import check, equal, run_case, wait_for  # noqa: E402
 
 LOCKS = 1100
 
@@ -18,24 +20,26 @@ LOCKS = 1100
 def main(t):
     t.need_root()
     t.need_fuse()
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))  # The usual soft limit is below LOCKS.
     c = t.cluster(1)
     node = c.nodes[1]
-    released.start_node(released.with_programs(c, released.programs(released.RELEASED)), node)
+    released.start_node(released.with_programs(c, released.programs(released.RELEASES["0.1.0"])), node)
     c.wait_leader()
-    m = c.mount("a")
+    m = c.mount("a", options="timeout=60s,session_ttl=10m")
     fds = [os.open(m.path(f"lock{i}"), os.O_CREAT | os.O_RDWR) for i in range(LOCKS)]
     for fd in fds:
         fcntl.flock(fd, fcntl.LOCK_EX)
-    m.kill_daemon()
+    check(m.kill_daemon(), "the mount has no daemon to kill")
     for fd in fds:
         os.fsync(fd)  # ESTALE if it was lost.
 
     def is_quiet():
-        before = node.status()["reads"]
+        before = node.wait_ready()["reads"]
         time.sleep(0.3)
-        return node.status()["reads"] == before
+        return node.wait_ready()["reads"] == before
 
-    wait_for("the mount to ask no more", 10, is_quiet)
+    wait_for("the mount to ask no more", 60, is_quiet)
     equal(len(os.listdir(m.dir)), LOCKS, "locks")
     for fd in fds:
         os.close(fd)

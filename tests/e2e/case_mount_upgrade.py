@@ -5,6 +5,7 @@ can't.  What kill -9 of its keeper leaves is a dead mount."""
 import contextlib
 import fcntl
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -17,7 +18,6 @@ from errno import ECONNABORTED, ENOTCONN  # noqa: E402
 WAITER = """
 import fcntl, os, sys
 fd = os.open(sys.argv[1], os.O_RDWR)
-print("waits", flush=True)
 fcntl.flock(fd, fcntl.LOCK_EX)
 print("locked", flush=True)
 """
@@ -26,6 +26,11 @@ print("locked", flush=True)
 def status(directory):
     with open(directory + "/.holdfast/status", encoding="utf-8") as f:
         return dict(line.rstrip("\n").split("=", 1) for line in f)
+
+
+def waiters(path):
+    with open(path, encoding="utf-8") as f:
+        return int(re.search(r"^waiters=(\d+)$", f.read(), re.M)[1])
 
 
 def install(program, text=None):
@@ -40,7 +45,7 @@ def install(program, text=None):
 
 
 def restarts(directory, n):
-    wait_for(f"restart {n}", 30, lambda: int(status(directory)["restarts"]) == n)
+    wait_for(f"restart {n}", 60, lambda: int(status(directory)["restarts"]) == n)
 
 
 def upgrades(program, directory, read_log):
@@ -51,20 +56,21 @@ def upgrades(program, directory, read_log):
         fcntl.flock(held, fcntl.LOCK_EX)
         lease = os.open(directory + "/lease", os.O_CREAT | os.O_EXCL | os.O_RDWR)
         waiter = subprocess.Popen([sys.executable, "-c", WAITER, path], stdout=subprocess.PIPE, text=True)
-        equal(waiter.stdout.readline(), "waits\n", "the waiter")
+        wait_for("the waiter to be queued", 60, lambda: waiters(path) == 1)
         for n, text in enumerate((None, "#!/bin/sh\nexit 1\n", "nonsense", None), 1):
             install(program, text)
             os.kill(pid, signal.SIGUSR2)
             restarts(directory, n)
             equal(int(status(directory)["pid"]), pid, "the keeper")
             equal(is_new(pid), text is None, f"the new program, after {text!r}")
-        check("can't go on with this mount" in read_log(), "the log says why")
+        rejected = re.findall(rf'level=error .* program="?{re.escape(program)}"? status=', read_log())
+        equal(len(rejected), 2, "log entries about a rejected program")
         os.write(lease, b"release")
         os.close(lease)
         equal(subprocess.run(["flock", "-n", path, "true"], check=False).returncode, 1, "somebody else's try")
         fcntl.flock(held, fcntl.LOCK_UN)
         equal(waiter.stdout.readline(), "locked\n", "the waiter")
-        equal(waiter.wait(20), 0, "its exit status")
+        equal(waiter.wait(60), 0, "its exit status")
 
 
 def is_new(pid):
@@ -75,7 +81,8 @@ def is_new(pid):
 def made_from_within(program, source):
     """`cd /locks; mount.holdfast SOURCE .`: the new program finds nothing through the mount, which waits for it."""
     os.mkdir("within")
-    subprocess.run([program, source, ".", "-o", "log=../within.log"], check=True, timeout=30, cwd="within")
+    subprocess.run([program, source, ".", "-o", "timeout=60s,log=../within.log"], check=True, timeout=60,
+                   cwd="within")
     directory = os.path.abspath("within")
     pid = int(status(directory)["pid"])
     install(program)
@@ -99,16 +106,16 @@ def told_too_early(program, c):
     """The package is upgraded while the mount still waits for the cluster."""
     os.mkdir("early")
     c.nodes[1].process.stop()
-    with foreground(program, c.addresses(), "early", "-f", "-o", "timeout=30s,log=early.log") as keeper:
+    with foreground(program, c.addresses(), "early", "-f", "-o", "timeout=10m,log=early.log") as keeper:
         def knows():
             with open(f"/proc/{keeper.pid}/status", encoding="utf-8") as f:
                 blocked = dict(line.split(":", 1) for line in f)["SigBlk"]
             return int(blocked, 16) & 1 << signal.SIGUSR2 - 1
-        wait_for("it to know the signal", 20, knows)
+        wait_for("it to know the signal", 60, knows)
         install(program)
         keeper.send_signal(signal.SIGUSR2)
         c.nodes[1].process.cont()
-        wait_for("the mount", 30, lambda: is_mounted(os.path.abspath("early")))
+        wait_for("the mount", 60, lambda: is_mounted(os.path.abspath("early")))
         restarts("early", 1)
         check(is_new(keeper.pid), "the old program goes on where it was told early")
 
@@ -116,8 +123,8 @@ def told_too_early(program, c):
 def asked_in_vain(program, source):
     """The new program never says whether it can go on; locks that live shorter than it may take stay."""
     os.mkdir("vain")
-    with foreground(program, source, "vain", "-f", "-o", "session_ttl=3s,log=vain.log") as keeper:
-        wait_for("the mount", 30, lambda: is_mounted(os.path.abspath("vain")))
+    with foreground(program, source, "vain", "-f", "-o", "session_ttl=3s,timeout=60s,log=vain.log") as keeper:
+        wait_for("the mount", 60, lambda: is_mounted(os.path.abspath("vain")))
         with open("vain/held", "a", encoding="utf-8") as held:
             fcntl.flock(held, fcntl.LOCK_EX)
             install(program, "#!/bin/sh\nexec sleep 1000\n")
@@ -137,7 +144,8 @@ def main(t):
     install(program)
 
     os.mkdir("back")
-    subprocess.run(["./mount.holdfast", c.addresses(), "back", "-o", "ttl=60s,log=back.log"], check=True, timeout=30)
+    options = "ttl=10m,session_ttl=10m,timeout=60s,log=back.log"
+    subprocess.run(["./mount.holdfast", c.addresses(), "back", "-o", options], check=True, timeout=60)
     back = t.directory + "/back"
 
     def read_log():
@@ -147,7 +155,7 @@ def main(t):
     upgrades(program, back, read_log)
     pid = int(status(back)["pid"])
     unmount(back)
-    wait_for("its end", 20, lambda: not os.path.exists(f"/proc/{pid}"))
+    wait_for("its end", 60, lambda: not os.path.exists(f"/proc/{pid}"))
 
     made_from_within(program, c.addresses())
     told_too_early(program, c)

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """Where a node may be too old for the locks of whole directories, their name is refused on mounts, and begins to work
-when the cluster's level rises.  A mount of the released version is kept out as by any lock, and does not see it."""
+when the cluster's level rises.  A mount of 0.1.0 is kept out as by any lock, and does not see it."""
 # seconds: 4
+# released: yes
 # sanitized: no
 import errno
 import os
@@ -23,6 +24,7 @@ def beside_older_mount(old):
 def main(t):
     t.need_root()
     t.need_fuse()
+    old = released.programs(released.RELEASES["0.1.0"])
     c = t.cluster(1, options=["--level-wait", "100ms"])
     os.mkdir(c.nodes[1].data)
     with open(os.path.join(c.nodes[1].data, "level-held"), "w", encoding="utf-8"):
@@ -44,11 +46,9 @@ def main(t):
         except PermissionError:
             return False
 
-    wait_for("the name to be one", 20, works)
-    with open(m.path(TREE), "w") as f:
-        f.write("renew 10m")  # The older mount's program may have to be built first.
+    wait_for("the name to be one", 60, works)
     equal(os.listdir(m.path("deploy")), [".holdfast"], "what is there")
-    beside_older_mount(released.with_programs(c, released.programs(released.RELEASED)).mount("old"))
+    beside_older_mount(released.with_programs(c, old).mount("old"))
 
 
 run_case(main)

@@ -2,35 +2,39 @@
 """A cluster is upgraded one node at a time, taken back, and upgraded for good, under load from programs of
 both versions.
 
-    case_upgrade.py BUILDDIR [OLD [NEW]]
+    case_upgrade.py BUILDDIR OLD [NEW]
 
-Nodes, mounts, gateways and command lines of the released version (or the commit OLD) and of the build (or the
+Nodes, mounts, gateways and command lines of the commit OLD (the runner passes each release) and of the build (or the
 commit NEW).  Each client writes down what it asked and was told, and every lock is judged as tests/chaos does
 it: tokens only go up, no lock is lost or granted twice.
 """
 # seconds: 40
 # released: yes
+# releases: each
 # sanitized: no
 import os
-import random
+import re
 import sys
 import threading
 import time
+import urllib.request
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "lib"), os.path.join(HERE, "..", "linear")]
 import history  # noqa: E402
 import report  # noqa: E402
 import safety  # noqa: E402
+import seed  # noqa: E402
 from cluster import Failed, Process, check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
-from released import RELEASED, hold_level, programs, release_level, start_node, with_programs  # noqa: E402
+from released import hold_level, programs, release_level, start_node, with_programs  # noqa: E402
 from restored import flock, told  # noqa: E402
 
 TTL_MS = 3000
 RATE = 30  # So many times a second each process on a mount tries to lock.
 LOCKS = {"oexcl": 4, "flock": 4, "http": 2}
 LOG_BYTES = "4000"  # Little: who was away for a moment is sent an image.
+PATIENT = ("--timeout", "60s")
 FIRST_UID = 30000  # Each needs a user of its own (tests/linear/worker.c).
 
 
@@ -45,19 +49,19 @@ class Load:
         self.processes = []
         self.stopping = threading.Event()
         self.error = None
-        mounts = next(iter(versions.values())).mounts
+        mounts = {word: c.mounts[word] for word, c in versions.items()}
         for style, n in LOCKS.items():
             for i in range(n):
                 os.mkdir(mounts["old"].path(f"{style}{i}"))
                 os.chmod(mounts["old"].path(f"{style}{i}"), 0o777)
         for i, (mount, style) in enumerate((m, s) for m in mounts for s in ("oexcl", "flock", "oexcl", "flock")):
-            self.start(t, f"worker{i}", t.program("linear_worker"), mounts[mount].dir, style, LOCKS[style], TTL_MS, i,
-                       FIRST_UID + i, self.log(f"worker{i}"), RATE)
+            self.start(t, f"worker{i}", t.program("linear_worker"), mounts[mount].dir, style, LOCKS[style], TTL_MS,
+                       seed.SEED + i, FIRST_UID + i, self.log(f"worker{i}"), RATE)
         gateways = [Gateway(c, word).wait_ready() for word, c in versions.items()]
         self.start(t, "http", os.path.join(HERE, "..", "linear", "http_client.py"), "--gateways",
                    ",".join(f"127.0.0.1:{g.port}" for g in gateways), "--name", "h", "--clients", 2, "--locks",
                    ",".join(f"{s}{i}/key" for s, n in LOCKS.items() for i in range(n)), "--ttl", TTL_MS,
-                   "--seed", 1, "--log", self.log("http"))
+                   "--seed", seed.SEED, "--log", self.log("http"))
         self.thread = threading.Thread(target=self.command_lines, daemon=True)
         self.thread.start()
 
@@ -70,7 +74,7 @@ class Load:
     def command_lines(self):
         """One owner who uses the command lines of both versions in turn."""
         writer = history.Writer(self.log("cli"), time.monotonic_ns)
-        rng = random.Random(1)
+        rng = seed.rng("cli")
 
         def ask(what, lock, *options, **keys):
             # By "http" the judge knows owners who name themselves, and whose lost grants are given back.
@@ -96,13 +100,20 @@ class Load:
         except Exception as e:  # pylint: disable=broad-except
             self.error = e
 
+    def has_grants(self):
+        """Return whether every locking style has been granted a lock.  An empty history would pass the judge."""
+        granted = [op for op in history.read(self.directory).ops if op.kind == "acquire" and op.outcome == "ok"]
+        return {op.by for op in granted} >= set(LOCKS) and any(op.client == "cli" for op in granted)
+
     def finish(self):
+        wait_for("a grant in every locking style", 60, self.has_grants, 1)
         self.stopping.set()
         for p in self.processes:
             p.signal(15)
         for p in self.processes:
-            equal(p.wait(20), 0, f"exit of {p.name}")
-        self.thread.join(30)
+            equal(p.wait(90), 0, f"exit of {p.name}")
+        self.thread.join(90)
+        check(not self.thread.is_alive(), "a command line still runs")
         check(self.error is None, f"a command line: {self.error}")
 
     def kill(self):
@@ -120,28 +131,27 @@ class Kept:
         self.versions = versions
         self.files = {}
         for word, c in versions.items():
-            mount = c.mounts[word]
+            mount = c.mount(f"kept-{word}", options=f"ttl=10m,session_ttl=10m,timeout=60s,host=kept-{word}")
             lease = f"kept/lease-{word}"
             os.makedirs(mount.path("kept"), exist_ok=True)
             self.files[lease] = mount.acquire(lease)
-            os.write(self.files[lease], b"renew 10m")
             self.files[f"kept/flock-{word}"] = flock(mount, f"kept/flock-{word}")
-            c.cli("acquire", f"kept/cli-{word}", "--ttl", "10m", "--owner", word)
-            c.cli("acquire", "kept/pool", "--limit", 2, "--ttl", "10m", "--owner", word)
+            c.cli("acquire", f"kept/cli-{word}", "--ttl", "10m", "--owner", word, *PATIENT)
+            c.cli("acquire", "kept/pool", "--limit", 2, "--ttl", "10m", "--owner", word, *PATIENT)
         self.held = self.seen(versions["old"])
         equal(len(self.held), 7, f"locks that are held ({self.held})")
 
     @staticmethod
     def seen(c):
         return {lock["path"]: sorted((h["token"], h["owner"], h["mode"]) for h in lock["holds"])
-                for lock in c.cli_json("ls", "kept")["locks"]}
+                for lock in c.cli_json("ls", "kept", *PATIENT)["locks"]}
 
     def verify(self):
         for word, c in self.versions.items():
             equal(self.seen(c), self.held, f"what is held, by the {word} command line")
-            equal(c.cli("acquire", "kept/pool", "--limit", 2, "--owner", "third", ok=False).returncode, 1,
+            equal(c.cli("acquire", "kept/pool", "--limit", 2, "--owner", "third", *PATIENT, ok=False).returncode, 1,
                   "exit of a third acquire of a semaphore of two")
-            check("ALARM" not in c.cli("status").stdout, "holdfast status sounds an alarm")
+            equal(c.cli_json("status", ok=False)["digests_differ"], False, f"digests_differ, by the {word} status")
         for name, fd in self.files.items():
             check(not told(fd), f"the holder of {name} was told that it is lost")
 
@@ -155,6 +165,7 @@ class Steps:
         self.load = load
         self.kept = kept
         self.word = {number: "old" for number in self.c.nodes}
+        self.metrics_address = {n: f"127.0.0.1:{self.c.test.free_port('127.0.0.1')}" for n in self.c.nodes}
         self.wrong = []
 
     def replace(self, number, word):
@@ -162,23 +173,27 @@ class Steps:
         node = self.c.nodes[number]
         text = f"node {number} becomes {word}"
         self.load.events.fault("begin", "replace", text)
-        last = node.status()["last_index"]
         equal(node.process.end(), 0, f"exit of node {number} after SIGTERM")
-        wait_for("a log that begins later than the node's", 20, lambda: self.first_index() > last + 1)
-        start_node(self.versions[word], node)
+        # Any remaining node may become the leader, so each must have discarded the entries that this node needs.
+        others = [other for other in self.c.nodes.values() if other is not node]
+        last = max(other.wait_ready()["last_index"] for other in others)
+        wait_for("logs that begin later than the node's", 60,
+                 lambda: all(other.wait_ready()["first_index"] > last + 1 for other in others))
+        start_node(self.versions[word], node, ["--http", self.metrics_address[number]])
         self.word[number] = word
 
         def follows():
             status = node.status()
             return status and status["leader_id"] and status["applied_index"] > last
-        wait_for(f"node {number} to follow", 15, follows)
-        check("image installed" in node.process.last_text(), f"{text}, and was sent no image")
+        wait_for(f"node {number} to follow", 60, follows)
+        check(self.snapshots_installed(number) > 0, f"{text}, and was sent no snapshot")
         self.load.events.fault("end", "replace", text)
         self.verify(text)
 
-    def first_index(self):
-        status = self.c.wait_leader().status()
-        return status["first_index"] if status else 0
+    def snapshots_installed(self, number):
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with direct.open(f"http://{self.metrics_address[number]}/metrics", timeout=60) as response:
+            return int(re.search(rb"^holdfast_node_images_installed_total (\d+)$", response.read(), re.M)[1])
 
     def lead(self, number):
         """Hand leadership to a node, by its own version's command line."""
@@ -188,7 +203,7 @@ class Steps:
         def leads():  # On a busy machine it may miss its chance, and the old leader goes on.
             done = self.versions[self.word[number]].cli("leader", "transfer", number, ok=False)
             return done.returncode == 0 and self.c.leader() is self.c.nodes[number]
-        wait_for(text, 20, leads, 0.1)
+        wait_for(text, 60, leads, 0.1)
         self.verify(text)
 
     def verify(self, when):
@@ -212,15 +227,15 @@ class Steps:
 def main(t):
     t.need_root()
     t.need_fuse()
-    old = t.arguments[0] if t.arguments else RELEASED
+    check(t.arguments, "missing argument OLD: the commit to upgrade from")
     c = t.cluster(3, options=["--snapshot-log-bytes", LOG_BYTES])
-    versions = {"old": with_programs(c, programs(old))}
+    versions = {"old": with_programs(c, programs(t.arguments[0]))}
     versions["new"] = with_programs(c, programs(t.arguments[1])) if t.arguments[1:] else c
     for node in c.nodes.values():
         start_node(versions["old"], node)
     c.wait_leader()
     for word, version in versions.items():
-        version.mount(word, options=f"ttl={TTL_MS}ms,timeout=10s,host={word}")
+        version.mount(word, options=f"ttl={TTL_MS}ms,session_ttl=10m,timeout=60s,host={word}")
     kept = Kept(versions)
     load = Load(t, versions)
     steps = Steps(versions, load, kept)

@@ -6,8 +6,8 @@ import subprocess
 from cluster import Failed, Skip
 
 BUILD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "released", "build")
+# Oldest first.  A new release also needs an archive of its data and entries in tests/released/selection.py.
 RELEASES = {"0.1.0": "c93f7a8", "0.2.0": "b36d88d"}
-RELEASED = "c93f7a8"
 
 
 def programs(commit):
@@ -30,10 +30,10 @@ def with_programs(cluster, directory):
     return same
 
 
-def start_node(cluster, node):
+def start_node(cluster, node, options=()):
     """Start a node with the programs of `cluster` (with_programs())."""
     node.cluster = cluster
-    return node.start()
+    return node.start(options=options)
 
 
 def hold_level(cluster):

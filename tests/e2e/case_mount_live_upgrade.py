@@ -1,0 +1,148 @@
+#!/usr/bin/python3
+"""A running mount of each release since 0.2.0 switches to the current program on SIGUSR2.
+
+Its flocks, byte-range locks, leases, waiters and open files survive, both with a node of that release and with
+the source `local`.  Mounts of 0.1.0 have no live upgrade.
+"""
+# seconds: 4
+# released: yes
+import errno
+import fcntl
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from types import SimpleNamespace
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+import released  # noqa: E402
+from cluster import Mount, Process, check, equal, expect_errno, run_case, wait_for  # noqa: E402
+
+OPTIONS = "ttl=10m,session_ttl=10m,timeout=60s"
+LOCKS = ("exclusive", "shared", "range", "lease", "kept")
+TRY_RANGE = """
+import fcntl, os, sys
+try:
+    fcntl.lockf(os.open(sys.argv[1], os.O_CREAT | os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, int(sys.argv[2]))
+except (BlockingIOError, PermissionError):
+    sys.exit(3)
+"""
+
+
+def install(source, program):
+    """Replace the program by a rename, as a package manager does."""
+    shutil.copy(source, program + ".new")
+    os.rename(program + ".new", program)
+
+
+def version_of(program):
+    return subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout.split()[1]
+
+
+def exit_status(*argv):
+    return subprocess.run(argv, check=False, timeout=60).returncode
+
+
+class Holder:
+    """The locks and open files that must survive the upgrade."""
+
+    def __init__(self, t, m):
+        self.m = m
+        self.fds = {name: os.open(m.path(name), os.O_CREAT | os.O_RDWR)
+                    for name in ("exclusive", "shared", "range", "unlocked", "file")}
+        fcntl.flock(self.fds["exclusive"], fcntl.LOCK_EX)
+        fcntl.flock(self.fds["shared"], fcntl.LOCK_SH)
+        for name in ("lease", "kept"):
+            self.fds[name] = m.acquire(name)
+        os.write(self.fds["lease"], b"a note")
+        os.write(self.fds["kept"], b"keep")
+        fcntl.lockf(self.fds["range"], fcntl.LOCK_EX, 10, 0)
+        os.write(self.fds["file"], b"before ")
+        self.directory = os.open(m.dir, os.O_RDONLY | os.O_DIRECTORY)
+        self.waiter = Process(t, "waiter", ["flock", m.path("exclusive"), "true"])
+        wait_for("the waiter to be queued", 60, self.has_waiter)
+        self.before = self.tokens()
+
+    def has_waiter(self):
+        return self.m.read("exclusive")["waiters"] == "1"
+
+    def tokens(self):
+        # Opening and closing the file "range" would release this process's byte-range lock.
+        return {name: int(os.getxattr(self.m.path(name), "user.holdfast.token")) for name in LOCKS}
+
+    def check_held(self):
+        m = self.m
+        equal(self.tokens(), self.before, "tokens after the upgrade")
+        for name in LOCKS:
+            os.fsync(self.fds[name])  # Fails with ESTALE if the lock was lost.
+        equal(m.read("lease")["note"], "a note", "the note of the lease")
+        check(m.try_acquire("lease") is None, "a held lease was granted again")
+        equal([exit_status("flock", "-n", mode, m.path("shared"), "true") for mode in ("-s", "-x")], [0, 1],
+              "exit status of a shared and an exclusive flock of a shared lock")
+        equal([exit_status(sys.executable, "-c", TRY_RANGE, m.path("range"), byte) for byte in ("9", "10")], [3, 0],
+              "exit status of lockf inside and outside the held range")
+        wait_for("the waiter to remain queued", 60, self.has_waiter)
+        check(self.waiter.alive(), "the waiter returned while the lock was held")
+
+    def use_and_release(self):
+        m, fds = self.m, self.fds
+        check(set(LOCKS) <= set(os.listdir(self.directory)), "the open directory does not list all locks")
+        os.write(fds["file"], b"and after")
+        os.close(fds.pop("file"))
+        with open(m.path("file"), "rb") as f:
+            equal(f.read(), b"before and after", "the file that was open for writing")
+        fcntl.flock(fds["unlocked"], fcntl.LOCK_EX | fcntl.LOCK_NB)
+        os.write(fds["lease"], b"renew 20m")
+        equal(m.read("lease")["ttl_ms"], "1200000", "the TTL after a renewal")
+        for name in ("lease", "kept"):
+            os.write(fds[name], b"release")
+            expect_errno(errno.ENOENT, lambda: os.stat(m.path(name)), f"stat of the released lock {name}")
+        fcntl.flock(fds["exclusive"], fcntl.LOCK_UN)
+        equal(self.waiter.wait(60), 0, "exit status of the waiter")
+        for fd in (*fds.values(), self.directory):
+            os.close(fd)
+        equal(exit_status("flock", m.path("shared"), "true"), 0, "exit status of flock after the holder closed")
+        equal(exit_status(sys.executable, "-c", TRY_RANGE, m.path("range"), "9"), 0,
+              "exit status of lockf after the holder closed")
+
+
+def upgrade(t, c, old, name, source, options):
+    """Mount with the program in the directory `old`, then upgrade to the current one."""
+    directory = os.path.join(t.directory, "installed-" + name)
+    os.mkdir(directory)
+    program = os.path.join(directory, "mount.holdfast")
+    install(os.path.join(old, "mount.holdfast"), program)
+    m = Mount(released.with_programs(c, directory), name, [SimpleNamespace(client_address=source)], options)
+    before = m.read(".holdfast/status")
+    equal(before["version"], version_of(program), "the version before the upgrade")
+    holder = Holder(t, m)
+
+    install(t.program("mount.holdfast"), program)
+    m.process.signal(signal.SIGUSR2)
+    wait_for("the daemon to restart", 60, lambda: m.read(".holdfast/status")["restarts"] == "1")
+    after = m.read(".holdfast/status")
+    equal((after["version"], after["pid"]), (version_of(program), before["pid"]), "version and pid after the upgrade")
+    check(after["version"] != before["version"], f"the build has the version of a release: {after['version']}")
+    holder.check_held()
+    holder.use_and_release()
+    equal(m.unmount(), 0, "exit status of the mount")
+
+
+def main(t):
+    t.need_root()
+    t.need_fuse()
+    c = t.cluster(1)
+    for version, commit in list(released.RELEASES.items())[1:]:
+        old = released.programs(commit)
+        node = released.start_node(released.with_programs(c, old), c.nodes[1])
+        c.wait_leader()
+        c.wait_files()
+        upgrade(t, c, old, f"cluster-{version}", c.addresses(), OPTIONS)
+        equal(node.process.end(), 0, "exit status of the node")
+        shutil.rmtree(node.data)
+        upgrade(t, c, old, f"local-{version}", "local", f"{OPTIONS},data={t.directory}/local-{version}")
+
+
+if __name__ == "__main__":
+    run_case(main)
