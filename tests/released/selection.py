@@ -1,0 +1,45 @@
+"""Which tests of the releases tests/released/old-tests runs.
+
+A name is a case ("cli" is case_cli.py) or a module of mount tests ("fs_acquire").  Tests are grouped by the
+programs that come from the release: None (no program), "nodes" or "clients".
+"""
+
+# The tests of --short.  They do not depend on the speed of the machine, download nothing, and need no large package.
+SHORT = {
+    "0.1.0": {
+        None: "fs_acquire fs_authority fs_commands fs_idioms fs_refused by_token cli http policy",
+        "nodes": "by_token cli http",
+        "clients": "by_token cli http",
+    },
+    "0.2.0": {
+        None: "fs_acquire fs_authority fs_commands fs_files fs_idioms fs_option_files fs_refused fs_trees "
+              "by_token cli config_files http policy state_locks trees",
+        "nodes": "by_token cli http state_locks trees",
+        "clients": "by_token cli http state_locks trees",
+    },
+}
+
+# Tests in those modules that --short leaves out, because they race with a TTL or a sleep of less than a second.
+REAL_TIME = {
+    "fs_authority": "test_old_script_after_loss",
+    "fs_commands": "test_keep test_keep_then_release",
+    "fs_idioms": "test_mkdir_lease test_rename_kept test_waiter_and_rename",
+}
+
+# A full run repeats these with mixed clusters, in addition to those of SHORT.
+MIXED = "flock run"
+
+# Tests that run only when they are named.  The current version of each runs in its own tier.
+EXCLUDED = {
+    "they test the manual or the SQL files of the release's checkout":
+        "balancers fencing pages postgresql s3 scheduled_cron snippets "
+        "works_with_jobs works_with_libraries works_with_limits works_with_services",
+    "they install the release's own build with meson":
+        "create join mount_restart mount_unit power_cut region region_back region_lost scheduled_timer services",
+    "they are the release's own compatibility tests":
+        "mount_old_node mount_packaged stored tree_file_level upgrade",
+    "they test the release's benchmark and chaos tools, or measure the machine":
+        "bench chaos_notices handoff http_load peers stall",
+    "they depend on the markup of the web UI, which is not a stable interface":
+        "ui ui_many ui_trouble",
+}
