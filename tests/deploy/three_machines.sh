@@ -17,7 +17,7 @@ three_machines() {
 
     with_node a "holdfast cluster create" || return
     join=$(grep -m 1 -o 'holdfast cluster join .*' <<<"$said")
-    on a "holdfast cluster serve >/tmp/serve 2>&1 & until grep -q 'port=[0-9]' /tmp/serve; do sleep 0.1; done"
+    on a "holdfast cluster serve >/tmp/serve 2>&1 & until grep -qs 'port=[0-9]' /tmp/serve; do sleep 0.1; done"
     with_node b "$join" && with_node c "$join" || return
 
     for name in a b c; do
@@ -63,6 +63,6 @@ with_node() { # NAME COMMAND
     said=$(on "$1" "$2 2>&1")
     node=$(grep -o "runuser [^']*" <<<"$said") || { failed "$2 on $1: $said"; return 1; }
     # (In a file that $root does not have: another node's log says "serving", too.)
-    on "$1" "$node >/tmp/own-node 2>&1 & until grep -q serving /tmp/own-node; do sleep 0.1; done"
+    on "$1" "$node >/tmp/own-node 2>&1 & until grep -qs serving /tmp/own-node; do sleep 0.1; done"
     said=$(on "$1" "$2 2>&1") || { failed "$2 on $1, again: $said"; return 1; }
 }
