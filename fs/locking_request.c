@@ -308,6 +308,16 @@ static void answer_no_session(struct lock_request *r)
         lock_request_ask(r, STEP_ASK);
 }
 
+/* The kernel caches a file's size and times briefly, and an earlier holder may have changed them
+ * since.  Drop them before the lock call returns, or a seek to the end lands on that holder's data.
+ * A name without a file has no such attributes, so locking it needs no system call here. */
+static void invalidate_attributes(const struct lock_request *r)
+{
+    const struct inode *i = r->handle->inode;
+    if ((i->kind != INODE_FREE || i->file_id != 0) && !lock_request_fs(r)->closed)
+        (void)fuse_lowlevel_notify_inval_inode(lock_request_fs(r)->session, i->number, -1, 0);
+}
+
 static void on_answer(void *arg, const struct client_result *result)
 {
     struct lock_request *r = arg;
@@ -326,6 +336,7 @@ static void on_answer(void *arg, const struct client_result *result)
     } else if (locks && code == WIRE_CODE_OK) {
         r->locker->token = result->result->token;
         locker_changed(r->locker);
+        invalidate_attributes(r);
         lock_request_granted(r);
     } else if (r->step == STEP_TRY) {
         answer_try(r, code);
