@@ -35,6 +35,7 @@ mount -t tmpfs tmpfs "$root/run"
 mkdir -p "$root/run/machines" "$root/run/systemd/system"  # As where systemd runs.
 mount --rbind "$all" "$root/run/machines"
 hostname "$name"
+PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 SYSTEMD_LOG_LEVEL=err chroot "$root" systemd-sysusers
 exec chroot "$root" first "/run/machines/$name/ssh"
 """
