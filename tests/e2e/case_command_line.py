@@ -317,7 +317,9 @@ def main(t):
     t.need_fuse()
     c = t.cluster(3, tls=True, options=STABLE_LEADER).start()
     wait_leader_known(c)
-    m = c.mount("a", nodes=[1], options="ttl=10m,session_ttl=10m,timeout=60s")
+    # ASan keeps freed memory in a quarantine, which would count as growth of the mount.
+    asan = {"ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=8"}
+    m = c.mount("a", nodes=[1], options="ttl=10m,session_ttl=10m,timeout=60s", env=asan)
     sh = Shell(t, m)
     everyday(sh, m)
     files(sh, m)
