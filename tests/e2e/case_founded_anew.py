@@ -66,6 +66,10 @@ def put_back(c, node, a, b):
     c.wait_leader()
     # The copy is some minutes old, or its time would have caught up before anybody asks.
     advance_cluster_time(c, clock, 120)
+    # A mount learns the cluster time from its keepalives.  After a reconnect it sends one before its next request.
+    node.kill()
+    node.start()
+    c.wait_leader()
     mine = wait_for("the lock", 60, lambda: flock(a, "x"))
     token = a.token("x")
     node.kill()
