@@ -67,6 +67,7 @@ LOCKER_PROGRAM = """\
 exec 9>"$1"
 flock 9 || exit
 trap 'sleep 0.3; cat "$1" >"$2" 2>&1; exit' TERM
+touch /run/locker.$$
 while :; do sleep 0.1; done
 """
 
@@ -139,8 +140,10 @@ def released_variables(m):
 
 
 def wait_for_lockers(m):
-    for file, _ in LOCKERS.values():
-        wait_for(f"the lock {file}", 90, lambda path=file: "mode=exclusive" in m.read(path))
+    """The lock file is no proof: after a kill it shows the dead mount's lock until that session expires."""
+    for name in LOCKERS:
+        test = f"test -e /run/locker.$(systemctl show --value -p MainPID locker-{name})"
+        wait_for(f"locker-{name} to hold its lock", 90, lambda test=test: m.run(test, status=None).returncode == 0, 0.1)
 
 
 def boot(m):
