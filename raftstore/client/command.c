@@ -539,6 +539,7 @@ void commands_on_event(struct client *c, const Hf__Event *e)
     r.token = granted ? e->token : 0;
     r.deadline_ns = granted ? e->deadline_ns : 0;
     r.ttl_ms = e->ttl_ms;
+    r.file_id = e->file_id;
     r.index = e->index;
     on_final(c, k, &r);
 }

@@ -1,4 +1,5 @@
 #include "raftstore/listener/inquiry.h"
+#include "raftstore/lock/resolve.h"
 
 #include "raftstore/listener/listener_internal.h"
 #include "raftstore/replica/translate.h"
@@ -160,10 +161,11 @@ static void inquiry_end(struct inquiry *q)
 static struct inquiry *
 find_inquiry(struct listener *l, const struct lock_command *command, uint64_t after)
 {
-    struct holder_search s = {.command = command, .after = after};
     struct access_state state = l->config.state(l->config.arg);
-    if (!state.ready)
+    struct lock_resolved storage;
+    if (!state.ready || lock_resolve(state.table, command, &storage, &command) != LOCK_OK)
         return NULL;
+    struct holder_search s = {.command = command, .after = after};
     struct lock_node_view node = lock_lookup(state.table, command->paths[0]);
     lock_node_holds(state.table, &node, look, &s);
     lock_holds_around(state.table, command->paths[0], look_at, &s);

@@ -1,4 +1,5 @@
 /* ACQUIRE and CANCEL: asking for holds, and waiting for them. */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/subtree.h"
 
@@ -50,7 +51,8 @@ static bool paths_valid(const struct lock_table *t, const struct lock_command *c
     if (c->n_paths < 1 || c->n_paths > LOCK_PATHS_MAX)
         return false;
     for (unsigned i = 0; i < c->n_paths; i++) {
-        if (!lock_path_valid(c->paths[i]) && !tree_path_valid(t, c, i))
+        bool is_removed = c->file_id != 0 && removed_path_id(c->paths[i]) != 0;
+        if (!lock_path_valid(c->paths[i]) && !is_removed && !tree_path_valid(t, c, i))
             return false;
         for (unsigned j = 0; j < i; j++) {
             if (path_excludes(c->paths[i], c->paths[j]) || path_excludes(c->paths[j], c->paths[i]))
@@ -63,10 +65,20 @@ static bool paths_valid(const struct lock_table *t, const struct lock_command *c
 static bool acquire_valid(const struct lock_table *t, const struct lock_command *c)
 {
     return paths_valid(t, c) && owner_valid(c->owner) && mode_valid(c->mode) &&
-           (unsigned)c->kind <= LOCK_KIND_DIRECTORY && c->start <= c->end &&
-           limit_valid(c->limit, c->mode, c->kind, c->start, c->end) &&
+           (unsigned)c->kind <= LOCK_KIND_DIRECTORY &&
+           (c->file_id == 0 || (kind_is_advisory(c->kind) && c->ttl_ms == 0)) &&
+           c->start <= c->end && limit_valid(c->limit, c->mode, c->kind, c->start, c->end) &&
            (c->ttl_ms == 0 || ttl_valid(c->ttl_ms)) && c->lock_delay_ms <= LOCK_TTL_MS_MAX &&
            c->note.size <= LOCK_NOTE_BYTES_MAX && c->perm <= LOCK_PERM_MAX;
+}
+
+uint32_t request_file_flags(const struct lock_command *c)
+{
+    if (!command_has_identity(c) || !kind_is_advisory(c->kind) || c->ttl_ms != 0)
+        return 0;
+    bool follows = c->file_id != 0 && (c->flags & LOCK_F_OR_NAME) == 0;
+    return WAITER_F_IDENTITY | (follows ? WAITER_F_FOLLOWS : 0) |
+           ((c->flags & LOCK_F_REMOVED) != 0 ? WAITER_F_REMOVED : 0);
 }
 
 static struct acquisition request_of(const struct op *o)
@@ -85,6 +97,7 @@ static struct acquisition request_of(const struct op *o)
         .uid = c->uid,
         .gid = c->gid,
         .perm = c->perm,
+        .flags = request_file_flags(c),
         .n_paths = c->n_paths,
         .no_less = (c->flags & LOCK_F_NO_LESS) != 0,
         .kind = c->kind,
@@ -105,6 +118,8 @@ find_places(const struct op *o, struct place *places, struct path_node **nodes)
         if (nodes[i] == NULL && places[i].node != NULL)
             return LOCK_IS_DIR;
         places[i].node = nodes[i];
+        if (kind_makes(o->c->kind) && nodes[i] == NULL && place_is_abandoned(&places[i]))
+            return LOCK_NO_PARENT;
     }
     return LOCK_OK;
 }
@@ -352,7 +367,9 @@ static enum lock_code lock_made_file(struct op *o,
         conflict_show(o);
         return LOCK_CONFLICT; /* The lease's owner had the tree, or something in it. */
     }
-    if (!room_for_holds(o->t, o->s, request_need(r->kind, 1), true))
+    if (!room_for_holds(o->t, o->s, request_need(r->kind, 1), true) ||
+        (table_has_identity(o->t) && !small_files_have_room(o->t, lease_file_names(o->t, lease)) &&
+         hold_twin(lease) != 0))
         return LOCK_LIMIT;
     const struct file_name *left = hold_leave(o->t, lease);
     if (left != NULL)
@@ -361,7 +378,7 @@ static enum lock_code lock_made_file(struct op *o,
     return LOCK_OK;
 }
 
-enum lock_code op_acquire(struct op *o)
+static enum lock_code acquire(struct op *o)
 {
     struct place places[LOCK_PATHS_MAX];
     struct path_node *nodes[LOCK_PATHS_MAX];
@@ -390,7 +407,7 @@ enum lock_code op_acquire(struct op *o)
         if (h != NULL && hold_limit(h) == 0 && r.claim.limit == 0)
             return convert_hold(o, h, r.claim.exclusive);
     }
-    r.flags = standing(o, &r, places);
+    r.flags |= standing(o, &r, places);
     code = judge(o->t, &r, places);
     if (code == LOCK_OK)
         return grant_now(o, &r, places, nodes);
@@ -399,6 +416,27 @@ enum lock_code op_acquire(struct op *o)
     if (code == LOCK_CONFLICT)
         conflict_show(o);
     return code;
+}
+
+/* Does the command create a file together with its lease, as open(2) does with `-o files`? */
+static bool creates_file(const struct lock_command *c)
+{
+    return command_has_identity(c) && (c->flags & LOCK_F_MAKE) != 0 && c->kind == LOCK_KIND_EXCL &&
+           c->ttl_ms != 0 && c->wait_ms == 0 && lock_path_valid(c->paths[0]);
+}
+
+enum lock_code op_acquire(struct op *o)
+{
+    if (creates_file(o->c) && !small_files_have_room(o->t, 1))
+        return LOCK_LIMIT;
+    enum lock_code code = acquire(o);
+    if (code != LOCK_OK || !command_has_identity(o->c))
+        return code;
+    const struct hold *h = tokens_find(&o->t->tokens, o->r->token);
+    if (creates_file(o->c) && h->ttl_ms != 0)
+        lease_file_make(o->t, h, bytes_of(NULL, 0));
+    o->r->file_id = node_file_id(h->node);
+    return LOCK_OK;
 }
 
 /* Show who is in the way on a lock. Return: is there anybody? */

@@ -1,5 +1,6 @@
 /* Every invariant of the table, checked the slow way; and those that a snapshot's rows could break,
  * in linear time. */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/subtree.h"
 
@@ -12,7 +13,7 @@ struct tally {
 /* Of a tree lock, and between it and what it covers: each pair is looked at from below. */
 static const char *check_around(const struct path_node *n, const struct hold *h)
 {
-    struct around above = {node_covering(n), NULL};
+    struct around above = {.above = node_covering(n)};
     struct claim c = hold_claim(h);
     if (around_holds_conflict(&above, &c))
         return "a tree lock and a lock below it conflict";
@@ -29,6 +30,8 @@ static const char *check_hold(struct tally *y, const struct path_node *n, const 
     y->n_agent_holds += hold_agent(h) != NULL;
     if (h->node != n)
         return "a hold is not on its node";
+    if (h->follows ? node_file_id(n) == 0 : node_is_removed(n))
+        return "a hold that follows a file is not at a file, or the reverse";
     if (h->token == 0 || h->token >= t->next_token)
         return "a hold's token was never given out";
     if (hold_start(h) > hold_end(h))
@@ -186,7 +189,12 @@ static const char *check_node(struct tally *y, const struct path_node *n)
         if (lock != NULL && memcmp(lock->name, n->name, n->name_size) != 0)
             return "a directory's own lock can't take its place";
     }
-    if (n->directory->id >= y->t->next_directory_id)
+    if (n->parent != NULL && directory_find(y->t, n->directory->id) != n)
+        return "a directory is not found by its id";
+    if (n->directory->abandoned && !n->directory->implicit)
+        return "an abandoned directory is explicit";
+    if (n->directory->id >= y->t->next_directory_id &&
+        (n->directory->id & LOCK_LEASE_DIRECTORY) == 0)
         return "a directory's id was never given out";
     why = tree_check(n);
     for (const struct path_node *e = tree_from(n, bytes_of(NULL, 0), false);
@@ -281,6 +289,10 @@ static const char *check(const struct lock_table *t, bool thorough)
     struct tally y = {.t = t, .thorough = thorough};
     uint64_t n_sessions = 0, n_lapsed = 0;
     const char *why = check_node(&y, t->root);
+    if (why == NULL)
+        why = check_node(&y, t->removed);
+    if (why == NULL)
+        why = aliases_check(t);
     struct session *s;
     RB_FOREACH(s, session_tree, (struct session_tree *)(uintptr_t)&t->sessions)
     {

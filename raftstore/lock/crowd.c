@@ -65,7 +65,15 @@ void crowd_add_link(struct path_node *n, struct link *l)
     struct crowd *c = crowd_need(n);
     assert(l->node == n);
     bool front = (l->waiter->flags & WAITER_F_FRONT) != 0;
-    TAILQ_INSERT_TAIL(front ? &c->front : &c->line, l, entry);
+    struct link_list *list = front ? &c->front : &c->line;
+    struct link *ahead = TAILQ_LAST(list, link_list);
+    /* A waiter that arrives with a renamed file keeps its turn. */
+    while (ahead != NULL && ahead->waiter->queue_number > l->waiter->queue_number)
+        ahead = TAILQ_PREV(ahead, link_list, entry);
+    if (ahead != NULL)
+        TAILQ_INSERT_AFTER(list, ahead, l, entry);
+    else
+        TAILQ_INSERT_HEAD(list, l, entry);
     if (c->n_links++ == 0)
         awaited_enter(n);
     c->n_known += !front && (l->waiter->flags & WAITER_F_KNOWN) != 0;

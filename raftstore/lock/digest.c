@@ -6,6 +6,8 @@
  * "final version 4", the variant whose state can't be lost to a factor of zero). */
 #include "raftstore/lock/small_file.h"
 
+#include "raftstore/lock/identity.h"
+
 #include <assert.h>
 #include <endian.h>
 
@@ -23,6 +25,7 @@ enum object_type {
     OBJECT_META = 11,
     OBJECT_FILE = 12,
     OBJECT_FILE_NAME = 13,
+    OBJECT_ALIAS = 14,
 };
 
 struct mix {
@@ -82,7 +85,7 @@ void digest_hold(struct lock_table *t, const struct hold *h, bool add)
     const struct agent *agent = hold_agent(h);
     struct mix m = mix_begin(OBJECT_HOLD);
     uint32_t bits = (uint32_t)(h->exclusive | h->kind << 1 | (hold_twin(h) != 0) << 4 |
-                               (hold_session(h) != NULL) << 5);
+                               (hold_session(h) != NULL) << 5 | h->follows << 6);
     mix_pair(&m, h->token, h->session_id);
     mix_pair(&m, h->since_ns, h->renewed_ns);
     mix_pair(&m, two(h->ttl_ms, h->pid), two(h->uid, h->gid));
@@ -149,7 +152,7 @@ void digest_kept(struct lock_table *t, const struct session *s, const struct kep
     mix_pair(&m, s->id, k->seq);
     mix_pair(&m, k->stamp_ns, k->token);
     mix_pair(&m, k->deadline_ns, k->ttl_ms);
-    mix_pair(&m, (uint64_t)k->code, 0);
+    mix_pair(&m, (uint64_t)k->code, k->file_id);
     mix_add(t, &m, add);
 }
 
@@ -160,7 +163,7 @@ void digest_directory(struct lock_table *t, const struct path_node *n, bool add)
     const struct directory *d = n->directory;
     struct mix m = mix_begin(OBJECT_DIRECTORY);
     mix_pair(&m, d->id, two(d->uid, d->gid));
-    mix_pair(&m, two(d->perm, d->implicit), 0);
+    mix_pair(&m, two(d->perm, d->implicit), d->abandoned);
     mix_place(&m, n);
     mix_add(t, &m, add);
 }
@@ -172,6 +175,8 @@ void digest_changed(struct lock_table *t, const struct path_node *n, bool add)
         return;
     struct mix m = mix_begin(OBJECT_CHANGED);
     mix_pair(&m, n->directory->id, n->directory->changed_ns);
+    if (n->directory->mtime_ns != 0)
+        mix_pair(&m, n->directory->mtime_ns, 0);
     mix_add(t, &m, add);
 }
 
@@ -202,7 +207,7 @@ void digest_file(struct lock_table *t, const struct small_file *f, bool add)
     struct mix m = mix_begin(OBJECT_FILE);
     mix_pair(&m, f->id, f->mtime_ns);
     mix_pair(&m, f->written_ns, f->changed_ns);
-    mix_pair(&m, two(f->uid, f->gid), f->perm);
+    mix_pair(&m, two(f->uid, f->gid), two(f->is_symlink, f->perm));
     mix_bytes(&m, bytes_of(f->text, f->size));
     mix_add(t, &m, add);
 }
@@ -214,6 +219,15 @@ void digest_file_name(struct lock_table *t, const struct file_name *name, bool a
     struct mix m = mix_begin(OBJECT_FILE_NAME);
     mix_pair(&m, name->file->id, name->hold_token);
     mix_place(&m, name->node);
+    mix_add(t, &m, add);
+}
+
+void digest_alias(struct lock_table *t, uint64_t token, uint64_t hold_token, bool add)
+{
+    if (t->mute)
+        return;
+    struct mix m = mix_begin(OBJECT_ALIAS);
+    mix_pair(&m, token, hold_token);
     mix_add(t, &m, add);
 }
 
@@ -268,6 +282,8 @@ unsigned __int128 digest_sum(const struct lock_table *t)
     struct lock_table sum = {0}; /* Only its digest is used. */
     const struct waiter *w;
     sum_nodes(&sum, t->root);
+    sum_nodes(&sum, t->removed->entries);
+    aliases_digest(&sum, t);
     sum_sessions(&sum, t);
     sum_files(&sum, t);
     TAILQ_FOREACH(w, &t->waiters, all_entry)

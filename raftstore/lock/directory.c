@@ -1,6 +1,8 @@
 /* MKDIR, RMDIR, SETATTR: directories made by name. */
 #include "raftstore/lock/small_file.h"
 
+#include "raftstore/lock/identity.h"
+
 #include <assert.h>
 
 static void tell(struct op *o, enum lock_effect_type type, const struct path_node *n)
@@ -20,6 +22,7 @@ static void take_attributes(struct op *o, struct path_node *n)
     n->directory->gid = o->c->gid;
     n->directory->perm = o->c->perm;
     n->directory->implicit = false;
+    n->directory->abandoned = false;
     digest_directory(t, n, true);
     directory_changed(t, n);
     tell(o, LOCK_EFFECT_MKDIR, n);
@@ -45,6 +48,8 @@ enum lock_code place_free(struct op *o, struct bytes path, unsigned n_more, stru
     }
     if (code != LOCK_OK)
         return code;
+    if (place_is_abandoned(ret) && ret->node == NULL)
+        return LOCK_NO_PARENT;
     const struct path_node *n = ret->node;
     if (n != NULL) {
         if (n->is_directory || n->holds != NULL || n->crowd->n_links > 0 || n->crowd->name != NULL)
@@ -102,7 +107,8 @@ enum lock_code op_rmdir(struct op *o)
 static bool is_named(const struct lock_table *t, struct path_node *n, uint64_t id)
 {
     const struct hold *h = tokens_find(&t->tokens, id);
-    return (n->is_directory && n->directory->id == id) ||
+    return (n->is_directory &&
+            (n->directory->id & ~LOCK_LEASE_DIRECTORY) == (id & ~LOCK_LEASE_DIRECTORY)) ||
            (h != NULL && h->node == node_lock(n) && h->ttl_ms != 0 &&
             kind_is_directory((enum lock_kind)h->kind));
 }
@@ -139,6 +145,11 @@ enum lock_code op_setattr(struct op *o)
     d->perm = c->perm == UINT32_MAX ? d->perm : c->perm;
     digest_directory(t, n, true);
     directory_changed(t, n);
+    if (command_has_identity(c)) {
+        digest_changed(t, n, false);
+        d->mtime_ns = c->mtime_ns;
+        digest_changed(t, n, true);
+    }
     tell(o, LOCK_EFFECT_SETATTR, n);
     return LOCK_OK;
 }

@@ -4,6 +4,7 @@
  * and fcntl lock by name, as do those who wait, and a tree lock is about names: so nobody may do that in
  * it, nor do leases come below the tree lock of another directory.  Its own lock stays behind
  * at the old name; whoever moves a lease that stands for the directory carries that after it. */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/subtree.h"
 
@@ -20,11 +21,15 @@ struct survey {
 
 static void look_at_lock(struct survey *s, const struct path_node *n)
 {
+    const struct lock_table *t = node_table(n);
+    s->is_busy |= node_home(t, n) != n; /* Locked through a hard link elsewhere. */
     s->is_busy |= node_is_subtree(n) ||
                   (n->crowd != NULL && (n->crowd->n_links > 0 || n->crowd->delay_until_ns != 0));
     for (const struct hold *h = n->holds; h != NULL && !s->is_busy; h = h->next) {
         struct session *session = hold_session(h);
-        if (session == NULL)
+        if (session == NULL && h->kind == LOCK_KIND_API && table_has_identity(t))
+            s->is_busy = true; /* Its holder knows only the name. */
+        else if (session == NULL)
             s->n_leases++;
         else if (!session->lapsed)
             s->is_busy = true;
@@ -70,6 +75,9 @@ static enum lock_code judge_target(const struct op *o, const struct path_node *n
 {
     if (n == NULL)
         return LOCK_OK;
+    if (table_has_identity(o->t) && (o->c->flags & LOCK_F_REPLACE) != 0 && !n->is_directory &&
+        node_name_of_file(n) != NULL)
+        return LOCK_NOT_DIR;
     if (!n->is_directory || directory_lock(n) != NULL || (o->c->flags & LOCK_F_REPLACE) == 0)
         return LOCK_EXISTS;
     return n->directory->n_entries > 0 ? LOCK_NOT_EMPTY : LOCK_OK;
@@ -88,6 +96,8 @@ enum lock_code directory_judge_move(const struct op *o,
         code = place_is_inside(ret_place, from) ? LOCK_INVALID : judge_target(o, ret_place->node);
     if (code != LOCK_OK)
         return code;
+    if (place_is_abandoned(ret_place))
+        return LOCK_NO_PARENT;
     if (from->is_directory)
         look_into(&s, from, 0, 0);
     if (s.is_busy)
@@ -122,6 +132,8 @@ static void tell_leases(struct lock_table *t, const struct path_node *directory,
     for (; n != NULL; n = tree_from(directory, node_name(n), true)) {
         if (n->is_directory)
             tell_leases(t, n, false);
+        if (!n->is_directory)
+            node_reissue_tokens(t, n);
         for (const struct hold *h = n->is_directory ? NULL : n->holds; h != NULL; h = h->next)
             (void)effect_hold(t, LOCK_EFFECT_RENAMED, h);
     }
@@ -149,6 +161,8 @@ directory_move(struct lock_table *t, struct path_node *from, const struct place 
     digest_directory(t, made, false);
     made->directory = from->directory;
     made->entries = from->entries;
+    made->directory->node = made;
+    spare->node = from;
     covered_move(t, from->parent, made->parent, made->directory);
     adopt(made, made->entries);
     tell_new_paths(t, first, end);

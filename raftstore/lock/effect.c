@@ -1,6 +1,8 @@
 /* What a step did: the list of effects and the bytes that they point to. */
 #include "raftstore/lock/table.h"
 
+#include "raftstore/lock/identity.h"
+
 #include <assert.h>
 #include <stdlib.h>
 
@@ -81,6 +83,7 @@ effect_hold(struct lock_table *t, enum lock_effect_type type, const struct hold 
     e->kind = (enum lock_kind)h->kind;
     e->session_id = h->session_id;
     e->token = h->token;
+    e->fencing_token = token_newest(t, h->token);
     e->deadline_ns = hold_deadline(h);
     e->ttl_ms = h->ttl_ms;
     e->start = hold_start(h);

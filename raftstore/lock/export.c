@@ -1,4 +1,5 @@
 /* The table as rows. */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/restore.h"
 
 #include "raftstore/lock/small_file.h"
@@ -37,6 +38,8 @@ static int out_directory(struct out *o, const struct path_node *n, struct bytes 
     row.directory.path = path;
     row.directory.directory_id = d->id;
     row.directory.implicit = d->implicit;
+    row.directory.abandoned = d->abandoned;
+    row.directory.mtime_ns = d->mtime_ns;
     row.directory.uid = d->uid;
     row.directory.gid = d->gid;
     row.directory.perm = d->perm;
@@ -70,6 +73,7 @@ static int out_results(struct out *o, const struct session *s)
         row.result.result.token = k->token;
         row.result.result.deadline_ns = k->deadline_ns;
         row.result.result.ttl_ms = k->ttl_ms;
+        row.result.result.file_id = k->file_id;
         r = o->visit(o->arg, &row);
     }
     return r;
@@ -98,6 +102,7 @@ static int out_hold(struct out *o, const struct hold *h, struct bytes path)
     row.hold.file_token = h->has_file ? hold_file(h)->file_token : 0;
     row.hold.twin = hold_twin(h);
     row.hold.session_bound = hold_session(h) != NULL;
+    row.hold.follows = h->follows;
     row.hold.pid = h->pid;
     row.hold.uid = h->uid;
     row.hold.gid = h->gid;
@@ -185,6 +190,7 @@ static int out_file_name(struct out *o, const struct file_name *name, bool first
     row.file.mtime_ns = f->mtime_ns;
     row.file.written_ns = f->written_ns;
     row.file.changed_ns = f->changed_ns;
+    row.file.is_symlink = f->is_symlink;
     row.file.uid = f->uid;
     row.file.gid = f->gid;
     row.file.perm = f->perm;
@@ -281,6 +287,12 @@ int lock_export(const struct lock_table *t,
         r = out_all_sessions(&o, out_results);
     if (r == 0)
         r = out_all_nodes(&o, out_holds);
+    if (r == 0 && t->removed->entries != NULL) {
+        size_t size = node_path_size(t->removed);
+        node_path_write(t->removed, o.path);
+        o.path[size] = '/';
+        r = out_subtree(&o, t->removed->entries, size + 1);
+    }
     if (r == 0)
         r = out_all_waiters(&o);
     if (r == 0)
@@ -289,5 +301,7 @@ int lock_export(const struct lock_table *t,
         r = out_info(&o, &t->infos[i]);
     if (r == 0)
         r = out_all_files(&o);
+    if (r == 0)
+        r = aliases_export(t, visit, arg);
     return r;
 }

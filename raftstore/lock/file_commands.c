@@ -1,4 +1,5 @@
 /* What is done to small files: WRITE, REMOVE, LINK with LOCK_F_FILE.  (RENAME: file_rename.c) */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/subtree.h"
 
@@ -12,6 +13,7 @@ static void set_attributes(struct lock_table *t, struct small_file *f, const str
     f->perm = c->perm == UINT32_MAX ? f->perm : c->perm;
     f->mtime_ns = c->mtime_ns == 0 ? f->mtime_ns : c->mtime_ns;
     f->changed_ns = t->stamp_ns;
+    f->is_symlink |= (c->flags & LOCK_F_CREATE) != 0 && c->kind == LOCK_KIND_SYMLINK;
     digest_file(t, f, true);
 }
 
@@ -25,9 +27,12 @@ static const struct small_file *written_file(const struct lock_table *t, const s
 
 static enum lock_code judge_write(const struct op *o, const struct target *at)
 {
+    if ((o->c->flags & LOCK_F_CREATE) != 0 && at->node != NULL &&
+        (at->node->is_directory || at->name != NULL || at->lock->holds != NULL))
+        return LOCK_EXISTS;
     if (target_is_directory(o, at))
         return LOCK_IS_DIR;
-    if (o->c->token == 0 && at->lock != NULL && node_is_leased(at->lock))
+    if (o->c->token == 0 && o->c->file_id == 0 && at->lock != NULL && node_is_leased(at->lock))
         return LOCK_CONFLICT;
     return target_may_make(o, at, 0, 0);
 }
@@ -49,17 +54,22 @@ enum lock_code op_write(struct op *o)
     if ((c->flags & LOCK_F_APPEND) != 0)
         x.at = old != NULL ? old->size : 0;
     if (!small_file_fits(t, old, x))
-        return LOCK_LIMIT;
+        return command_has_identity(c) && x.at + x.text.size > LOCK_FILE_BYTES_MAX ? LOCK_TOO_BIG
+                                                                                   : LOCK_LIMIT;
     bool writes = x.text.size > 0 || x.cut;
     target_make(o, &at, at.lease != NULL && !writes ? hold_note(at.lease) : bytes_of(NULL, 0));
     struct small_file *f = at.name->file;
     if (writes)
         small_file_write(t, f, x);
-    set_attributes(t, f, c);
+    struct lock_command attributes = *c;
+    if (command_has_identity(c) && old != NULL && writes && (c->flags & LOCK_F_MAKE) != 0)
+        attributes.uid = attributes.gid = attributes.perm = UINT32_MAX; /* Meant for a new file. */
+    set_attributes(t, f, &attributes);
     if (at.lease != NULL && (c->flags & LOCK_F_LEAVE) != 0)
         (void)lease_leave(t, at.lease); /* It is told of below. */
     file_tell(t, LOCK_EFFECT_FILE, at.name);
     o->r->token = f->id;
+    o->r->file_id = command_has_identity(c) ? f->id : 0;
     return LOCK_OK;
 }
 
@@ -77,6 +87,8 @@ enum lock_code op_remove(struct op *o)
         return LOCK_NOT_FOUND;
     if (at.name->hold_token != 0)
         return LOCK_NOT_OWNER; /* It goes with its lease. */
+    if (file_name_is_pinned(o->t, at.node))
+        return LOCK_CONFLICT;
     file_name_drop(o->t, at.name);
     return LOCK_OK;
 }
@@ -103,14 +115,57 @@ static enum lock_code find_place_for_lease(struct op *o, struct place *ret)
     }
 }
 
-/* One more name for a file, and with it a lease of whoever asks: programs that lock by link(2) take
- * the new name for a lock. */
+/* One more name for an ordinary file.  The name shares the file's lock, so tree locks above it must
+ * admit the file's holders, and their tokens must exceed those of the name's earlier holders. */
+static enum lock_code link_ordinary(struct op *o)
+{
+    struct lock_table *t = o->t;
+    struct claim all = {bytes_of(NULL, 0), 0, LOCK_RANGE_END, true, 0};
+    struct target at;
+    struct place to;
+    struct session *lapsed = NULL;
+    enum lock_code code = place_free(o, o->c->paths[1], 0, &to);
+    if (code == LOCK_OK)
+        code = target_find(o, &at);
+    if (code != LOCK_OK)
+        return code;
+    if (target_is_directory(o, &at))
+        return LOCK_IS_DIR;
+    if (at.lease != NULL || target_is_leased(&at))
+        return LOCK_NOT_OWNER;
+    code = target_may_make(o, &at, 1, to.n_missing);
+    if (code != LOCK_OK)
+        return code;
+    if (at.name != NULL && at.name->file->n_names >= LOCK_FILE_LINKS_MAX)
+        return LOCK_LIMIT;
+    struct path_node *home = at.node != NULL ? node_home(t, at.node) : NULL;
+    if (home != NULL && node_is_in_use(home) && place_admits(&to, home, &all, &lapsed) != LOCK_OK)
+        return LOCK_CONFLICT;
+    if (lapsed != NULL) {
+        session_end(t, lapsed);
+        settle(t);
+        return link_ordinary(o);
+    }
+    target_make(o, &at, bytes_of(NULL, 0));
+    for (const struct hold *h = home != NULL ? home->holds : NULL; h != NULL; h = h->next) {
+        if (kind_is_advisory((enum lock_kind)h->kind) &&
+            (h->next == NULL || h->next->token != h->token))
+            token_reissue(t, h->token);
+    }
+    file_tell(t, LOCK_EFFECT_FILE, file_name_add(t, place_make(t, &to, false), at.name->file, 0));
+    o->r->file_id = at.name->file->id;
+    return LOCK_OK;
+}
+
+/* A command without identities also gets a lease on the new name, which older mounts expect. */
 enum lock_code link_file(struct op *o)
 {
     struct lock_table *t = o->t;
     const struct lock_command *c = o->c;
     struct target at;
     struct place to;
+    if (command_has_identity(c))
+        return file_names_valid(c) ? link_ordinary(o) : LOCK_INVALID;
     if (!link_valid(c))
         return LOCK_INVALID;
     enum lock_code code = find_place_for_lease(o, &to);
@@ -122,6 +177,8 @@ enum lock_code link_file(struct op *o)
         return LOCK_IS_DIR;
     if (c->token == 0 && target_is_leased(&at))
         return LOCK_NOT_OWNER;
+    if (table_has_identity(t) && at.node != NULL && at.lease == NULL && file_is_in_use(t, at.node))
+        return LOCK_CONFLICT; /* The lease would be a second holder of the file. */
     code = target_may_make(o, &at, 1, to.n_missing);
     if (code == LOCK_OK && !room_for_holds(t, o->s, 1, false))
         code = LOCK_LIMIT;
@@ -147,7 +204,7 @@ enum lock_code link_file(struct op *o)
     };
     assert(n->holds == NULL && n->crowd == NULL); /* place_free() said so. */
     struct hold *made = hold_new(t, n, &r, t->next_token++);
-    (void)file_name_add(t, n, f, made->token);
+    (void)file_name_add(t, n, f, table_has_identity(t) && at.lease == NULL ? 0 : made->token);
     effect_hold(t, LOCK_EFFECT_GRANTED, made)->seq = c->seq;
     result_of_hold(made, o->r);
     return LOCK_OK;

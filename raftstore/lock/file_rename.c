@@ -1,8 +1,9 @@
 /* RENAME with LOCK_F_FILE: what stands at a path, a file or a directory, gets another name.
  *
- * What the asking session has locked goes along.  Others hold by name, and stay: so nothing goes away
- * from under them.  A lease stands for its file: it has to be named, and ends, as what is
+ * The holds of the asking session move with the file, and so do waiters that carry identities.  The
+ * rename is refused while another session holds the lock.  A lease stands for its file: it has to be named, and ends, as what is
  * published by rename(2) is no lock. */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/subtree.h"
 
@@ -52,7 +53,18 @@ judge_source(const struct op *o, const struct target *at, struct session **ret_l
         return LOCK_INVALID;
     if (!is_directory && at->name == NULL && at->lease == NULL && (o->c->flags & LOCK_F_MAKE) == 0)
         return LOCK_NOT_FOUND;
+    if (!is_directory && at->lock != NULL && table_has_identity(o->t) &&
+        (node_has_old_waiters(at->lock) || file_name_is_pinned(o->t, at->lock)))
+        return LOCK_CONFLICT;
     return judge_holders(o, at, ret_lapsed);
+}
+
+/* The caller's own lease on the new name, which outlives the file that is replaced; or NULL. */
+static struct hold *replaced_lease(const struct op *o, const struct path_node *n)
+{
+    struct hold *h = o->c->replaced_token != 0 && n != NULL ? node_only_lease(n) : NULL;
+    bool is_named = h != NULL && h->token == o->c->replaced_token && h->kind == LOCK_KIND_EXCL;
+    return is_named && (o->c->flags & LOCK_F_REPLACE) != 0 ? h : NULL;
 }
 
 /* May a file come to this place?  Another one gives way, if it may, but no lease does. */
@@ -60,11 +72,13 @@ static enum lock_code judge_new_name(const struct op *o, const struct place *to)
 {
     const struct path_node *n = to->node;
     if (n == NULL)
-        return LOCK_OK;
+        return place_is_abandoned(to) ? LOCK_NO_PARENT : LOCK_OK;
     if (n->is_directory)
         return LOCK_IS_DIR;
-    if (node_is_leased(n))
+    if (node_is_leased(n) && replaced_lease(o, n) == NULL)
         return LOCK_EXISTS;
+    if (file_name_is_pinned(o->t, n))
+        return LOCK_CONFLICT;
     return node_name_of_file(n) == NULL || (o->c->flags & LOCK_F_REPLACE) != 0 ? LOCK_OK
                                                                                : LOCK_EXISTS;
 }
@@ -87,6 +101,8 @@ judge_new_lock(const struct place *p, const struct path_node *from, struct sessi
     enum lock_code code = place_admits(p, from, &all, ret_lapsed);
     if (code != LOCK_OK || n == NULL)
         return code;
+    if (node_name_of_file(n) != NULL && !node_keeps_users(n))
+        return LOCK_OK; /* They all leave with the file that is replaced. */
     if (n->crowd != NULL && (n->crowd->n_links > 0 || n->crowd->delay_until_ns != 0))
         return LOCK_EXISTS;
     for (const struct hold *h = n->holds; h != NULL; h = h->next) {
@@ -98,23 +114,42 @@ judge_new_lock(const struct place *p, const struct path_node *from, struct sessi
     return LOCK_OK;
 }
 
-/* What the session has locked at the old name it has at the new one; who waits there stays. */
+/* Does a lock come along with the file: its holds, its waiters, or those under another name? */
+static bool brings_lock(const struct op *o, const struct target *at, const struct path_node *to)
+{
+    const struct path_node *n = at->lock;
+    if (n == NULL)
+        return false;
+    /* Waiters may queue behind the caller's own lease. */
+    return holds_something(o, n) || node_home(o->t, n) != n ||
+           (node_has_moving_waiters(n) && replaced_lease(o, to) == NULL);
+}
+
+/* Move the session's holds to the new name, with new tokens. */
 static void move_holds(const struct op *o, struct path_node *from, struct path_node *to)
 {
     struct lock_table *t = o->t;
+    if (from != NULL && from->holds != NULL)
+        node_reissue_tokens(t, from);
     while (from != NULL && from->holds != NULL) {
         struct hold *h = from->holds;
         uint64_t token = h->token, start = hold_start(h);
+        bool follows = command_has_identity(o->c) && node_name_of_file(to) != NULL &&
+                       kind_is_advisory((enum lock_kind)h->kind);
         assert(hold_session(h) == o->s); /* judge_holders() said so. */
-        struct lock_effect *e = effect_hold(t, LOCK_EFFECT_RENAMED, h);
-        struct bytes path2 = effects_path(t, to);
-        e->path2 = path2;
-        struct hold *d = hold_dup(h, false, false, hold_note(h));
-        d->node = to;
-        hold_replace(t, h, d);
+        (void)hold_move(t, h, to, follows);
         waiters_refuse_converts(t, from, token, start);
-        node_touch(t, from, 0, LOCK_RANGE_END);
     }
+}
+
+static void move_lock(const struct op *o, struct path_node *from, struct path_node *to)
+{
+    const struct path_node *home = node_home(o->t, to);
+    if (home != to && home != from && !node_is_created_lease(home))
+        node_reissue_tokens(o->t, home);
+    if (from != NULL)
+        file_waiters_move(o->t, from, to);
+    move_holds(o, from, to);
 }
 
 /* The name goes to a node that has none; a lease that it stood for ends. */
@@ -129,7 +164,7 @@ static void move_name(const struct op *o,
     file_tell(t, LOCK_EFFECT_REMOVED, at->name);
     file_name_bind(t, at->name, 0);
     file_name_move(t, at->name, to);
-    move_holds(o, locked, to);
+    move_lock(o, locked, to);
     file_tell(t, LOCK_EFFECT_FILE, at->name);
 }
 
@@ -140,15 +175,17 @@ static enum lock_code rename_to_itself(const struct op *o,
                                        const struct place *to,
                                        struct session **ret_lapsed)
 {
-    enum lock_code code =
-        holds_something(o, at->lock) ? judge_new_lock(to, at->lock, ret_lapsed) : LOCK_OK;
+    /* A mount with identities finds its locks under either name. */
+    bool moves = !command_has_identity(o->c) && holds_something(o, at->lock);
+    enum lock_code code = moves ? judge_new_lock(to, at->lock, ret_lapsed) : LOCK_OK;
     if (code != LOCK_OK || *ret_lapsed != NULL)
         return code;
     if (at->lease != NULL) {
         (void)lease_leave(o->t, at->lease);
         file_tell(o->t, LOCK_EFFECT_FILE, at->name);
     }
-    move_holds(o, at->lock, to->node);
+    if (moves)
+        move_lock(o, at->lock, to->node);
     return LOCK_OK;
 }
 
@@ -166,23 +203,30 @@ rename_name(const struct op *o, struct target *at, struct session **ret_lapsed)
     if (other != NULL && at->name != NULL && other->file == at->name->file)
         return rename_to_itself(o, at, &to, ret_lapsed);
     struct path_node *locked = at->lock;
+    struct hold *kept = replaced_lease(o, to.node);
+    bool is_locked = brings_lock(o, at, to.node);
     bool is_new = at->name == NULL && at->lease == NULL;
     if (is_new)
         *at = (struct target){.node = to.node, .place = to};
     code = target_may_make(o, at, 0, is_new ? 0 : to.n_missing);
-    if (code == LOCK_OK && holds_something(o, locked))
-        code = judge_new_lock(&to, locked, ret_lapsed);
+    if (code == LOCK_OK && is_locked && judge_new_lock(&to, locked, ret_lapsed) != LOCK_OK)
+        code = command_has_identity(o->c) ? LOCK_CONFLICT : LOCK_EXISTS;
     if (code != LOCK_OK || *ret_lapsed != NULL)
         return code;
     if (other != NULL)
         file_name_drop(t, other);
     target_make(o, at, at->lease != NULL ? hold_note(at->lease) : bytes_of(NULL, 0));
-    if (!is_new) {
+    if (is_new) {
+        move_lock(o, locked, at->node);
+        file_tell(t, LOCK_EFFECT_FILE, at->name);
+    } else {
         move_name(o, at, locked, to.node != NULL ? to.node : place_make(t, &to, false));
-        return LOCK_OK;
     }
-    move_holds(o, locked, at->node);
-    file_tell(t, LOCK_EFFECT_FILE, at->name);
+    if (kept != NULL) {
+        file_leave(t, kept);
+        file_name_bind(t, at->name, kept->token);
+    }
+    o->r->file_id = command_has_identity(o->c) ? at->name->file->id : 0;
     return LOCK_OK;
 }
 

@@ -1,4 +1,5 @@
 /* What a command about a small file names, and making it where there is none.  See small_file.h. */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/subtree.h"
 
@@ -25,7 +26,7 @@ enum lock_code target_find(const struct op *o, struct target *ret)
     struct hold *h = c->token != 0 ? tokens_find(&t->tokens, c->token) : NULL;
     struct small_file *f = c->token != 0 ? small_file_find(t, c->token) : NULL;
     *ret = (struct target){0};
-    if (h != NULL && node_is_subtree(h->node))
+    if (h != NULL && (node_is_subtree(h->node) || node_is_removed(h->node)))
         return LOCK_INVALID; /* That is no file. */
     enum lock_code code = place_find(t, c->paths[0], (c->flags & LOCK_F_PARENTS) != 0, &ret->place);
     if (code == LOCK_OK)
@@ -33,7 +34,8 @@ enum lock_code target_find(const struct op *o, struct target *ret)
     if (c->token != 0 && !is_named(ret, h, f)) {
         if ((c->flags & LOCK_F_ANYWHERE) == 0)
             return code != LOCK_OK ? code : LOCK_NOT_FOUND;
-        if (h == NULL && f == NULL)
+        /* An older mount locks the path that it knows, so it must not write to a file elsewhere. */
+        if (h == NULL && (f == NULL || (table_has_identity(t) && !command_has_identity(c))))
             return LOCK_NOT_FOUND;
         struct path_node *n = h != NULL ? h->node : RB_MIN(file_name_tree, &f->names)->node;
         look_at(ret, n->name_size == 0 ? n->parent : n);
@@ -66,6 +68,8 @@ enum lock_code target_may_make(const struct op *o,
     const struct lock_table *t = o->t;
     if (at->name == NULL && at->lease == NULL && (o->c->flags & LOCK_F_MAKE) == 0)
         return LOCK_NOT_FOUND;
+    if (at->name == NULL && at->lease == NULL && place_is_abandoned(&at->place))
+        return LOCK_NO_PARENT;
     if (at->name == NULL)
         n_names += at->lease != NULL ? lease_file_names(t, at->lease) : 1;
     if (at->node == NULL)

@@ -1,4 +1,5 @@
 /* Grants, and what is done to holds. */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/subtree.h"
 
@@ -48,6 +49,7 @@ void hold_finish(struct lock_table *t, struct hold *h, enum lock_code code)
         file_hold_ended(t, n, token);
     if (stood_for_directory)
         lock_directory_ended(t, n);
+    token_forget(t, token);
     waiters_refuse_converts(t, n, token, start);
 }
 
@@ -67,12 +69,26 @@ static bool is_last_piece(const struct hold *h)
            (is_first || h->prev->token != h->token);
 }
 
+/* A file is ordinary under all of its names or under none: a second lease would be a second lock. */
+static void linked_leases_leave(struct lock_table *t, const struct hold *h)
+{
+    while (table_has_identity(t) && hold_twin(h) != 0) {
+        struct hold *twin = tokens_find(&t->tokens, hold_twin(h));
+        size_t first = t->n_effects;
+        (void)file_left_behind(t, twin);
+        hold_end_now(t, twin, LOCK_RELEASED);
+        if (t->n_effects > first)
+            t->effects[first].left = true;
+    }
+}
+
 /* Its owner releases it, and what it was shown as stays, held by nobody.
  *
  * Return: the file's name, if there is one that was made or is free now. */
 struct file_name *hold_leave(struct lock_table *t, struct hold *h)
 {
     struct file_name *left = NULL;
+    linked_leases_leave(t, h);
     if (is_last_piece(h)) {
         if (kind_is_directory((enum lock_kind)h->kind))
             lock_directory_left_behind(t, h);
@@ -190,6 +206,7 @@ struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive)
     hold_replace(t, h, d);
     file_renumber(t, d, token);
     file_hold_renumbered(t, d, token);
+    token_forget(t, token);
     effect_hold(t, LOCK_EFFECT_CONVERTED, d);
     if (exclusive) {
         waiters_follow_convert(t, d, token);
@@ -272,6 +289,7 @@ tell_granted(struct lock_table *t, const struct acquisition *r, const struct hol
     e->seq = r->seq;
     e->session_id = r->session->id;
     e->waited = waited;
+    e->file_id = (r->flags & WAITER_F_IDENTITY) != 0 ? node_file_id(h->node) : 0;
 }
 
 /* What is held already stays; a lease runs anew.  Return: the hold, perhaps in another place. */
@@ -334,6 +352,13 @@ static struct hold *
 grant_path(struct lock_table *t, const struct acquisition *r, struct path_node *n, uint64_t token)
 {
     struct acquisition made = *r;
+    /* All holds of one owner on a lock belong to the file, or all to the name. */
+    struct owner_cursor own = owner_holds(n, r->claim.owner);
+    const struct hold *replaced = (r->flags & WAITER_F_IDENTITY) != 0 ? owner_next(&own) : NULL;
+    if (replaced != NULL && !replaced->follows)
+        made.flags &= ~WAITER_F_FOLLOWS;
+    else if (replaced != NULL)
+        made.flags |= WAITER_F_FOLLOWS;
     if (kind_is_posix(r->kind)) {
         absorb_own(t, n, r, &made.claim);
     } else {

@@ -9,6 +9,8 @@
  * Then those are granted, by their numbers, who waited for something above or below: subtree_wait.c. */
 #include "raftstore/lock/subtree.h"
 
+#include "raftstore/lock/identity.h"
+
 #include <assert.h>
 #include <stdlib.h>
 
@@ -85,6 +87,8 @@ static void grant_waiter(struct lock_table *t, struct waiter *w)
         a->n_waiters--;
         agent_drop(t, a);
     }
+    if ((w->flags & WAITER_F_IDENTITY) != 0)
+        result.file_id = node_file_id(w->links[0].node);
     result_update(t, w->session, w->seq, &result);
     free(w);
 }
@@ -195,6 +199,10 @@ void settle(struct lock_table *t)
             effect_hold(t, LOCK_EFFECT_WANTED, h);
     }
     t->n_fresh = 0;
+    for (size_t i = 0; i < t->n_touched && table_has_identity(t); i++)
+        lock_directory_sweep(t, t->touched[i]);
+    if (subtree_is_stirred(t))
+        (void)subtree_settle(t); /* Only idle files were swept, so this grants nothing. */
     for (size_t i = 0; i < t->n_touched; i++) {
         t->touched[i]->touched = 0;
         node_prune(t, t->touched[i]);

@@ -77,6 +77,7 @@ hold_new(struct lock_table *t, struct path_node *n, const struct acquisition *r,
     h->gid = r->gid;
     h->perm = (uint16_t)r->perm;
     h->exclusive = r->claim.exclusive;
+    h->follows = (r->flags & WAITER_F_FOLLOWS) != 0;
     h->kind = (uint8_t)(r->kind & 7u);
     if (h->has_file)
         hold_file(h)->mtime_ns = r->mtime_ns;
@@ -112,6 +113,7 @@ struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes 
     d->perm = h->perm;
     d->exclusive = h->exclusive;
     d->kind = h->kind;
+    d->follows = h->follows;
     if (h->has_file)
         *hold_file(d) = *hold_file(h);
     if (extra) {

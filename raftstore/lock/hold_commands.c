@@ -1,4 +1,5 @@
 /* What is done to a hold: RELEASE, RENEW, CONVERT, NOTE, BREAK. */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/subtree.h"
 
@@ -87,7 +88,9 @@ enum lock_code op_renew(struct op *o)
     struct hold *first = NULL;
     for (struct hold *piece = h, *next; piece != NULL; piece = next) {
         next = next_piece(piece);
-        piece = hold_renew(o->t, piece, ttl_ms, o->c->mtime_ns, o->s->id,
+        uint64_t mtime_ns =
+            (o->c->flags & LOCK_F_SAME_TIME) != 0 ? hold_mtime(piece) : o->c->mtime_ns;
+        piece = hold_renew(o->t, piece, ttl_ms, mtime_ns, o->s->id,
                            (o->c->flags & LOCK_F_NO_LESS) != 0);
         first = first == NULL ? piece : first;
     }
@@ -153,6 +156,16 @@ static bool removes_full_directory(const struct op *o)
     return i < t->n_own;
 }
 
+/* An older mount gets a lease when it links an ordinary file, and implements unlink(2) by releasing
+ * that lease.  The name outlives every other end of the lease. */
+static void unlink_leased_link(const struct op *o, const struct hold *h)
+{
+    struct file_name *name = node_name_of_file(h->node);
+    if (table_has_identity(o->t) && h->kind == LOCK_KIND_EXCL && h->ttl_ms != 0 && name != NULL &&
+        (o->c->flags & (LOCK_F_ANYWHERE | LOCK_F_LEAVE)) == 0)
+        file_name_bind(o->t, name, h->token);
+}
+
 enum lock_code op_release(struct op *o)
 {
     struct lock_table *t = o->t;
@@ -178,6 +191,7 @@ enum lock_code op_release(struct op *o)
         struct hold *h = t->own[i];
         bool all = hold_start(h) >= c->start && hold_end(h) <= c->end;
         const struct file_name *left = NULL;
+        unlink_leased_link(o, h);
         if ((c->flags & LOCK_F_LEAVE) != 0 && all)
             left = hold_leave(t, h);
         else
@@ -257,7 +271,7 @@ enum lock_code convert_hold(struct op *o, struct hold *h, bool exclusive)
         .uid = h->uid,
         .gid = h->gid,
         .perm = h->perm,
-        .flags = WAITER_F_FRONT | WAITER_F_KNOWN,
+        .flags = WAITER_F_FRONT | WAITER_F_KNOWN | request_file_flags(o->c),
         .n_paths = 1,
         .kind = (enum lock_kind)h->kind,
     };

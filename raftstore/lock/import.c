@@ -1,6 +1,8 @@
 /* Rows back into a table.  They come from a file: nothing about them is taken for granted. */
 #include "raftstore/lock/restore.h"
 
+#include "raftstore/lock/identity.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -42,8 +44,11 @@ static int in_directory(struct lock_table *t, const struct lock_row *row)
     struct path_node *n = t->root;
     bool is_root = row->directory.path.size == 0;
     uint64_t next_id = t->next_directory_id, id = row->directory.directory_id;
-    if (row->directory.perm > LOCK_PERM_MAX || id >= next_id || (id == LOCK_ROOT_ID) != is_root ||
-        id == 0 || (is_root && row->directory.implicit))
+    bool of_lease = table_has_identity(t) && (id & LOCK_LEASE_DIRECTORY) != 0;
+    if (!is_root && directory_find(t, id) != NULL)
+        return -EINVAL;
+    if (row->directory.perm > LOCK_PERM_MAX || (id >= next_id && !of_lease) ||
+        (id == LOCK_ROOT_ID) != is_root || id == 0 || (is_root && row->directory.implicit))
         return -EINVAL;
     if (!is_root) {
         struct place p;
@@ -55,6 +60,8 @@ static int in_directory(struct lock_table *t, const struct lock_row *row)
     }
     digest_directory(t, n, false);
     digest_changed(t, n, false);
+    if (!is_root)
+        directory_index_remove(t, n);
     *n->directory = (struct directory){
         .id = id,
         .changed_ns = row->directory.changed_ns,
@@ -64,7 +71,11 @@ static int in_directory(struct lock_table *t, const struct lock_row *row)
         .gid = row->directory.gid,
         .perm = row->directory.perm,
         .implicit = row->directory.implicit,
+        .abandoned = row->directory.abandoned,
+        .mtime_ns = row->directory.mtime_ns,
     };
+    if (!is_root)
+        directory_index_add(t, n);
     digest_directory(t, n, true);
     digest_changed(t, n, true);
     return 0;
@@ -92,8 +103,7 @@ static int in_result(struct lock_table *t, const struct lock_row *row)
 {
     struct session *s = session_find(t, row->result.session_id);
     if (s == NULL || row->result.seq <= s->ack_seq || s->n_kept >= LOCK_RESULTS_MAX ||
-        (unsigned)row->result.result.code > LOCK_RELEASED ||
-        result_find(s, row->result.seq) != NULL)
+        (unsigned)row->result.result.code > LOCK_TOO_BIG || result_find(s, row->result.seq) != NULL)
         return -EINVAL;
     result_keep(t, s, row->result.seq, &row->result.result);
     return 0;
@@ -164,6 +174,7 @@ static int in_hold(struct lock_table *t, const struct lock_row *row)
     h->gid = row->hold.gid;
     h->perm = (uint16_t)row->hold.perm;
     h->exclusive = claim.exclusive;
+    h->follows = row->hold.follows;
     h->kind = (uint8_t)((unsigned)row->hold.kind & 7u);
     if (file)
         *hold_file(h) =
@@ -189,6 +200,7 @@ static bool waiter_row_valid(const struct lock_table *t, const struct lock_row *
     bool front = (row->waiter.flags & WAITER_F_FRONT) != 0;
     uint32_t flags = WAITER_F_FRONT | WAITER_F_KNOWN;
     flags |= t->level >= LOCK_LEVEL_TREES ? WAITER_F_INSIDE : 0;
+    flags |= table_has_identity(t) && row->waiter.n_paths == 1 ? WAITER_F_OF_FILE : 0;
     return s != NULL && !s->lapsed && row->waiter.seq != 0 &&
            waiter_find(s, row->waiter.seq) == NULL &&
            row->waiter.queue_number < t->next_queue_number &&
@@ -312,8 +324,8 @@ static int in_file(struct lock_table *t, const struct lock_row *row)
         (row->file.hold_token != 0 && (h == NULL || h->ttl_ms == 0)))
         return -EINVAL;
     struct path_node *n = lock_at(t, row->file.path);
-    if (n == NULL || n->name_size == 0 || node_is_subtree(n) || node_name_of_file(n) != NULL ||
-        (h != NULL && h->node != n))
+    if (n == NULL || n->name_size == 0 || node_is_subtree(n) || node_is_removed(n) ||
+        node_name_of_file(n) != NULL || (h != NULL && h->node != n))
         return -EINVAL;
     struct small_file *f = small_file_find(t, row->file.file_id);
     if (f != NULL && !is_same_file(f, row))
@@ -325,6 +337,7 @@ static int in_file(struct lock_table *t, const struct lock_row *row)
         f->mtime_ns = row->file.mtime_ns;
         f->written_ns = row->file.written_ns;
         f->changed_ns = row->file.changed_ns;
+        f->is_symlink = row->file.is_symlink;
         digest_file(t, f, true);
     }
     (void)file_name_add(t, n, f, row->file.hold_token);
@@ -338,10 +351,10 @@ int lock_import_row(struct lock_table *t, const struct lock_row *row)
         [LOCK_ROW_SESSION] = in_session, [LOCK_ROW_RESULT] = in_result,
         [LOCK_ROW_HOLD] = in_hold,       [LOCK_ROW_WAITER] = in_waiter,
         [LOCK_ROW_DELAY] = in_delay,     [LOCK_ROW_NODE] = in_info,
-        [LOCK_ROW_FILE] = in_file,
+        [LOCK_ROW_FILE] = in_file,       [LOCK_ROW_ALIAS] = alias_import,
     };
     unsigned type = (unsigned)row->type;
-    if (type < LOCK_ROW_META || type > LOCK_ROW_FILE || type < t->import_type ||
+    if (type < LOCK_ROW_META || type > LOCK_ROW_ALIAS || type < t->import_type ||
         (type != LOCK_ROW_META && !t->importing))
         return -EINVAL;
     t->import_type = type;

@@ -1,6 +1,7 @@
 /* The file that a lease is shown as, once it has a text or is to stay.  See small_file.h.
  *
  * Leases that are linked (file.c) are names of one file; each name ends with its own lease. */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 
 /* The next of the leases that have one file; itself if there is no other. */
@@ -35,11 +36,19 @@ void lease_file_make(struct lock_table *t, const struct hold *h, struct bytes te
         f = small_file_new(t, file_token(h), &a);
         if (small_file_fits(t, f, x))
             small_file_write(t, f, x);
+        if (table_has_identity(t)) { /* The file shows the time that its lease showed. */
+            digest_file(t, f, false);
+            f->mtime_ns = hold_mtime(h);
+            f->written_ns = h->renewed_ns;
+            digest_file(t, f, true);
+        }
     }
+    /* Only a lease that created the name takes the file along when it ends. */
+    bool is_bound = !table_has_identity(t) || kind_makes((enum lock_kind)h->kind);
     const struct hold *at = h;
     do {
         if (lacks_name(at))
-            (void)file_name_add(t, at->node, f, at->token);
+            (void)file_name_add(t, at->node, f, is_bound ? at->token : 0);
         at = next_link(t, at);
     } while (at != h);
 }
@@ -62,15 +71,19 @@ void file_hold_renumbered(struct lock_table *t, const struct hold *h, uint64_t t
 void file_hold_moved(struct lock_table *t, const struct path_node *from, const struct hold *h)
 {
     struct file_name *name = node_name_of_file(from);
-    if (name != NULL && name->hold_token == h->token)
-        file_name_move(t, name, h->node);
+    /* The second case is the link of an ordinary file by an older mount. */
+    if (name == NULL ||
+        (name->hold_token != h->token && !(table_has_identity(t) && h->kind == LOCK_KIND_EXCL)))
+        return;
+    file_waiters_move(t, name->node, h->node);
+    file_name_move(t, name, h->node);
 }
 
 struct file_name *file_left_behind(struct lock_table *t, const struct hold *h)
 {
     struct path_node *n = h->node;
     struct file_name *name = node_name_of_file(n);
-    if (n->name_size == 0 || (name != NULL && name->hold_token != h->token))
+    if (n->name_size == 0 || node_is_removed(n) || (name != NULL && name->hold_token != h->token))
         return NULL; /* A directory stands there, or a file that does not end with it. */
     if (name == NULL && h->ttl_ms == 0) {
         struct file_attributes a = {h->uid, h->gid, h->perm};

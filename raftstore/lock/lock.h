@@ -39,26 +39,34 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define LOCK_PATHS_MAX         16                   /* Paths of one acquire. */
-#define LOCK_OWNER_BYTES_MAX   128                  /* Bytes of an owner. */
-#define LOCK_NOTE_BYTES_MAX    256                  /* Bytes of a note. */
-#define LOCK_HOST_BYTES_MAX    64                   /* Bytes of a session's host name. */
-#define LOCK_SEMAPHORE_MAX     65535                /* Largest limit of a semaphore. */
-#define LOCK_LINKS_MAX         8                    /* Names of one hold's file. */
-#define LOCK_LEVEL_FILES       2u                   /* Of the table, from which there are files. */
-#define LOCK_LEVEL_TREES       3u                   /* Likewise tree locks. */
-#define LOCK_MOVED_MAX         1024u                /* Holds that a RENAME takes along. */
-#define LOCK_FILES_MAX         UINT64_C(65536)      /* Names of small files, in the cluster. */
-#define LOCK_FILE_BYTES_MAX    16384u               /* Bytes of a small file. */
-#define LOCK_FILES_BYTES_MAX   (UINT64_C(64) << 20) /* Of all together. */
-#define LOCK_RESULTS_MAX       4096                 /* Unacknowledged results a session may have. */
-#define LOCK_TTL_MS_MIN        UINT64_C(10)         /* Shortest lease or session. */
-#define LOCK_TTL_MS_MAX        UINT64_C(2592000000) /* Longest lease or session: 30 days. */
-#define LOCK_WAIT_FOREVER      UINT64_MAX           /* wait_ms: no limit. */
-#define LOCK_RANGE_END         UINT64_MAX           /* end: to the end of the range. */
-#define LOCK_DEADLINE_NEVER    UINT64_MAX           /* No deadline is pending. */
-#define LOCK_STAMP_MAX         (UINT64_C(1) << 62)  /* Cluster time ends there: after 146 years. */
-#define LOCK_TOKEN_EPOCH_LIMIT (UINT64_C(1) << 53)  /* Highest epoch: in JSON exact; year 2255. */
+#define LOCK_PATHS_MAX          16              /* Paths of one acquire. */
+#define LOCK_OWNER_BYTES_MAX    128             /* Bytes of an owner. */
+#define LOCK_NOTE_BYTES_MAX     256             /* Bytes of a note. */
+#define LOCK_HOST_BYTES_MAX     64              /* Bytes of a session's host name. */
+#define LOCK_SEMAPHORE_MAX      65535           /* Largest limit of a semaphore. */
+#define LOCK_LINKS_MAX          8               /* Names of one hold's file. */
+#define LOCK_LEVEL_FILES        2u              /* Of the table, from which there are files. */
+#define LOCK_LEVEL_TREES        3u              /* Likewise tree locks. */
+#define LOCK_LEVEL_IDENTITY     4u              /* Likewise ids in commands. */
+#define LOCK_FILE_LINKS_MAX     256u            /* Names of one small file. */
+#define LOCK_ALIASES_MAX        64u             /* Reissued tokens of one hold that stay valid. */
+#define LOCK_REMOVED_FILES_KEPT 256u            /* Removed files that a node can still read. */
+#define LOCK_MOVED_MAX          1024u           /* Holds that a RENAME takes along. */
+#define LOCK_FILES_MAX          UINT64_C(65536) /* Names of small files, in the cluster. */
+#define LOCK_FILE_BYTES_MAX     16384u          /* Bytes of a small file. */
+#define LOCK_FILES_BYTES_MAX    (UINT64_C(64) << 20) /* Of all together. */
+#define LOCK_RESULTS_MAX        4096         /* Unacknowledged results a session may have. */
+#define LOCK_TTL_MS_MIN         UINT64_C(10) /* Shortest lease or session. */
+#define LOCK_TTL_MS_MAX         UINT64_C(2592000000) /* Longest lease or session: 30 days. */
+#define LOCK_WAIT_FOREVER       UINT64_MAX           /* wait_ms: no limit. */
+#define LOCK_RANGE_END          UINT64_MAX           /* end: to the end of the range. */
+#define LOCK_DEADLINE_NEVER     UINT64_MAX           /* No deadline is pending. */
+#define LOCK_STAMP_MAX          (UINT64_C(1) << 62)  /* Cluster time ends there: after 146 years. */
+#define LOCK_TOKEN_EPOCH_LIMIT  (UINT64_C(1) << 53)  /* Highest epoch: in JSON exact; year 2255. */
+
+/* The id of a directory that was made by a mkdir lease is this bit and the lease's token, so the id
+ * is known before the first entry turns the lease into a directory. */
+#define LOCK_LEASE_DIRECTORY (UINT64_C(1) << 59)
 
 /* What a command asks for.  The numbers are those of the wire's Op, and never change. */
 enum lock_op {
@@ -129,6 +137,7 @@ enum lock_code {
     LOCK_BROKEN = 20,        /* (Reason of an ended hold:) removed by an operator's break. */
     LOCK_EXPIRED = 21,       /* (Reason of an ended hold:) its deadline passed. */
     LOCK_RELEASED = 22,      /* (Reason of an ended hold:) released by its owner. */
+    LOCK_TOO_BIG = 23,       /* Write: the file would exceed LOCK_FILE_BYTES_MAX. */
 };
 
 /* lock_command.flags */
@@ -160,6 +169,15 @@ enum lock_code {
  * empty directory. */
 #define LOCK_F_MAKE    UINT32_C(512)
 #define LOCK_F_REPLACE UINT32_C(1024)
+/* With file_id: the lock belongs to the name.  It stays there when the file is removed, and the
+ * name is locked if the file is already gone. */
+#define LOCK_F_OR_NAME UINT32_C(2048)
+/* ACQUIRE with file_id: lock the file even if it has been removed (else LOCK_NOT_FOUND). */
+#define LOCK_F_REMOVED UINT32_C(4096)
+/* WRITE: create the file (a symbolic link, if `kind` says so); LOCK_EXISTS if the name is taken. */
+#define LOCK_F_CREATE UINT32_C(8192)
+/* RENEW: leave the modification time as it is. */
+#define LOCK_F_SAME_TIME UINT32_C(16384)
 
 /* Bounds of a table.  Replicated: they come with LOCK_OP_TERM_START and are in the snapshot. */
 struct lock_limits {
@@ -242,6 +260,11 @@ struct lock_command {
     uint64_t epoch;            /* TERM_START: no token below this one from now on (above
                                   LOCK_TOKEN_EPOCH_LIMIT it counts for nothing). */
     uint32_t level;            /* LEVEL: the cluster's from now on; never lower than before. */
+    /* Identities (resolve.h); 0 means that the path alone counts. */
+    uint64_t parent_id;      /* The directory of paths[0]; with an empty path, the target itself. */
+    uint64_t parent2_id;     /* LINK, RENAME: the directory of paths[1]. */
+    uint64_t file_id;        /* The file that a descriptor refers to, whatever its names are now. */
+    uint64_t replaced_token; /* RENAME of a file: the caller's lease on paths[1], which stays. */
 };
 
 /* The result of one command, to be sent to the client and kept for repetition. */
@@ -252,8 +275,9 @@ struct lock_result {
     uint64_t token;      /* Grants, renew, note: the (first) hold's token; an acquire of n paths has
                             token .. token + n - 1 in the order given.  WRITE: the file's id. */
     uint64_t
-        deadline_ns; /* Cluster time at which lease or session ends; 0 = hangs on the session. */
-    uint64_t ttl_ms; /* Its length. */
+        deadline_ns;  /* Cluster time at which lease or session ends; 0 = hangs on the session. */
+    uint64_t ttl_ms;  /* Its length. */
+    uint64_t file_id; /* If the command had a parent_id: the file that it acted on, or 0. */
     struct bytes holder; /* LOCK_CONFLICT: owner of one conflicting hold ("" when only waiters or a
                             delay are in the way); until the next step. Not kept: a repetition shows
                             the present one. */
@@ -305,6 +329,9 @@ struct lock_effect {
     uint64_t end;
     struct bytes path;
     struct bytes path2;
+    uint64_t file_id;       /* GRANTED, RENAMED: the file that is locked, or 0. */
+    uint64_t fencing_token; /* The newest token of a renamed hold; 0: it is `token`. */
+    bool left; /* ENDED: the lease became an ordinary file together with a linked one. */
     struct bytes owner;
     uint32_t pid;
     uint32_t uid;

@@ -10,6 +10,8 @@
  * empty. */
 #include "raftstore/lock/small_file.h"
 
+#include "raftstore/lock/identity.h"
+
 #include <assert.h>
 #include <stdlib.h>
 
@@ -102,7 +104,9 @@ static struct path_node *open_up(struct lock_table *t, struct path_node *lock, c
     d->directory->gid = h->gid;
     d->directory->perm = h->perm;
     d->directory->implicit = false;
+    d->directory->abandoned = false;
     digest_directory(t, d, true);
+    directory_take_lease_id(t, d, h->token);
     hook(t, lock, d, 0);
     struct lock_effect *e = effect_add(t, LOCK_EFFECT_MKDIR);
     e->path = effects_path(t, d);
@@ -156,7 +160,9 @@ static void abandon(struct lock_table *t, struct path_node *directory)
          n = next) {
         struct file_name *name = node_name_of_file(n);
         next = tree_from(directory, node_name(n), true);
-        if (name != NULL && name->hold_token == 0)
+        /* A locked file stays until it is unlocked, and keeps the next holder out that long. */
+        if (name != NULL && name->hold_token == 0 &&
+            !(table_has_identity(t) && file_is_in_use(t, n)))
             file_name_drop(t, name);
         if (!n->is_directory || lock_stands_for_directory(directory_lock(n)))
             continue; /* Another lease's files are its own. */
@@ -168,6 +174,7 @@ static void abandon(struct lock_table *t, struct path_node *directory)
     }
     digest_directory(t, directory, false);
     directory->directory->implicit = true;
+    directory->directory->abandoned = table_has_identity(t);
     digest_directory(t, directory, true);
 }
 
@@ -175,6 +182,18 @@ void lock_directory_ended(struct lock_table *t, const struct path_node *lock)
 {
     if (!lock_stands_for_directory(lock))
         abandon(t, lock->parent);
+}
+
+void lock_directory_sweep(struct lock_table *t, const struct path_node *lock)
+{
+    struct file_name *name = node_name_of_file(lock), *next;
+    if (name == NULL || file_is_in_use(t, lock))
+        return;
+    for (name = RB_MIN(file_name_tree, &name->file->names); name != NULL; name = next) {
+        next = RB_NEXT(file_name_tree, &name->file->names, name);
+        if (name->node->parent->directory->abandoned)
+            file_name_drop(t, name);
+    }
 }
 
 void lock_directory_left_behind(struct lock_table *t, struct hold *h)

@@ -1,4 +1,5 @@
 /* LINK and RENAME: a hold gets a second name, or another one. */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/subtree.h"
 
@@ -96,19 +97,14 @@ enum lock_code op_link(struct op *o)
     return LOCK_OK;
 }
 
-/* Take a hold to another lock, with its token; those who wait for the old name stay there. */
+/* Move a hold to another name.  Waiters move only if a file does. */
 static void carry(struct op *o, struct hold *h, struct path_node *to)
 {
     struct lock_table *t = o->t;
     struct path_node *from = h->node;
-    struct hold *d = hold_dup(h, false, false, hold_note(h));
-    d->node = to;
-    struct lock_effect *e = effect_hold(t, LOCK_EFFECT_RENAMED, h);
-    struct bytes path2 = effects_path(t, to);
-    e->path2 = path2;
-    hold_replace(t, h, d);
+    token_reissue(t, h->token);
+    struct hold *d = hold_move(t, h, to, false);
     file_hold_moved(t, from, d);
-    node_touch(t, from, 0, LOCK_RANGE_END);
     waiters_refuse_converts(t, from, d->token, 0);
     result_of_hold(d, o->r);
 }
@@ -144,7 +140,7 @@ enum lock_code op_rename(struct op *o)
     if (code != LOCK_OK)
         return code;
     own_collect(t, h->node, hold_owner(h), 0, LOCK_RANGE_END);
-    if (t->n_own != 1 || !hold_is_whole(h) || node_is_subtree(h->node))
+    if (t->n_own != 1 || h->follows || !hold_is_whole(h) || node_is_subtree(h->node))
         return LOCK_INVALID;
     if (h->node->name_size == 0 && h->ttl_ms != 0 && h->kind == LOCK_KIND_MKDIR)
         return rename_lock_directory(o, h);

@@ -1,4 +1,5 @@
 /* Paths, instants, and the names of the codes. */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/table.h"
 
 bool path_next(struct bytes *rest, struct bytes *ret_name)
@@ -21,7 +22,8 @@ bool lock_path_valid(struct bytes path)
 
 bool path_valid(const struct lock_table *t, struct bytes path)
 {
-    return lock_path_valid(path) || (t->level >= LOCK_LEVEL_TREES && lock_name_is_tree(path));
+    return lock_path_valid(path) || (table_has_identity(t) && removed_path_id(path) != 0) ||
+           (t->level >= LOCK_LEVEL_TREES && lock_name_is_tree(path));
 }
 
 bool path_is_below(struct bytes path, struct bytes ancestor)
@@ -44,7 +46,7 @@ const char *lock_code_name(enum lock_code code)
         "ok",         "queued",        "conflict",  "timeout",   "canceled",  "deadlock",
         "no_session", "not_held",      "not_owner", "limit",     "invalid",   "exists",
         "not_found",  "not_dir",       "is_dir",    "not_empty", "no_parent", "delayed",
-        "stale_seq",  "session_ended", "broken",    "expired",   "released",
+        "stale_seq",  "session_ended", "broken",    "expired",   "released",  "too_big",
     };
     return (unsigned)code < sizeof names / sizeof names[0] ? names[code] : "?";
 }

@@ -1,4 +1,5 @@
 /* Locks and directories as nodes of one tree. */
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/subtree.h"
 
@@ -32,10 +33,12 @@ void directory_changed(struct lock_table *t, struct path_node *directory)
 {
     struct directory *d = directory->directory;
     assert(directory->is_directory);
-    if (d->changed_ns == t->stamp_ns || t->importing)
+    if ((d->changed_ns == t->stamp_ns && d->mtime_ns == 0) || t->importing ||
+        directory == t->removed)
         return;
     digest_changed(t, directory, false);
     d->changed_ns = t->stamp_ns;
+    d->mtime_ns = 0;
     digest_changed(t, directory, true);
 }
 
@@ -64,9 +67,11 @@ node_new(struct lock_table *t, struct path_node *parent, struct bytes name, bool
         .gid = parent->directory->gid,
         .perm = parent->directory->perm,
         .implicit = true,
+        .abandoned = parent->directory->abandoned,
     };
     digest_directory(t, n, true);
     digest_changed(t, n, true);
+    directory_index_add(t, n);
     t->n_directories++;
     return n;
 }
@@ -109,6 +114,11 @@ place_find(const struct lock_table *t, struct bytes path, bool parents, struct p
 {
     struct bytes rest = path, name = {0};
     *ret = (struct place){.parent = t->root, .rest = path};
+    if (removed_path_id(path) != 0) {
+        size_t prefix = t->removed->name_size + 1u;
+        rest = bytes_of((const char *)path.data + prefix, path.size - prefix);
+        *ret = (struct place){.parent = t->removed, .rest = rest};
+    }
     while (path_next(&rest, &name)) {
         struct path_node *n = tree_find(ret->parent, name);
         if (rest.size == 0) {
@@ -202,6 +212,7 @@ void node_remove(struct lock_table *t, struct path_node *n)
         e->uid = n->directory->uid;
         digest_directory(t, n, false);
         digest_changed(t, n, false);
+        directory_index_remove(t, n);
         t->n_directories--;
     }
     if (!n->is_directory && node_is_subtree(n)) {
@@ -255,11 +266,24 @@ static const struct path_node *named_node(const struct path_node *n)
     return n->name_size == 0 && n->parent != NULL ? n->parent : n;
 }
 
+const struct lock_table *node_table(const struct path_node *n)
+{
+    while (n->parent != NULL)
+        n = n->parent;
+    return n->directory->table;
+}
+
+/* The root is the only node on the way up without a name. */
+static bool is_component(const struct path_node *n)
+{
+    return n != NULL && n->name_size > 0;
+}
+
 size_t node_path_size(const struct path_node *n)
 {
     size_t size = 0;
-    for (n = named_node(n); n->parent != NULL; n = n->parent)
-        size += n->name_size + (size_t)(n->parent->parent != NULL);
+    for (n = named_node(n); is_component(n); n = n->parent)
+        size += n->name_size + (size_t)is_component(n->parent);
     return size;
 }
 
@@ -267,23 +291,23 @@ size_t node_path_size(const struct path_node *n)
 void node_path_write(const struct path_node *n, char *to)
 {
     char *p = to + node_path_size(n);
-    for (n = named_node(n); n->parent != NULL; n = n->parent) {
+    for (n = named_node(n); is_component(n); n = n->parent) {
         p -= n->name_size;
         memcpy(p, n->name, n->name_size);
-        if (n->parent->parent != NULL)
+        if (is_component(n->parent))
             *--p = '/';
     }
 }
 
-/* Has it this path?  From its end on: that needs no search. */
+/* Has it this path? From its end on: that needs no search. */
 bool node_has_path(const struct path_node *n, struct bytes path)
 {
     const char *begin = path.data, *p = begin + path.size;
-    for (n = named_node(n); n->parent != NULL; n = n->parent) {
+    for (n = named_node(n); is_component(n); n = n->parent) {
         if (p - begin < n->name_size || memcmp(p - n->name_size, n->name, n->name_size) != 0)
             return false;
         p -= n->name_size;
-        if (n->parent->parent != NULL && (p == begin || *--p != '/'))
+        if (is_component(n->parent) && (p == begin || *--p != '/'))
             return false;
     }
     return p == begin;

@@ -3,7 +3,7 @@
  * The table neither knows nor cares how rows are stored (the node writes them to SQLite).  Export
  * followed by import gives a table with the same digest, the same answers and the same effects
  * from then on.  Rows come, and must be given back, in this order: meta, directories (parents
- * first), sessions, results, locks' holds, waiters, delays, nodes, names of small files. */
+ * first), sessions, results, locks' holds, waiters, delays, nodes, names of small files, reissued tokens. */
 #ifndef HOLDFAST_LOCK_RESTORE_H
 #define HOLDFAST_LOCK_RESTORE_H
 
@@ -19,6 +19,7 @@ enum lock_row_type {
     LOCK_ROW_DELAY = 7,
     LOCK_ROW_NODE = 8,
     LOCK_ROW_FILE = 9,
+    LOCK_ROW_ALIAS = 10,
 };
 
 /* One row.  Only the member named by `type` is valid.  Bytes are borrowed for the call. */
@@ -35,9 +36,9 @@ struct lock_row {
         struct {
             struct bytes path; /* "" = the root. */
             uint64_t directory_id;
-            bool implicit;
+            bool implicit, abandoned;
             uint32_t uid, gid, perm;
-            uint64_t changed_ns;
+            uint64_t changed_ns, mtime_ns;
         } directory;
         struct {
             uint64_t session_id, deadline_ns, ttl_ms, opened_ns, ack_seq;
@@ -55,7 +56,7 @@ struct lock_row {
             uint64_t mtime_ns, file_token, twin; /* 0 = by renewed_ns, by token, not linked. */
             enum lock_mode mode;
             enum lock_kind kind;
-            bool session_bound;
+            bool session_bound, follows;
             uint32_t pid, uid, gid, perm, limit;
         } hold;
         struct {
@@ -81,7 +82,11 @@ struct lock_row {
             struct bytes path, text; /* Of a file's names the first row has its text. */
             uint64_t file_id, hold_token, mtime_ns, written_ns, changed_ns;
             uint32_t uid, gid, perm;
+            bool is_symlink;
         } file;
+        struct {
+            uint64_t token, hold_token;
+        } alias;
     };
 };
 

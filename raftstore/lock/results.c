@@ -52,7 +52,7 @@ void result_keep(struct lock_table *t, struct session *s, uint64_t seq, const st
     struct kept *k = s->kept + s->kept_begin + i;
     assert(seq > s->ack_seq && (i == s->n_kept || k->seq > seq)); /* It is kept once. */
     memmove(k + 1, k, (s->n_kept - i) * sizeof *k);
-    *k = (struct kept){seq, r->stamp_ns, r->token, r->deadline_ns, r->ttl_ms, r->code};
+    *k = (struct kept){seq, r->stamp_ns, r->token, r->deadline_ns, r->ttl_ms, r->code, r->file_id};
     s->n_kept++;
     digest_kept(t, s, k, true);
 }
@@ -67,7 +67,7 @@ void result_update(struct lock_table *t,
     if (k == NULL)
         return; /* Acknowledged while it waited. */
     digest_kept(t, s, k, false);
-    *k = (struct kept){seq, r->stamp_ns, r->token, r->deadline_ns, r->ttl_ms, r->code};
+    *k = (struct kept){seq, r->stamp_ns, r->token, r->deadline_ns, r->ttl_ms, r->code, r->file_id};
     digest_kept(t, s, k, true);
 }
 

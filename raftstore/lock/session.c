@@ -6,6 +6,8 @@
  * left v                                             v ended ended */
 #include "raftstore/lock/subtree.h"
 
+#include "raftstore/lock/identity.h"
+
 #include <assert.h>
 #include <stdlib.h>
 
@@ -137,7 +139,7 @@ void session_expire(struct lock_table *t, struct session *s)
     refuse_waiters(t, s);
     bool ends = s->holds == NULL;
     for (const struct hold *h = s->holds; h != NULL && !ends; h = hold_extra(h)->session_next)
-        ends = hold_is_awaited(h);
+        ends = hold_is_awaited(h) || linked_may_await(t, h);
     if (ends) {
         session_end(t, s);
         return;

@@ -1,6 +1,8 @@
 /* The files themselves: their memory, names and texts.  See small_file.h. */
 #include "raftstore/lock/small_file.h"
 
+#include "raftstore/lock/identity.h"
+
 #include <assert.h>
 #include <stdlib.h>
 
@@ -62,7 +64,8 @@ static void put_on(struct lock_table *t, struct file_name *name, struct path_nod
     name->node = n;
     const struct file_name *twin = RB_INSERT(file_name_tree, &name->file->names, name);
     assert(twin == NULL);
-    name->file->n_names++;
+    if (++name->file->n_names == 2)
+        LIST_INSERT_HEAD(&t->linked, name->file, linked_entry);
     t->n_file_names++;
     digest_file_name(t, name, true);
 }
@@ -70,9 +73,12 @@ static void put_on(struct lock_table *t, struct file_name *name, struct path_nod
 /* Out of them; the file may have no name then. */
 static void take_off(struct lock_table *t, struct file_name *name)
 {
+    if (t->n_subtrees > 0)
+        linked_stir(t, name->node);
     digest_file_name(t, name, false);
     RB_REMOVE(file_name_tree, &name->file->names, name);
-    name->file->n_names--;
+    if (name->file->n_names-- == 2)
+        LIST_REMOVE(name->file, linked_entry);
     t->n_file_names--;
     name->node->crowd->name = NULL;
     node_touch(t, name->node, 1, 0); /* It may need less now. */
@@ -91,6 +97,9 @@ file_name_add(struct lock_table *t, struct path_node *n, struct small_file *f, u
 void file_name_drop(struct lock_table *t, struct file_name *name)
 {
     struct small_file *f = name->file;
+    file_lock_vacate(t, name);
+    if (f->n_names == 1)
+        removed_remember(t, name);
     file_tell(t, LOCK_EFFECT_REMOVED, name);
     take_off(t, name);
     free(name);

@@ -23,8 +23,10 @@ struct file_name {
 RB_HEAD(file_name_tree, file_name);
 
 struct small_file {
-    RB_ENTRY(small_file) entry; /* By id. */
-    uint64_t id;                /* A token's number, and no hold's but that of its lease. */
+    RB_ENTRY(small_file) entry;          /* By id. */
+    LIST_ENTRY(small_file) linked_entry; /* While it has several names. */
+    bool is_symlink;                     /* The text is its target. */
+    uint64_t id;         /* A token's number, and no hold's but that of its lease. */
     uint64_t mtime_ns;   /* As its writer named it, by the wall clock; 0: written_ns counts. */
     uint64_t written_ns; /* Cluster time of the last change of the text. */
     uint64_t changed_ns; /* Likewise, of anything. */

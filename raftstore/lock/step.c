@@ -1,5 +1,8 @@
 /* The table as a whole, and the step: one command in, its result and effects out. */
+#include "raftstore/lock/resolve.h"
 #include "raftstore/lock/small_file.h"
+
+#include "raftstore/lock/identity.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -8,6 +11,7 @@ struct lock_table *lock_table_new(void)
 {
     struct lock_table *t = xcalloc(1, sizeof *t);
     t->root = node_root_new(t);
+    removed_init(t);
     t->infos = xcalloc(LOCK_NODES_MAX, sizeof *t->infos);
     t->scratch = xmalloc(LOCK_PATH_BYTES_MAX);
     t->next_token = 1;
@@ -52,6 +56,9 @@ void lock_table_free(struct lock_table *t)
 {
     if (t == NULL)
         return;
+    aliases_free(t);
+    removed_deinit(t);
+    free_tree(t->removed);
     free_tree(t->root);
     struct waiter *w, *next_waiter;
     TAILQ_FOREACH_SAFE(w, &t->waiters, all_entry, next_waiter)
@@ -192,14 +199,17 @@ static void repeat(struct op *o, const struct kept *k)
         .token = k->token,
         .deadline_ns = k->deadline_ns,
         .ttl_ms = k->ttl_ms,
+        .file_id = k->file_id,
         .repeated = true,
     };
     if (k->code == LOCK_CONFLICT)
         conflict_show(o);
 }
 
-/* A command of a session: at most once, and its result is kept. */
-static void run_once(struct op *o)
+/* A command of a session: at most once, and its result is kept.
+ *
+ * @resolved: the result of lock_resolve(). */
+static void run_once(struct op *o, enum lock_code resolved)
 {
     const struct lock_command *c = o->c;
     struct session *s = o->s;
@@ -226,7 +236,7 @@ static void run_once(struct op *o)
     else if (s->n_kept >= LOCK_RESULTS_MAX)
         o->r->code = LOCK_LIMIT;
     else {
-        o->r->code = run(o);
+        o->r->code = resolved != LOCK_OK ? resolved : run(o);
         result_keep(o->t, s, c->seq, o->r);
     }
 }
@@ -237,7 +247,7 @@ static bool op_needs_session(enum lock_op op)
            op != LOCK_OP_NODE_INFO && op != LOCK_OP_EPOCH && op != LOCK_OP_LEVEL;
 }
 
-static void dispatch(struct op *o)
+static void dispatch(struct op *o, enum lock_code resolved)
 {
     const struct lock_command *c = o->c;
     if (!op_needs_session(c->op)) {
@@ -252,7 +262,7 @@ static void dispatch(struct op *o)
     else if (c->op == LOCK_OP_SESSION_CLOSE)
         o->r->code = op_session_close(o);
     else
-        run_once(o);
+        run_once(o, resolved);
 }
 
 void lock_step(struct lock_table *t,
@@ -268,7 +278,8 @@ void lock_step(struct lock_table *t,
     expire_until(t, t->stamp_ns);
     struct lock_result result = {.stamp_ns = t->stamp_ns};
     struct op o = {.t = t, .c = command, .r = &result};
-    dispatch(&o);
+    struct lock_resolved storage;
+    dispatch(&o, lock_resolve(t, command, &storage, &o.c));
     settle(t);
     assert(lock_next_deadline_ns(t) > t->stamp_ns); /* What was due has expired. */
     *ret_effects = (struct lock_effects){result, t->effects, t->n_effects};

@@ -1,11 +1,18 @@
 /* Tree locks: what is held above and below a lock.  See subtree.h. */
 #include "raftstore/lock/subtree.h"
 
+#include "raftstore/lock/identity.h"
+
 #include <assert.h>
 
 struct around node_around(const struct path_node *lock)
 {
-    return (struct around){node_covering(lock), node_is_subtree(lock) ? lock->parent : NULL};
+    const struct file_name *name = node_name_of_file(lock);
+    return (struct around){
+        .above = node_covering(lock),
+        .below = node_is_subtree(lock) ? lock->parent : NULL,
+        .linked = name != NULL && name->file->n_names > 1 ? lock : NULL,
+    };
 }
 
 struct around place_around(const struct place *p)
@@ -13,10 +20,10 @@ struct around place_around(const struct place *p)
     if (p->node != NULL)
         return node_around(p->node);
     if (!p->parent->is_directory) /* A lease that looks like one: it will be, and is empty. */
-        return (struct around){p->parent->parent, NULL};
+        return (struct around){.above = p->parent->parent};
     if (p->n_missing == 0 && lock_name_is_tree(p->rest))
-        return (struct around){p->parent->parent, p->parent};
-    return (struct around){p->parent, NULL};
+        return (struct around){.above = p->parent->parent, .below = p->parent};
+    return (struct around){.above = p->parent};
 }
 
 /* Would a directory's tree lock cover this lock?  NULL: it is none. */
@@ -103,7 +110,7 @@ bool around_holds_conflict(const struct around *x, const struct claim *c)
         if (d->directory->subtree != NULL && node_holds_conflict(d->directory->subtree, &all))
             return true;
     }
-    return false;
+    return (x->below != NULL || x->linked != NULL) && linked_holds_conflict(x, c);
 }
 
 struct first_below {
@@ -132,7 +139,7 @@ struct hold *around_first_conflict(const struct around *x, const struct claim *c
             return h;
     }
     struct first_below f = {.claim = c};
-    if (x->below != NULL && around_holds_conflict(&(struct around){NULL, x->below}, c))
+    if (x->below != NULL && around_holds_conflict(&(struct around){.below = x->below}, c))
         (void)covered_visit(x->below, look_below, &f);
     return f.found;
 }
@@ -190,7 +197,7 @@ static bool holds_below(const struct session *s, const struct path_node *directo
 bool around_evict(struct lock_table *t, const struct around *x, const struct claim *c)
 {
     struct claim all = claim_on_all(c);
-    bool any = false;
+    bool any = linked_evict(t, x, c);
     struct session *s, *next;
     for (const struct path_node *d = x->above; d != NULL && t->n_lapsed > 0; d = d->parent) {
         if (d->directory->subtree != NULL)

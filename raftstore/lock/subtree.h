@@ -35,8 +35,9 @@ static inline struct path_node *node_covering(const struct path_node *lock)
 
 /* Where a lock stands, or will. */
 struct around {
-    const struct path_node *above; /* node_covering() */
-    const struct path_node *below; /* Of a tree lock: its directory.  NULL: nothing is below it. */
+    const struct path_node *above;  /* node_covering() */
+    const struct path_node *below;  /* Of a tree lock: its directory.  NULL: nothing is below it. */
+    const struct path_node *linked; /* The lock, if its file has other names; else NULL. */
 };
 struct around node_around(const struct path_node *lock);
 struct around place_around(const struct place *p);
@@ -149,6 +150,7 @@ bool around_awaits(const struct hold *h);
 
 /* Something changed at a lock that those who wait above and below it may have waited for. */
 void subtree_stir(struct lock_table *t, struct path_node *lock);
+void subtree_stir_at(struct lock_table *t, struct path_node *lock);
 void subtree_stir_above(struct lock_table *t, const struct path_node *directory);
 
 static inline bool subtree_is_stirred(const struct lock_table *t)

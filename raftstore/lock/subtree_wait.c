@@ -6,6 +6,8 @@
  * by their numbers. */
 #include "raftstore/lock/subtree.h"
 
+#include "raftstore/lock/identity.h"
+
 #include <assert.h>
 
 #define INSIDE_HOLDS_MAX 1000 /* Of a session, the last ones, among which it looks for others. */
@@ -314,8 +316,14 @@ void subtree_stir_above(struct lock_table *t, const struct path_node *directory)
     }
 }
 
+void subtree_stir_at(struct lock_table *t, struct path_node *lock)
+{
+    mark(t, lock, false);
+}
+
 void subtree_stir(struct lock_table *t, struct path_node *lock)
 {
+    linked_stir(t, lock);
     subtree_stir_above(t, node_covering(lock));
     if (!node_is_subtree(lock) || LIST_EMPTY(&lock->parent->directory->awaited_in))
         return;

@@ -51,7 +51,16 @@ static inline uint64_t session_count(uint64_t session_id)
 #define WAITER_F_KNOWN  UINT32_C(0x40000000) /* Its owner held or waited on one of its paths. */
 #define WAITER_F_INSIDE UINT32_C(0x20000000) /* Goes before those that wait for a tree above. */
 
+#define WAITER_F_IDENTITY UINT32_C(0x10000000) /* Moves with its file when that is renamed. */
+#define WAITER_F_FOLLOWS  UINT32_C(0x08000000) /* Also when the file's name is removed. */
+#define WAITER_F_REMOVED  UINT32_C(0x04000000) /* LOCK_F_REMOVED. */
+#define WAITER_F_OF_FILE  (WAITER_F_IDENTITY | WAITER_F_FOLLOWS | WAITER_F_REMOVED)
+
+#define LOCK_REMOVED_DIRECTORY_ID UINT64_C(0) /* removed.c */
+
 struct agent;
+struct alias;
+struct removed_file;
 struct crowd;
 struct file_name;
 struct small_file;
@@ -83,6 +92,7 @@ struct hold {
     uint8_t has_file : 1;
     uint8_t has_extra : 1;
     uint8_t has_note : 1;
+    uint8_t follows : 1; /* It belongs to the file, and leaves when the name is removed. */
     uint8_t owner_size;
     unsigned char tail[];
 };
@@ -138,6 +148,9 @@ struct awaited {
 LIST_HEAD(awaited_list, awaited);
 
 struct directory {
+    RB_ENTRY(directory) entry; /* By id. */
+    struct path_node *node;
+    uint64_t mtime_ns; /* Wall clock, as set by utimes(2); 0: changed_ns counts. */
     uint64_t id;
     uint64_t changed_ns;
     size_t n_entries;
@@ -150,6 +163,7 @@ struct directory {
     uint32_t gid;
     uint32_t perm;
     bool implicit;
+    bool abandoned; /* Its mkdir lease has ended: it takes no new files, and idle ones go. */
 };
 
 /* A waiter's place in the queue of one of its paths. */
@@ -266,6 +280,7 @@ struct kept {
     uint64_t deadline_ns;
     uint64_t ttl_ms;
     enum lock_code code;
+    uint64_t file_id;
 };
 
 struct session {
@@ -308,6 +323,9 @@ struct agent {
 
 RB_HEAD(agent_tree, agent);
 RB_HEAD(small_file_tree, small_file);
+RB_HEAD(directory_tree, directory);
+RB_HEAD(alias_tree, alias);
+RB_HEAD(hold_alias_tree, alias);
 
 struct node_info {
     uint64_t node_id;
@@ -344,6 +362,13 @@ struct lock_table {
     struct agent_tree agents;
     struct token_index tokens;
     struct small_file_tree files;
+    LIST_HEAD(, small_file) linked;    /* Files with several names, in no defined order. */
+    struct directory_tree directories; /* Without the root. */
+    struct alias_tree aliases;         /* fencing.c */
+    struct hold_alias_tree hold_aliases;
+    struct path_node *removed; /* removed.c: the directory of the locks of removed files. */
+    struct removed_file **removed_files; /* A ring; NULL until the first file is removed. */
+    uint64_t n_removed_files;
     struct deadline *heap; /* From 1. */
     size_t n_heap;
     size_t heap_alloc;
@@ -478,6 +503,7 @@ void node_touch(struct lock_table *t, struct path_node *n, uint64_t start, uint6
 void node_prune(struct lock_table *t, struct path_node *n);
 void node_remove(struct lock_table *t, struct path_node *n); /* That alone. */
 void directory_changed(struct lock_table *t, struct path_node *directory);
+const struct lock_table *node_table(const struct path_node *n);
 size_t node_path_size(const struct path_node *n);
 void node_path_write(const struct path_node *n, char *to);
 static inline struct bytes node_name(const struct path_node *n)
@@ -599,6 +625,12 @@ static inline bool kind_is_posix(enum lock_kind kind)
 {
     return kind == LOCK_KIND_POSIX || kind == LOCK_KIND_OFD;
 }
+/* flock(2) and fcntl(2), as opposed to leases and the API. */
+static inline bool kind_is_advisory(enum lock_kind kind)
+{
+    return kind == LOCK_KIND_FLOCK || kind_is_posix(kind);
+}
+
 static inline bool kind_is_directory(enum lock_kind kind)
 {
     return kind == LOCK_KIND_MKDIR || kind == LOCK_KIND_DIRECTORY;
@@ -638,6 +670,14 @@ void lock_directory_close(struct lock_table *t, struct path_node *directory);
 void lock_directory_part(struct lock_table *t, struct path_node *moved, struct path_node *left);
 /* Such a lease has ended on a directory's own lock. */
 void lock_directory_ended(struct lock_table *t, const struct path_node *lock);
+/* A lock may have become idle: remove its file from abandoned directories. */
+void lock_directory_sweep(struct lock_table *t, const struct path_node *lock);
+
+static inline bool place_is_abandoned(const struct place *p)
+{
+    return p->parent->is_directory && p->parent->directory->abandoned;
+}
+
 /* The hold is going to end, and its directory is to stay. */
 void lock_directory_left_behind(struct lock_table *t, struct hold *h);
 /* Whoever locks by making something (open(2) with O_EXCL, mkdir(2), symlink(2)) is refused where
@@ -705,6 +745,7 @@ void digest_kept(struct lock_table *t, const struct session *s, const struct kep
 void digest_directory(struct lock_table *t, const struct path_node *n, bool add);
 void digest_changed(struct lock_table *t, const struct path_node *n, bool add);
 void digest_delay(struct lock_table *t, const struct path_node *n, bool add);
+void digest_alias(struct lock_table *t, uint64_t token, uint64_t hold_token, bool add);
 void digest_info(struct lock_table *t, const struct node_info *i, bool add);
 void digest_file(struct lock_table *t, const struct small_file *f, bool add);
 void digest_file_name(struct lock_table *t, const struct file_name *name, bool add);
@@ -744,6 +785,7 @@ bool claim_wants(const struct claim *c, const struct hold *h);
 struct waiter *
 waiter_new(const struct acquisition *r, uint64_t convert_token, uint64_t deadline_ns);
 void waiter_stand(struct lock_table *t, struct waiter *w, unsigned i, struct path_node *n);
+void waiter_step_out(struct lock_table *t, struct waiter *w, unsigned i);
 void waiter_enqueue(struct lock_table *t, struct waiter *w, struct path_node *const *nodes);
 void waiter_dequeue(struct lock_table *t, struct waiter *w);
 void waiter_refuse(struct lock_table *t, struct waiter *w, enum lock_code code);
@@ -816,6 +858,7 @@ bool hold_is_awaited(const struct hold *h);
 void session_expire(struct lock_table *t, struct session *s);
 void session_free(struct session *s);
 bool evict_lapsed(struct lock_table *t, struct path_node *n, const struct claim *c);
+RB_PROTOTYPE(directory_tree, directory, entry, directories_order)
 RB_PROTOTYPE(session_tree, session, id_entry, id_order)
 RB_PROTOTYPE(lapsed_tree, session, lapsed_entry, lapsed_order)
 RB_PROTOTYPE(waiter_tree, waiter, seq_entry, seq_order)
@@ -877,7 +920,8 @@ enum lock_code op_write(struct op *o);
 enum lock_code op_remove(struct op *o);
 enum lock_code link_file(struct op *o);
 enum lock_code rename_file(struct op *o);
-bool file_names_valid(const struct lock_command *c); /* Of LINK and RENAME. */
+bool file_names_valid(const struct lock_command *c);       /* Of LINK and RENAME. */
+uint32_t request_file_flags(const struct lock_command *c); /* WAITER_F_OF_FILE */
 bool owner_valid(struct bytes owner);
 bool mode_valid(enum lock_mode mode);
 bool limit_valid(
@@ -893,6 +937,7 @@ enum lock_code place_free(struct op *o, struct bytes path, unsigned n_more, stru
 size_t info_position(const struct lock_table *t, uint64_t node_id);
 
 /* view.c */
+struct lock_file_view view_file(const struct file_name *name);
 struct lock_node_view view_node(const struct path_node *n, struct bytes path);
 
 /* expire.c */

@@ -1,5 +1,6 @@
 /* Reads: lookups, holds, waiters, sessions, totals. */
 #include "raftstore/lock/view.h"
+#include "raftstore/lock/identity.h"
 
 #include "raftstore/base/lock_name.h"
 #include "raftstore/lock/small_file.h"
@@ -16,6 +17,8 @@ static struct lock_hold_view view_hold(const struct lock_table *t, const struct 
     const struct session *asker = session_find(t, h->session_id);
     return (struct lock_hold_view){
         .token = h->token,
+        .fencing_token = token_newest(t, h->token),
+        .follows = h->follows,
         .session_id = h->session_id,
         .deadline_ns = bound != NULL ? bound->deadline_ns : hold_deadline(h),
         .ttl_ms = h->ttl_ms,
@@ -41,7 +44,18 @@ static struct lock_hold_view view_hold(const struct lock_table *t, const struct 
     };
 }
 
-static struct lock_file_view view_file(const struct file_name *name)
+/* The node whose holds and waiters are shown at `n`.  All names of a file show its one lock, but a
+ * lease is shown only at the name that it created. */
+static const struct path_node *shown_lock(const struct path_node *n)
+{
+    const struct file_name *name = n != NULL ? node_name_of_file(n) : NULL;
+    if (name == NULL || name->file->n_names == 1)
+        return n;
+    const struct path_node *home = node_home(node_table(n), n);
+    return node_is_created_lease(home) ? n : home;
+}
+
+struct lock_file_view view_file(const struct file_name *name)
 {
     const struct small_file *f = name->file;
     return (struct lock_file_view){
@@ -54,6 +68,7 @@ static struct lock_file_view view_file(const struct file_name *name)
         .gid = f->gid,
         .perm = f->perm,
         .n_links = f->n_names,
+        .is_symlink = f->is_symlink,
         .text = bytes_of(f->text, f->size),
     };
 }
@@ -70,6 +85,7 @@ struct lock_node_view view_node(const struct path_node *n, struct bytes path)
         v.gid = d->gid;
         v.perm = d->perm;
         v.changed_ns = d->changed_ns;
+        v.mtime_ns = d->mtime_ns;
         const struct path_node *lock = directory_lock(n);
         v.n_children = d->n_entries - (lock != NULL);
         if (lock != NULL) {
@@ -82,9 +98,10 @@ struct lock_node_view view_node(const struct path_node *n, struct bytes path)
     if (n->crowd == NULL) {
         v.n_holds = n->holds != NULL;
     } else {
-        v.n_holds = n->crowd->n_holds;
-        v.n_waiters = n->crowd->n_links;
-        v.delay_until_ns = n->crowd->delay_until_ns;
+        const struct crowd *lock = shown_lock(n)->crowd;
+        v.n_holds = lock->n_holds;
+        v.n_waiters = lock->n_links;
+        v.delay_until_ns = lock->delay_until_ns;
         if (n->crowd->name != NULL)
             v.file = view_file(n->crowd->name);
     }
@@ -101,15 +118,7 @@ struct lock_node_view lock_lookup(const struct lock_table *t, struct bytes path)
 /* The lock that a view is about: a directory may stand for one. */
 static const struct path_node *lock_of(const struct lock_node_view *node)
 {
-    return node_lock((struct path_node *)(uintptr_t)node->opaque);
-}
-
-/* The root knows the table; paths are short. */
-static const struct lock_table *table_of(const struct path_node *n)
-{
-    while (n->parent != NULL)
-        n = n->parent;
-    return n->directory->table;
+    return shown_lock(node_lock((struct path_node *)(uintptr_t)node->opaque));
 }
 
 bool lock_node_hold(const struct lock_node_view *node,
@@ -124,7 +133,7 @@ bool lock_node_hold(const struct lock_node_view *node,
         h = h->next;
     if (h == NULL)
         return false;
-    *ret_hold = view_hold(table_of(n), h);
+    *ret_hold = view_hold(node_table(n), h);
     return true;
 }
 
@@ -229,7 +238,7 @@ bool lock_find_token(const struct lock_table *t,
                      struct lock_hold_view *ret_hold,
                      struct bytes *ret_path)
 {
-    const struct hold *h = tokens_find(&t->tokens, token);
+    const struct hold *h = tokens_find(&t->tokens, token_canonical(t, token));
     if (h == NULL)
         return false;
     *ret_hold = view_hold(t, h);

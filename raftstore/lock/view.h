@@ -11,11 +11,13 @@
 /* A grant. */
 struct lock_hold_view {
     uint64_t token;
-    uint64_t session_id;  /* Session that it hangs on; for a lease the one that asked for it. */
-    uint64_t deadline_ns; /* Lease: its own; session hold: its session's. */
-    uint64_t ttl_ms;      /* Lease: its own; 0 = session hold. */
-    uint64_t since_ns;    /* Cluster time of the grant. */
-    uint64_t renewed_ns;  /* Cluster time of the last renewal (the grant counts). */
+    uint64_t fencing_token; /* The newest token if the hold was renamed, else 0. */
+    bool follows;           /* It belongs to the file, and not to the name. */
+    uint64_t session_id;    /* Session that it hangs on; for a lease the one that asked for it. */
+    uint64_t deadline_ns;   /* Lease: its own; session hold: its session's. */
+    uint64_t ttl_ms;        /* Lease: its own; 0 = session hold. */
+    uint64_t since_ns;      /* Cluster time of the grant. */
+    uint64_t renewed_ns;    /* Cluster time of the last renewal (the grant counts). */
     uint64_t start;
     uint64_t end;
     uint64_t lock_delay_ms;
@@ -63,6 +65,7 @@ struct lock_file_view {
     uint64_t changed_ns; /* Likewise. */
     uint32_t uid, gid, perm;
     uint32_t n_links;
+    bool is_symlink;
     struct bytes text;
 };
 
@@ -77,6 +80,7 @@ struct lock_node_view {
     bool implicit;            /* DIRECTORY: made by LOCK_F_PARENTS, goes with its last child. */
     uint32_t uid, gid, perm;  /* DIRECTORY. */
     uint64_t changed_ns; /* DIRECTORY: cluster time of its last change of entries or attributes. */
+    uint64_t mtime_ns;   /* DIRECTORY: wall clock, as set by utimes(2); 0: changed_ns counts. */
     size_t n_children;   /* DIRECTORY. */
     size_t n_holds;      /* LOCK; DIRECTORY: of the lock that it stands for. */
     size_t n_waiters;    /* Likewise. */
@@ -124,6 +128,16 @@ void lock_holds_around(const struct lock_table *t,
 /* Where a command with LOCK_F_ANYWHERE finds the small file with this id, if that does not stand at
  * the command's own path.  Return: false: there is none. */
 bool lock_find_file(const struct lock_table *t, uint64_t file_id, struct bytes *ret_path);
+
+/* Is this the path that lock_locate() gives for a removed file? */
+bool lock_path_is_removed(struct bytes path);
+
+/* The last contents and path of a file that was removed recently.  Each node remembers only the
+ * last LOCK_REMOVED_FILES_KEPT.  Return: false if this node does not know them. */
+bool lock_find_removed(const struct lock_table *t,
+                       uint64_t file_id,
+                       struct lock_file_view *ret_file,
+                       struct bytes *ret_path);
 
 /* Visit the entries of a directory by name, in byte order.
  *

@@ -127,17 +127,22 @@ void waiter_enqueue(struct lock_table *t, struct waiter *w, struct path_node *co
     }
 }
 
+/* Leave the queue of one of its paths. */
+void waiter_step_out(struct lock_table *t, struct waiter *w, unsigned i)
+{
+    struct path_node *n = w->links[i].node;
+    crowd_remove_link(n, &w->links[i]);
+    if (t->n_subtrees > 0)
+        subtree_stir(t, n);
+    t->n_locks -= n->holds == NULL && n->crowd->n_links == 0;
+}
+
 /* Out of every index but the digest; still to be freed. */
 void waiter_dequeue(struct lock_table *t, struct waiter *w)
 {
     for (unsigned i = 0; i < w->n_paths; i++) {
-        struct path_node *n = w->links[i].node;
-        if (n == NULL)
-            continue;
-        crowd_remove_link(n, &w->links[i]);
-        if (t->n_subtrees > 0)
-            subtree_stir(t, n);
-        t->n_locks -= n->holds == NULL && n->crowd->n_links == 0;
+        if (w->links[i].node != NULL)
+            waiter_step_out(t, w, i);
     }
     hopeful_remove(t, w);
     if (w->heap_index != 0)

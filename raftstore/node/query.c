@@ -1,4 +1,5 @@
 /* Answers to queries, made from the applied state. */
+#include "raftstore/lock/resolve.h"
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/clock.h"
@@ -62,6 +63,8 @@ hold_make(struct gather *g, const struct lock_hold_view *v, const struct lock_fi
     Hf__Hold *h = arena_alloc(g->arena, sizeof *h);
     hf__hold__init(h);
     h->token = v->token;
+    h->fencing_token = v->fencing_token;
+    h->follows = v->follows;
     h->owner = pack_binary(v->owner);
     h->mode = v->mode;
     h->kind = v->kind;
@@ -173,6 +176,7 @@ static Hf__File *file_make(struct gather *g, const struct lock_file_view *v)
     f->gid = v->gid;
     f->perm = v->perm;
     f->n_links = v->n_links;
+    f->symlink = v->is_symlink;
     g->bytes += 64;
     if (g->with_text) {
         f->text = pack_binary(v->text);
@@ -190,6 +194,7 @@ static Hf__Node *node_make(struct gather *g, const struct lock_node_view *v)
     out->type = v->type;
     out->directory_id = v->directory_id;
     out->implicit = v->implicit;
+    out->mtime_ns = v->mtime_ns;
     out->uid = v->uid;
     out->gid = v->gid;
     out->perm = v->perm;
@@ -315,16 +320,51 @@ static bool blocker_visit(void *arg, struct bytes path, const struct lock_hold_v
     return !exclusive;
 }
 
+/* The current path of what a query names.  Return: as lock_locate(). */
+static enum lock_code locate(struct gather *g, const Hf__Query *q, struct bytes *ret_path)
+{
+    struct lock_target target = {pack_bytes(q->path), q->parent_id, q->file_id,
+                                 pack_bytes(q->owner), q->or_name};
+    char buffer[LOCK_PATH_BYTES_MAX];
+    enum lock_code code = lock_locate(g->table, &target, buffer, ret_path);
+    if (ret_path->data == buffer)
+        *ret_path = keep_bytes(g, *ret_path);
+    return code;
+}
+
+/* A removed file has no path for the policy to judge, so its last one counts. */
+static Hf__Node *removed_node_make(struct gather *g, const Hf__Query *q, struct bytes lock_path)
+{
+    struct lock_node_view view = lock_lookup(g->table, lock_path);
+    struct bytes last_path = pack_bytes(q->path);
+    if (lock_find_removed(g->table, q->file_id, &view.file, &last_path))
+        view.type = LOCK_NODE_LOCK;
+    if (!access_reads(g->access, last_path))
+        view = (struct lock_node_view){0};
+    view.path = pack_bytes(q->path);
+    Hf__Node *node = node_make(g, &view);
+    node->removed = true;
+    return node;
+}
+
 static void answer_show(struct gather *g, const Hf__Query *q, Hf__QueryReply *reply)
 {
     struct blocker blocker = {.gather = g};
-    struct lock_node_view view = lock_lookup(g->table, pack_bytes(q->path));
-    if (!access_sees(g->access, view.path, view.type == LOCK_NODE_DIRECTORY))
-        view = (struct lock_node_view){.path = view.path};
+    struct bytes path;
+    bool found = locate(g, q, &path) == LOCK_OK;
+    if (found && q->file_id != 0 && lock_path_is_removed(path)) {
+        g->nodes[g->n_nodes++] = removed_node_make(g, q, path);
+        return;
+    }
+    struct lock_node_view view = lock_lookup(g->table, path);
+    if (!found || !access_sees(g->access, path, view.type == LOCK_NODE_DIRECTORY)) {
+        path = pack_bytes(q->path);
+        view = (struct lock_node_view){0};
+    }
+    view.path = path; /* Of nothing, too. */
     g->nodes[g->n_nodes++] = node_make(g, &view);
-    g->nodes[0]->path = q->path; /* Of nothing, too. */
-    if (g->nodes[0]->n_holds == 0 && g->own == NULL)
-        lock_holds_around(g->table, pack_bytes(q->path), blocker_visit, &blocker);
+    if (found && g->nodes[0]->n_holds == 0 && g->own == NULL)
+        lock_holds_around(g->table, path, blocker_visit, &blocker);
     reply->blocked_by = blocker.node;
 }
 
@@ -397,7 +437,9 @@ static void answer_body(struct node *n, struct gather *g, const Hf__Query *q, Hf
         answer_show(g, q, reply);
         break;
     case HF__QUERY__WHAT__LIST:
-        reply->code = access_list(g->access, g->table, path, after, entry_visit, g);
+        reply->code = locate(g, q, &path) != LOCK_OK
+                          ? LOCK_NOT_FOUND
+                          : access_list(g->access, g->table, path, after, entry_visit, g);
         break;
     case HF__QUERY__WHAT__LIST_PREFIX:
         access_list_prefix(g->access, g->table, path, after, node_visit, g);

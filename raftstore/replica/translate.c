@@ -51,6 +51,10 @@ int translate_command(const Hf__Command *command, struct lock_command *ret)
         .limit = command->limit,
         .mtime_ns = command->mtime_ns,
         .level = command->level,
+        .parent_id = command->parent_id,
+        .parent2_id = command->parent2_id,
+        .file_id = command->file_id,
+        .replaced_token = command->replaced_token,
     };
     for (size_t i = 0; i < command->n_paths; i++)
         ret->paths[i] = pack_bytes(command->paths[i]);
@@ -89,4 +93,7 @@ void translate_effect(const struct lock_effect *effect,
     ret->pid = effect->pid;
     ret->uid = effect->uid;
     ret->limit = effect->limit;
+    ret->file_id = effect->file_id;
+    ret->fencing_token = effect->fencing_token;
+    ret->left = effect->left;
 }

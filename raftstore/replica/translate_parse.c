@@ -23,7 +23,7 @@ enum member_type { MEMBER_NONE, MEMBER_U64, MEMBER_U32, MEMBER_BYTES, MEMBER_PAT
 static const struct command_member {
     uint8_t type;
     uint16_t at; /* Of the struct. */
-} members[32] = {
+} members[35] = {
     [1] = MEMBER(U32, op),
     [2] = MEMBER(U32, flags),
     [3] = MEMBER(U64, session_id),
@@ -53,6 +53,10 @@ static const struct command_member {
     [28] = MEMBER(U32, limit),
     [29] = MEMBER(U64, mtime_ns),
     [30] = MEMBER(U32, level),
+    [31] = MEMBER(U64, parent_id),
+    [32] = MEMBER(U64, parent2_id),
+    [33] = MEMBER(U64, file_id),
+    [34] = MEMBER(U64, replaced_token),
 };
 
 _Static_assert(sizeof(enum lock_op) == 4 && sizeof(enum lock_mode) == 4 &&
@@ -90,7 +94,8 @@ bool translate_parse_plain(struct bytes in, struct lock_command *ret)
     while (p < end) {
         uint64_t tag, v;
         p = varint_read(p, end, &tag);
-        if (p == NULL || tag >= 32 << 3 || (p = varint_read(p, end, &v)) == NULL)
+        if (p == NULL || tag >> 3 >= sizeof members / sizeof members[0] ||
+            (p = varint_read(p, end, &v)) == NULL)
             return false;
         const struct command_member *m = &members[tag >> 3];
         if ((tag & 7) == WIRE_VARINT) {

@@ -9,7 +9,7 @@
 
 #define NUMBER_BYTES_MAX 11u                      /* With its tag. */
 #define HEAD_BYTES_MAX   (2u * NUMBER_BYTES_MAX)  /* The frame's id; tag and size of the result. */
-#define RESULT_BYTES_MAX (11u * NUMBER_BYTES_MAX) /* Without the bytes of others' texts. */
+#define RESULT_BYTES_MAX (12u * NUMBER_BYTES_MAX) /* Without the bytes of others' texts. */
 
 static uint8_t *put_number(uint8_t *p, unsigned field, uint64_t value)
 {
@@ -47,7 +47,8 @@ static uint8_t *put_result(uint8_t *p, const struct lock_result *r, uint64_t ind
     p = put_number(p, 8, r->holder_deadline_ns);
     p = put_number(p, 9, r->repeated);
     p = put_number(p, 10, index);
-    return put_bytes(p, 11, r->holder_path);
+    p = put_bytes(p, 11, r->holder_path);
+    return put_number(p, 12, r->file_id);
 }
 
 void translate_result(const struct lock_result *result,

@@ -131,7 +131,8 @@ static int make_tables(struct writer *w)
                "PRAGMA user_version=%d; BEGIN; CREATE TABLE meta(key TEXT, value);",
                IMAGE_APPLICATION_ID, w->version);
     for (unsigned i = 0; i < image_n_tables(w->version); i++)
-        buf_printf(&sql, "CREATE TABLE %s(%s);", image_tables[i].name, image_tables[i].columns);
+        buf_printf(&sql, "CREATE TABLE %s(%s%s);", image_tables[i].name, image_tables[i].columns,
+                   w->version >= 6 ? image_tables[i].columns_6 : "");
     buf_add(&sql, "", 1);
     int error = sql_exec(w->db, w->path, (const char *)sql.data, &w->sentence);
     for (unsigned i = 0; i < image_n_tables(w->version) && error == 0; i++) {
@@ -151,7 +152,10 @@ static int make_tables(struct writer *w)
 static int write_database(struct writer *w, const struct lock_table *table, int64_t wall_offset_ns)
 {
     uint32_t level = lock_level(table);
-    w->version = level == 0 ? 3 : level == 1 ? 4 : IMAGE_FORMAT_VERSION;
+    w->version = level == 0                    ? 3
+                 : level == 1                  ? 4
+                 : level < LOCK_LEVEL_IDENTITY ? 5
+                                               : IMAGE_FORMAT_VERSION;
     for (unsigned i = 0; i < IMAGE_TABLES; i++)
         w->cursors[i] = (struct image_cursor){
             .writing = true, .version = w->version, .wall_offset_ns = wall_offset_ns};

@@ -153,6 +153,10 @@ static void row_directory(struct image_cursor *c, struct lock_row *r)
     u32(c, &r->directory.perm);
     u64(c, &r->directory.changed_ns);
     wall(c, r->directory.changed_ns);
+    if (c->version >= 6) {
+        u64(c, &r->directory.mtime_ns);
+        flag(c, &r->directory.abandoned);
+    }
 }
 
 static void row_session(struct image_cursor *c, struct lock_row *r)
@@ -181,6 +185,8 @@ static void row_result(struct image_cursor *c, struct lock_row *r)
     u64(c, &result->deadline_ns);
     u64(c, &result->ttl_ms);
     u64(c, &result->holder_deadline_ns);
+    if (c->version >= 6)
+        u64(c, &result->file_id);
 }
 
 static void row_hold(struct image_cursor *c, struct lock_row *r)
@@ -217,6 +223,8 @@ static void row_hold(struct image_cursor *c, struct lock_row *r)
         u64(c, &r->hold.file_token);
         u64(c, &r->hold.twin);
     }
+    if (c->version >= 6)
+        flag(c, &r->hold.follows);
     c->bad = c->bad || linked != (r->hold.twin != 0);
 }
 
@@ -305,6 +313,14 @@ static void row_file(struct image_cursor *c, struct lock_row *r)
     u64(c, &r->file.written_ns);
     u64(c, &r->file.changed_ns);
     wall(c, r->file.changed_ns);
+    if (c->version >= 6)
+        flag(c, &r->file.is_symlink);
+}
+
+static void row_alias(struct image_cursor *c, struct lock_row *r)
+{
+    u64(c, &r->alias.token);
+    u64(c, &r->alias.hold_token);
 }
 
 /* Untyped columns keep text as text and blobs as blobs. */
@@ -313,19 +329,22 @@ const struct image_table image_tables[IMAGE_TABLES] = {
      "directory",
      "path, directory_id INTEGER, implicit INTEGER, uid INTEGER, gid INTEGER, perm INTEGER,"
      " changed_ns INTEGER, changed INTEGER",
-     {8, 8, 8, 8, 8},
+     ", mtime_ns INTEGER, abandoned INTEGER",
+     {8, 8, 8, 8, 8, 10},
      row_directory},
     {LOCK_ROW_SESSION,
      "session",
      "session_id INTEGER, host, expires_at INTEGER, deadline_ns INTEGER, ttl_ms INTEGER,"
      " opened_ns INTEGER, ack_seq INTEGER, lapsed INTEGER",
-     {8, 8, 8, 8, 8},
+     "",
+     {8, 8, 8, 8, 8, 8},
      row_session},
     {LOCK_ROW_RESULT,
      "result",
      "session_id INTEGER, seq INTEGER, code INTEGER, stamp_ns INTEGER, new_session_id INTEGER,"
      " token INTEGER, deadline_ns INTEGER, ttl_ms INTEGER, holder_deadline_ns INTEGER",
-     {9, 9, 9, 9, 9},
+     ", file_id INTEGER",
+     {9, 9, 9, 9, 9, 10},
      row_result},
     {LOCK_ROW_HOLD,
      "lock",
@@ -335,7 +354,8 @@ const struct image_table image_tables[IMAGE_TABLES] = {
      " range_start INTEGER, range_end INTEGER, lock_delay_ms INTEGER, agent INTEGER,"
      " pid INTEGER, uid INTEGER, gid INTEGER, perm INTEGER, sem_limit INTEGER,"
      " mtime_ns INTEGER, file_token INTEGER, twin INTEGER",
-     {24, 25, 28, 28, 28},
+     ", follows_file INTEGER",
+     {24, 25, 28, 28, 28, 29},
      row_hold},
     {LOCK_ROW_WAITER,
      "waiter",
@@ -344,20 +364,29 @@ const struct image_table image_tables[IMAGE_TABLES] = {
      " ttl_ms INTEGER, range_start INTEGER, range_end INTEGER, lock_delay_ms INTEGER,"
      " agent INTEGER, convert_token INTEGER, flags INTEGER, pid INTEGER, uid INTEGER,"
      " gid INTEGER, perm INTEGER, sem_limit INTEGER",
-     {23, 24, 24, 24, 24},
+     "",
+     {23, 24, 24, 24, 24, 24},
      row_waiter},
     {LOCK_ROW_DELAY,
      "delay",
      "lock_id, until INTEGER, until_ns INTEGER",
-     {3, 3, 3, 3, 3},
+     "",
+     {3, 3, 3, 3, 3, 3},
      row_delay},
-    {LOCK_ROW_NODE, "node", "node_id INTEGER, host", {2, 2, 2, 2, 2}, row_node},
+    {LOCK_ROW_NODE, "node", "node_id INTEGER, host", "", {2, 2, 2, 2, 2, 2}, row_node},
     {LOCK_ROW_FILE,
      "file",
      "path, text, file_id INTEGER, hold_token INTEGER, uid INTEGER, gid INTEGER, perm INTEGER,"
      " mtime_ns INTEGER, written_ns INTEGER, changed_ns INTEGER, changed INTEGER",
-     {0, 0, 0, 0, 11},
+     ", symlink INTEGER",
+     {0, 0, 0, 0, 11, 12},
      row_file},
+    {LOCK_ROW_ALIAS,
+     "token_alias",
+     "token INTEGER, hold_token INTEGER",
+     "",
+     {0, 0, 0, 0, 0, 2},
+     row_alias},
 };
 
 void image_row(struct image_cursor *c, const struct image_table *t, struct lock_row *row)

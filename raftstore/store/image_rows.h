@@ -10,7 +10,7 @@
 #include "raftstore/store/image.h"
 #include "raftstore/store/store_sql.h"
 
-#define IMAGE_TABLES 8
+#define IMAGE_TABLES 9
 
 struct image_cursor {
     sqlite3_stmt *stmt;
@@ -29,6 +29,7 @@ struct image_table {
     enum lock_row_type type;
     const char *name;
     const char *columns;                 /* For CREATE TABLE. */
+    const char *columns_6;               /* Appended in version 6. */
     int n_columns[IMAGE_FORMAT_VERSION]; /* In each version of the format. */
     void (*describe)(struct image_cursor *c, struct lock_row *row);
 };
@@ -39,7 +40,7 @@ extern const struct image_table image_tables[IMAGE_TABLES];
 /* How many of them a version has: the first ones. */
 static inline unsigned image_n_tables(int version)
 {
-    return version >= 5 ? IMAGE_TABLES : IMAGE_TABLES - 1;
+    return version >= 6 ? IMAGE_TABLES : version == 5 ? IMAGE_TABLES - 1 : IMAGE_TABLES - 2;
 }
 
 /* Bind or read one row of the table: the statement must be reset, or stand on the row. Writing

@@ -62,6 +62,7 @@ const char *wire_code_name(uint32_t code)
         [WIRE_CODE_BROKEN] = "broken",
         [WIRE_CODE_EXPIRED] = "expired",
         [WIRE_CODE_RELEASED] = "released",
+        "too_big",
     };
     return name_of(names, sizeof names / sizeof names[0], code);
 }

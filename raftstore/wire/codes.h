@@ -73,6 +73,7 @@ enum wire_code {
     WIRE_CODE_BROKEN = 20,
     WIRE_CODE_EXPIRED = 21,
     WIRE_CODE_RELEASED = 22,
+    WIRE_CODE_TOO_BIG = 23,
 };
 
 /* Event.type: enum lock_effect_type. */
@@ -100,19 +101,26 @@ enum wire_effect {
 /* Node.type: enum lock_node_type. */
 enum wire_node_type { WIRE_NODE_NONE = 0, WIRE_NODE_LOCK = 1, WIRE_NODE_DIRECTORY = 2 };
 
-#define WIRE_F_PARENTS       UINT32_C(1)    /* Command.flags: LOCK_F_PARENTS. */
-#define WIRE_F_ANYWHERE      UINT32_C(2)    /* LOCK_F_ANYWHERE. */
-#define WIRE_F_UNTOUCHED     UINT32_C(4)    /* LOCK_F_UNTOUCHED. */
-#define WIRE_F_OWNER         UINT32_C(8)    /* LOCK_F_OWNER. */
-#define WIRE_F_NO_LESS       UINT32_C(16)   /* LOCK_F_NO_LESS. */
-#define WIRE_F_LEAVE         UINT32_C(32)   /* LOCK_F_LEAVE. */
-#define WIRE_F_APPEND        UINT32_C(64)   /* LOCK_F_APPEND. */
-#define WIRE_F_CUT           UINT32_C(128)  /* LOCK_F_CUT. */
-#define WIRE_F_FILE          UINT32_C(256)  /* LOCK_F_FILE. */
-#define WIRE_F_MAKE          UINT32_C(512)  /* LOCK_F_MAKE. */
-#define WIRE_F_REPLACE       UINT32_C(1024) /* LOCK_F_REPLACE. */
-#define WIRE_LINKS_MAX       8u             /* LOCK_LINKS_MAX. */
-#define WIRE_WAIT_FOREVER    UINT64_MAX     /* Command.wait_ms: LOCK_WAIT_FOREVER. */
+#define WIRE_F_PARENTS       UINT32_C(1)         /* Command.flags: LOCK_F_PARENTS. */
+#define WIRE_F_ANYWHERE      UINT32_C(2)         /* LOCK_F_ANYWHERE. */
+#define WIRE_F_UNTOUCHED     UINT32_C(4)         /* LOCK_F_UNTOUCHED. */
+#define WIRE_F_OWNER         UINT32_C(8)         /* LOCK_F_OWNER. */
+#define WIRE_F_NO_LESS       UINT32_C(16)        /* LOCK_F_NO_LESS. */
+#define WIRE_F_LEAVE         UINT32_C(32)        /* LOCK_F_LEAVE. */
+#define WIRE_F_APPEND        UINT32_C(64)        /* LOCK_F_APPEND. */
+#define WIRE_F_CUT           UINT32_C(128)       /* LOCK_F_CUT. */
+#define WIRE_F_FILE          UINT32_C(256)       /* LOCK_F_FILE. */
+#define WIRE_F_MAKE          UINT32_C(512)       /* LOCK_F_MAKE. */
+#define WIRE_F_REPLACE       UINT32_C(1024)      /* LOCK_F_REPLACE. */
+#define WIRE_F_OR_NAME       UINT32_C(2048)      /* LOCK_F_OR_NAME. */
+#define WIRE_F_REMOVED       UINT32_C(4096)      /* LOCK_F_REMOVED. */
+#define WIRE_F_CREATE        UINT32_C(8192)      /* LOCK_F_CREATE. */
+#define WIRE_F_SAME_TIME     UINT32_C(16384)     /* LOCK_F_SAME_TIME. */
+#define WIRE_LEVEL_IDENTITY  4u                  /* LOCK_LEVEL_IDENTITY. */
+#define WIRE_LEASE_DIRECTORY (UINT64_C(1) << 59) /* LOCK_LEASE_DIRECTORY. */
+#define WIRE_FILE_LINKS_MAX  256u                /* LOCK_FILE_LINKS_MAX. */
+#define WIRE_LINKS_MAX       8u                  /* LOCK_LINKS_MAX. */
+#define WIRE_WAIT_FOREVER    UINT64_MAX          /* Command.wait_ms: LOCK_WAIT_FOREVER. */
 #define WIRE_TTL_MS_MIN      UINT64_C(10)
 #define WIRE_TTL_MS_MAX      UINT64_C(2592000000)
 #define WIRE_SEMAPHORE_MAX   65535u               /* Command.limit: LOCK_SEMAPHORE_MAX. */
@@ -124,6 +132,9 @@ enum wire_node_type { WIRE_NODE_NONE = 0, WIRE_NODE_LOCK = 1, WIRE_NODE_DIRECTOR
 #define WIRE_FILES_MAX       UINT64_C(65536)      /* LOCK_FILES_MAX. */
 #define WIRE_FILES_BYTES_MAX (UINT64_C(64) << 20) /* LOCK_FILES_BYTES_MAX. */
 #define WIRE_HOST_BYTES_MAX  64u                  /* LOCK_HOST_BYTES_MAX. */
+
+/* The token to show for a Hold or an Event: a renamed hold has a newer one than `token`. */
+#define WIRE_SHOWN_TOKEN(m) ((m)->fencing_token != 0 ? (m)->fencing_token : (m)->token)
 
 /* "acquire", "session-open", ...: for logs and people; "?" for an unknown one. */
 const char *wire_op_name(uint32_t op);

@@ -35,6 +35,10 @@ static const uint8_t flag_levels[] = {
     SINCE(2), /* FILE */
     SINCE(2), /* MAKE */
     SINCE(2), /* REPLACE */
+    SINCE(4), /* OR_NAME */
+    SINCE(4), /* REMOVED */
+    SINCE(4), /* CREATE */
+    SINCE(4), /* SAME_TIME */
 };
 
 static const uint8_t kind_levels[] = {
@@ -96,6 +100,10 @@ static const uint8_t field_levels[] = {
     [28] = SINCE(0), /* limit */
     [29] = SINCE(0), /* mtime_ns */
     [30] = SINCE(1), /* level */
+    [31] = SINCE(4), /* parent_id */
+    [32] = SINCE(4), /* parent2_id */
+    [33] = SINCE(4), /* file_id */
+    [34] = SINCE(4), /* replaced_token */
 };
 
 static uint32_t look_up(const uint8_t *levels, size_t n, uint64_t at)
@@ -210,10 +218,7 @@ static const struct {
     const char *version;  /* First release that knows it. */
     uint32_t clients_min; /* Oldest level that its clients must know. */
 } levels[LEVEL_NEWEST + 1] = {
-    {"0.1.0", 0},
-    {"0.2.0", 0},
-    {"0.2.0", 0},
-    {"0.2.0", 0},
+    {"0.1.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.3.0", 0},
 };
 
 const char *level_version(uint32_t level)

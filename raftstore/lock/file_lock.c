@@ -1,0 +1,210 @@
+/* The lock of a file: where it stands, and how it moves when the file's names change. */
+#include "raftstore/lock/identity.h"
+
+#include "raftstore/lock/subtree.h"
+
+#include <assert.h>
+
+struct small_file *node_linked_file(const struct lock_table *t, const struct path_node *n)
+{
+    const struct file_name *name = n != NULL ? node_name_of_file(n) : NULL;
+    return name != NULL && name->file->n_names > 1 && table_has_identity(t) ? name->file : NULL;
+}
+
+/* The name of a file, other than `except`, that is held, or else one that is awaited.  Several
+ * names are in use only if each is a lease of its own, or if they were locked at an older level. */
+static struct path_node *busiest_name(struct small_file *f, const struct path_node *except)
+{
+    struct path_node *awaited = NULL;
+    struct file_name *name;
+    RB_FOREACH(name, file_name_tree, &f->names)
+    {
+        if (name->node == except)
+            continue;
+        if (name->node->holds != NULL)
+            return name->node;
+        if (awaited == NULL && node_is_in_use(name->node))
+            awaited = name->node;
+    }
+    return awaited;
+}
+
+struct path_node *node_home(const struct lock_table *t, const struct path_node *n)
+{
+    struct path_node *self = (struct path_node *)(uintptr_t)n;
+    struct small_file *f = node_linked_file(t, n);
+    struct path_node *other = f != NULL && n->holds == NULL ? busiest_name(f, n) : NULL;
+    return other != NULL && (other->holds != NULL || !node_is_in_use(n)) ? other : self;
+}
+
+uint64_t node_file_id(const struct path_node *n)
+{
+    const struct file_name *name = node_name_of_file(n);
+    if (name != NULL)
+        return name->file->id;
+    return node_is_removed(n) ? removed_name_id(node_name(n)) : 0;
+}
+
+bool file_is_in_use(const struct lock_table *t, const struct path_node *n)
+{
+    return node_is_in_use(node_home(t, n));
+}
+
+/* ---- Which holds and waiters follow the file ---- */
+
+static const struct link *first_link(const struct path_node *n)
+{
+    if (n->crowd == NULL)
+        return NULL;
+    return TAILQ_EMPTY(&n->crowd->front) ? TAILQ_FIRST(&n->crowd->line)
+                                         : TAILQ_FIRST(&n->crowd->front);
+}
+
+static const struct link *next_link(const struct link *l)
+{
+    if (TAILQ_NEXT(l, entry) == NULL && (l->waiter->flags & WAITER_F_FRONT) != 0)
+        return TAILQ_FIRST(&l->node->crowd->line);
+    return TAILQ_NEXT(l, entry);
+}
+
+/* An owner's waiters go where its holds go. */
+static bool follows_removal(const struct link *l)
+{
+    struct owner_cursor own = owner_holds(l->node, waiter_owner(l->waiter));
+    const struct hold *h = owner_next(&own);
+    if ((l->waiter->flags & WAITER_F_IDENTITY) == 0)
+        return h != NULL && h->follows && l->waiter->convert_token != 0;
+    return h != NULL ? h->follows : (l->waiter->flags & WAITER_F_FOLLOWS) != 0;
+}
+
+static bool has_name_users(const struct path_node *n)
+{
+    for (const struct hold *h = n->holds; h != NULL; h = h->next) {
+        if (!h->follows)
+            return true;
+    }
+    for (const struct link *l = first_link(n); l != NULL; l = next_link(l)) {
+        if (!follows_removal(l))
+            return true;
+    }
+    return false;
+}
+
+bool node_keeps_users(const struct path_node *n)
+{
+    return has_name_users(n) || (n->crowd != NULL && n->crowd->delay_until_ns != 0);
+}
+
+bool file_name_is_pinned(const struct lock_table *t, const struct path_node *n)
+{
+    struct small_file *f = node_linked_file(t, n);
+    if (f == NULL)
+        return false;
+    const struct path_node *other = busiest_name(f, n);
+    if (node_is_in_use(n) && !node_is_created_lease(n) && (other != NULL || node_keeps_users(n)))
+        return true; /* Two locks from an older level cannot be merged either. */
+    return other != NULL && !node_is_created_lease(other) && node_keeps_users(other);
+}
+
+bool node_has_moving_waiters(const struct path_node *n)
+{
+    const struct link *l = first_link(n);
+    while (l != NULL && (l->waiter->flags & WAITER_F_IDENTITY) == 0)
+        l = next_link(l);
+    return l != NULL;
+}
+
+bool node_has_old_waiters(const struct path_node *n)
+{
+    for (const struct link *l = first_link(n); l != NULL; l = next_link(l)) {
+        if ((l->waiter->flags & WAITER_F_IDENTITY) == 0 && kind_is_advisory(l->waiter->kind))
+            return true;
+    }
+    return false;
+}
+
+/* ---- Moving ---- */
+
+struct hold *hold_move(struct lock_table *t, struct hold *h, struct path_node *to, bool follows)
+{
+    struct path_node *from = h->node;
+    struct lock_effect *e = effect_hold(t, LOCK_EFFECT_RENAMED, h);
+    e->path2 = effects_path(t, to);
+    e->file_id = table_has_identity(t) ? node_file_id(to) : 0;
+    struct hold *moved = hold_dup(h, false, false, hold_note(h));
+    moved->node = to;
+    moved->follows = moved->follows || follows;
+    hold_replace(t, h, moved);
+    node_touch(t, from, 0, LOCK_RANGE_END);
+    return moved;
+}
+
+static void waiter_move(struct lock_table *t, struct waiter *w, struct path_node *to)
+{
+    struct path_node *from = w->links[0].node;
+    assert(w->n_paths == 1 && from != to);
+    digest_waiter(t, w, false);
+    waiter_step_out(t, w, 0);
+    w->links[0].node = NULL;
+    w->flags |= WAITER_F_FOLLOWS;
+    waiter_stand(t, w, 0, to);
+    digest_waiter(t, w, true);
+    node_touch(t, from, 0, LOCK_RANGE_END);
+    node_touch(t, to, 0, LOCK_RANGE_END);
+}
+
+void file_waiters_move(struct lock_table *t, struct path_node *from, struct path_node *to)
+{
+    for (const struct link *l = first_link(from), *next; l != NULL; l = next) {
+        next = next_link(l);
+        if ((l->waiter->flags & WAITER_F_IDENTITY) != 0)
+            waiter_move(t, l->waiter, to);
+    }
+}
+
+static struct path_node *next_home(struct lock_table *t, const struct file_name *name)
+{
+    struct small_file *f = name->file;
+    if (f->n_names == 1)
+        return removed_lock_need(t, f->id);
+    struct path_node *busy = busiest_name(f, name->node);
+    struct file_name *first = RB_MIN(file_name_tree, &f->names);
+    if (busy != NULL)
+        return busy;
+    return (first != name ? first : RB_NEXT(file_name_tree, &f->names, first))->node;
+}
+
+static bool accepts_removed_file(const struct link *l)
+{
+    struct owner_cursor own = owner_holds(l->node, waiter_owner(l->waiter));
+    return (l->waiter->flags & WAITER_F_REMOVED) != 0 || owner_next(&own) != NULL;
+}
+
+void file_lock_vacate(struct lock_table *t, const struct file_name *name)
+{
+    struct path_node *from = name->node;
+    if (!table_has_identity(t) || !node_is_in_use(from))
+        return;
+    struct path_node *to = next_home(t, name);
+    node_touch(t, to, 1, 0); /* Frees a new node again if nothing moves. */
+    for (const struct link *l = first_link(from), *next; l != NULL; l = next) {
+        next = next_link(l);
+        if (!follows_removal(l))
+            continue;
+        if (node_is_removed(to) && !accepts_removed_file(l))
+            waiter_refuse(t, l->waiter, LOCK_NOT_FOUND);
+        else
+            waiter_move(t, l->waiter, to);
+    }
+    for (struct hold *h = from->holds, *next; h != NULL; h = next) {
+        next = h->next;
+        if (h->follows)
+            (void)hold_move(t, h, to, true);
+    }
+}
+
+bool file_evict_lapsed(struct lock_table *t, const struct path_node *n)
+{
+    struct claim all = {bytes_of(NULL, 0), 0, LOCK_RANGE_END, true, 0};
+    return n != NULL && !n->is_directory && evict_lapsed(t, node_home(t, n), &all);
+}

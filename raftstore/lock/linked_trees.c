@@ -1,0 +1,121 @@
+/* Tree locks and hard links.
+ *
+ * A file with several names has one lock, which stands at one of them, but a tree lock above any
+ * of the names covers it.  The per-directory counters of subtree.c see only the name at which the
+ * lock stands; this file checks the other names.  Only holds exclude across a link: a waiter has a
+ * place in line only under the name at which it stands. */
+#include "raftstore/lock/identity.h"
+
+#include "raftstore/lock/subtree.h"
+
+static const struct lock_table *around_table(const struct around *x)
+{
+    return node_table(x->below != NULL ? x->below : x->linked);
+}
+
+static bool has_name_below(struct small_file *f, const struct path_node *directory)
+{
+    struct file_name *name;
+    RB_FOREACH(name, file_name_tree, &f->names)
+    {
+        for (const struct path_node *d = name->node->parent; d != NULL; d = d->parent) {
+            if (d == directory)
+                return true;
+        }
+    }
+    return false;
+}
+
+static bool is_held_against(struct small_file *f, const struct claim *c)
+{
+    struct file_name *name;
+    RB_FOREACH(name, file_name_tree, &f->names)
+    {
+        const struct crowd *crowd = name->node->crowd;
+        if ((c->exclusive ? crowd->n_holds : crowd->n_exclusive) > 0)
+            return true;
+    }
+    return false;
+}
+
+bool linked_holds_conflict(const struct around *x, const struct claim *c)
+{
+    const struct lock_table *t = around_table(x);
+    struct small_file *f = node_linked_file(t, x->linked);
+    struct file_name *name;
+    if (f != NULL) {
+        RB_FOREACH(name, file_name_tree, &f->names)
+        {
+            if (around_holds_conflict(&(struct around){.above = name->node->parent}, c))
+                return true;
+        }
+    }
+    if (x->below == NULL || !table_has_identity(t))
+        return false;
+    LIST_FOREACH(f, &t->linked, linked_entry)
+    {
+        if (is_held_against(f, c) && has_name_below(f, x->below))
+            return true;
+    }
+    return false;
+}
+
+bool linked_evict(struct lock_table *t, const struct around *x, const struct claim *c)
+{
+    struct small_file *f = node_linked_file(t, x->linked);
+    struct file_name *name;
+    bool any = false;
+    if (f != NULL) {
+        RB_FOREACH(name, file_name_tree, &f->names)
+        any |= around_evict(t, &(struct around){.above = name->node->parent}, c);
+    }
+    if (x->below == NULL || !table_has_identity(t))
+        return any;
+    LIST_FOREACH(f, &t->linked, linked_entry)
+    {
+        /* Ending a session removes no name, so the list stays intact. */
+        if (has_name_below(f, x->below))
+            any |= file_evict_lapsed(t, RB_MIN(file_name_tree, &f->names)->node);
+    }
+    return any;
+}
+
+static void stir_names(struct lock_table *t, struct small_file *f)
+{
+    struct file_name *name;
+    RB_FOREACH(name, file_name_tree, &f->names)
+    {
+        subtree_stir_above(t, name->node->parent);
+        if (name->node->crowd->n_links > 0)
+            subtree_stir_at(t, name->node);
+    }
+}
+
+void linked_stir(struct lock_table *t, const struct path_node *lock)
+{
+    struct small_file *f = node_linked_file(t, lock);
+    if (f != NULL)
+        stir_names(t, f);
+    if (!table_has_identity(t) || !node_is_subtree(lock))
+        return;
+    LIST_FOREACH(f, &t->linked, linked_entry)
+    {
+        if (has_name_below(f, lock->parent))
+            stir_names(t, f);
+    }
+}
+
+bool linked_may_await(const struct lock_table *t, const struct hold *h)
+{
+    struct small_file *f;
+    if (node_linked_file(t, h->node) != NULL)
+        return t->n_subtrees > 0;
+    if (!table_has_identity(t) || !node_is_subtree(h->node))
+        return false;
+    LIST_FOREACH(f, &t->linked, linked_entry)
+    {
+        if (has_name_below(f, h->node->parent))
+            return true;
+    }
+    return false;
+}
