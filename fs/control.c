@@ -52,7 +52,7 @@ static struct control_handle *handle_from(fuse_req_t req, const struct fuse_file
 
 static void stat_of(const struct control *c, enum control_file file, struct stat *ret_stat)
 {
-    struct stat st = {.st_ino = CONTROL_NUMBER(file), .st_nlink = 1, .st_blksize = 4096};
+    struct stat st = {.st_ino = CONTROL_INO(file), .st_nlink = 1, .st_blksize = 4096};
     uint64_t ms = type_of(file) == S_IFDIR ? c->begin_wall_ms
                   : file == CONTROL_EVENTS ? c->events.time_ms
                                            : control_wall_ms();
@@ -180,9 +180,9 @@ on_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_f
                       : off > 0           ? 64
                                           : 0;
          i < n_listed + 1u; i++) {
-        struct stat st = {.st_ino = i == 0   ? CONTROL_NUMBER(0)
+        struct stat st = {.st_ino = i == 0   ? CONTROL_INO(CONTROL_DIRECTORY)
                                     : i == 1 ? INODE_ROOT
-                                             : CONTROL_NUMBER(i - 1),
+                                             : CONTROL_INO(i - 1),
                           .st_mode = i < 2 ? S_IFDIR : type_of((enum control_file)(i - 1))};
         const char *name = i == 0 ? "." : i == 1 ? ".." : names[i - 1];
         size_t n = fuse_add_direntry(req, out + used, size - used, name, &st, (off_t)i + 1);

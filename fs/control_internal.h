@@ -24,6 +24,16 @@
 #define CONTROL_VIEW_BIT  (UINT64_C(1) << 60)
 #define CONTROL_NUMBER(f) (CONTROL_BIT + (uint64_t)(f)) /* Of the directory and its entries. */
 
+/* The numbers above are FUSE node IDs.  st_ino and d_ino use the last 2^50 numbers below 2^53
+ * instead, because JavaScript stores them as doubles.  That range has three parts: the entries of
+ * `.holdfast`, the directories below `locks`, and the reports below `locks`. */
+#define CONTROL_INO_FIRST (UINT64_C(7) << 50)
+#define CONTROL_INO_PART(p, id)                                                                    \
+    (CONTROL_INO_FIRST + (UINT64_C(1) << (p)) + (id) % (UINT64_C(1) << (p)))
+#define CONTROL_INO(f)            (CONTROL_INO_FIRST + (uint64_t)(f))
+#define CONTROL_INO_DIRECTORY(id) CONTROL_INO_PART(48, id)
+#define CONTROL_INO_REPORT(id)    CONTROL_INO_PART(49, id)
+
 struct control_page;
 
 /* The kernel has numbers that are made of these, whichever version the daemon is of: they never change. */

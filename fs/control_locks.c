@@ -19,6 +19,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #define PAGE_MAX   1024u
@@ -116,19 +117,19 @@ static bool attr_of(const struct fs *fs, const Hf__Node *node, struct stat *ret)
     struct stat st = {.st_nlink = 1, .st_blksize = 4096};
     uint64_t ms = 0;
     if (node->type == WIRE_NODE_DIRECTORY) {
-        st.st_ino = inode_directory_number(node->directory_id);
+        st.st_ino = CONTROL_INO_DIRECTORY(node->directory_id);
         st.st_mode = S_IFDIR | (node->perm & 0555u);
         st.st_uid = node->uid;
         st.st_gid = node->gid;
         ms = node->changed_wall_ms;
     } else if (file != NULL) {
-        st.st_ino = inode_hold_number(file->id);
+        st.st_ino = CONTROL_INO_REPORT(file->id);
         st.st_mode = S_IFREG | (file->perm & 0444u);
         st.st_uid = file->uid;
         st.st_gid = file->gid;
         ms = hold != NULL ? hold->renewed_wall_ms : file->changed_wall_ms;
     } else if (hold != NULL) {
-        st.st_ino = attr_file_number(hold);
+        st.st_ino = CONTROL_INO_REPORT(hold->token);
         st.st_mode = S_IFREG | (hold->perm & 0444u);
         st.st_uid = hold->uid;
         st.st_gid = hold->gid;
@@ -136,7 +137,6 @@ static bool attr_of(const struct fs *fs, const Hf__Node *node, struct stat *ret)
     } else {
         return false;
     }
-    st.st_ino |= CONTROL_VIEW_BIT | CONTROL_BIT; /* It is not the same file. */
     st.st_mtim.tv_sec = (time_t)(ms / 1000);
     st.st_mtim.tv_nsec = (long)(ms % 1000 * NS_PER_MS);
     st.st_atim = st.st_ctim = st.st_mtim;
@@ -343,9 +343,29 @@ static void read_on(struct reading *r)
         reading_done(r, 0);
 }
 
+/* Return the inode number of the directory whose path is the first @size bytes of @path. */
+static ino_t directory_ino(const struct control *c, const char *path, size_t size)
+{
+    char key[WIRE_PATH_BYTES_MAX + 2];
+    const struct control_view *v;
+    (void)snprintf(key, sizeof key, "%.*s/", (int)size, path);
+    HASH_FIND(hh_key, c->views_by_key, key, strlen(key), v);
+    return v != NULL ? v->attr.st_ino : CONTROL_INO(CONTROL_LOCKS);
+}
+
+static ino_t parent_ino(const struct control *c, const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    if (path[0] == '\0')
+        return CONTROL_INO(CONTROL_DIRECTORY);
+    return directory_ino(c, path, slash != NULL ? (size_t)(slash - path) : 0);
+}
+
 void control_locks_readdir(fuse_req_t req, struct control_handle *h, size_t size, off_t off)
 {
-    const struct stat directory = {.st_mode = S_IFDIR, .st_ino = CONTROL_NUMBER(CONTROL_LOCKS)};
+    const struct stat directory = {.st_mode = S_IFDIR,
+                                   .st_ino = directory_ino(h->control, h->path, strlen(h->path))};
+    const struct stat parent = {.st_mode = S_IFDIR, .st_ino = parent_ino(h->control, h->path)};
     struct reading *r = xcalloc(1, sizeof *r);
     r->handle = h;
     h->n_refs++;
@@ -358,7 +378,7 @@ void control_locks_readdir(fuse_req_t req, struct control_handle *h, size_t size
     if (r->off == 0)
         page_clear(h->page); /* Read afresh. */
     if ((r->off == 0 && !add_entry(r, ".", &directory)) ||
-        (r->off == 1 && !add_entry(r, "..", &directory)))
+        (r->off == 1 && !add_entry(r, "..", &parent)))
         reading_done(r, 0);
     else
         read_on(r);

@@ -78,7 +78,9 @@ static bool take_view(void *arg, const ProtobufCMessage *message, uint64_t place
     struct control_view *v = control_view_new(c, m->number, pack_text(m->key));
     v->saved.place = place;
     v->n_lookups = m->lookups;
-    v->attr = (struct stat){.st_ino = m->file,
+    /* Version 0.2.0 saved a 64-bit number with the same low bits. */
+    ino_t ino = S_ISDIR(m->mode) ? CONTROL_INO_DIRECTORY(m->file) : CONTROL_INO_REPORT(m->file);
+    v->attr = (struct stat){.st_ino = ino,
                             .st_mode = m->mode,
                             .st_uid = m->uid,
                             .st_gid = m->gid,
