@@ -6,6 +6,13 @@
 #include "fs/fs.h"
 #include "raftstore/base/buf.h"
 
+/* Progress of a descriptor's first pass through the file (fs/poller.h).  The values are saved. */
+enum poll_reading {
+    POLL_READING_DONE,   /* POLLIN reports only changes. */
+    POLL_READING_OPENED, /* Not read to the end, and not polled. */
+    POLL_READING_POLLED, /* Polled before it was read to the end. */
+};
+
 struct handle {
     struct saved saved; /* The first: see handle_saved.c. */
     uint64_t number;    /* Key, and the kernel's `fh`: `unique` of the request that opened it. */
@@ -20,16 +27,17 @@ struct handle {
     bool is_new;       /* It made a name that is to be a file, unless it is locked. */
     uint32_t
         maker; /* Likewise: the process that did.  0: not known, as by another daemon.  Not saved. */
-    bool is_making;        /* That is on its way to the cluster. */
-    bool was_locked;       /* A lock was asked for through it. */
-    bool lost;             /* A lock that was taken through it was lost: ESTALE for ever. */
-    uint64_t seen;         /* poll_state() as it was last read, or when it was opened (0: free). */
-    uint64_t seen_index;   /* Log index of that; 0 = unknown. */
-    bool has_news;         /* For poll(2): something has changed since, */
-    uint64_t news_index;   /*   the last time at this log index. */
-    bool wanted;           /* Likewise: somebody waits for what it holds. */
-    struct poller *poller; /* Once it was polled; NULL before.  Not saved, but for: */
-    uint64_t poll_number;  /* The kernel's, of who waits for it in poll(2); 0: nobody did. */
+    bool is_making;      /* That is on its way to the cluster. */
+    bool was_locked;     /* A lock was asked for through it. */
+    bool lost;           /* A lock that was taken through it was lost: ESTALE for ever. */
+    uint64_t seen;       /* poll_state() as it was last read, or when it was opened (0: free). */
+    uint64_t seen_index; /* Log index of that; 0 = unknown. */
+    bool has_news;       /* For poll(2): something has changed since, */
+    uint64_t news_index; /*   the last time at this log index. */
+    bool wanted;         /* Likewise: somebody waits for what it holds. */
+    enum poll_reading reading;
+    struct poller *poller;      /* Once it was polled; NULL before.  Not saved, but for: */
+    uint64_t poll_number;       /* The kernel's, of who waits for it in poll(2); 0: nobody did. */
     struct locker_list lockers; /* flock and fcntl locks that were taken through it first. */
     LIST_ENTRY(handle) link;    /* Of fs.handles. */
     UT_hash_handle hh;          /* Of fs.handles_by_number. */

@@ -22,6 +22,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.has_news = h->has_news;
     m.news_index = h->news_index;
     m.wanted = h->wanted;
+    m.reading = h->reading;
     pack_add(out, &m.base);
 }
 
@@ -50,6 +51,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     h->has_news = m->has_news;
     h->news_index = m->news_index;
     h->wanted = m->wanted;
+    h->reading = (enum poll_reading)m->reading;
     return true;
 }
 

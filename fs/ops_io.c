@@ -58,9 +58,10 @@ static void on_read(void *arg, const struct client_reply *reply)
         (void)fuse_reply_err(request, ESTALE); /* While we asked. */
     } else if (request != NULL) {
         handle->report.size = 0;
+        add_text(handle, node, &handle->report);
+        poll_on_slice(handle, r->size, r->off);
         handle->has_report = true;
         handle_changed(handle);
-        add_text(handle, node, &handle->report);
         poll_on_read(handle, node, reply->query->index);
         reply_slice(request, &handle->report, r->size, r->off);
     }
@@ -81,6 +82,7 @@ void ops_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fus
         return;
     }
     if (off != 0 && handle->has_report && !is_plain(handle)) {
+        poll_on_slice(handle, size, off);
         reply_slice(req, &handle->report, size, off);
         return;
     }

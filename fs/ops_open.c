@@ -7,6 +7,7 @@
 #include "fs/handle.h"
 #include "fs/lease_acquire.h"
 #include "fs/locking.h"
+#include "fs/poller.h"
 #include "fs/watchers.h"
 #include "raftstore/wire/codes.h"
 
@@ -90,6 +91,7 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     }
     struct handle *handle = handle_new(fs, fs->unique, inode, NULL);
     handle->seen = inode->state; /* The kernel has looked it up just now. */
+    poll_on_open(handle, fi->flags);
     handle_changed(handle);
     fi->fh = handle->number;
     set_flags(fi);

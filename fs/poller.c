@@ -6,6 +6,7 @@
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
+#include <fcntl.h>
 #include <linux/fuse.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -81,13 +82,19 @@ static bool lease_in_jeopardy(const struct handle *h)
            clock_boot_ns(clock_system()) >= client_lease_jeopardy_boot_ns(h->lease->deadline);
 }
 
+/* A descriptor that requested a lock polls for waiters, and need never read the file. */
+static bool is_unread(const struct handle *h)
+{
+    return h->reading != POLL_READING_DONE && !h->was_locked;
+}
+
 static unsigned events_of(const struct poller *p)
 {
     const struct handle *h = p->handle;
     unsigned events = POLLOUT | POLLWRNORM;
     if (handle_lost(h))
         return events | POLLERR | POLLHUP;
-    if (h->has_news || h->wanted)
+    if (h->has_news || h->wanted || is_unread(h))
         events |= POLLIN | POLLRDNORM;
     if (lease_in_jeopardy(h) || (holds_by_session(h) && client_session_jeopardy(h->fs->client)))
         events |= POLLPRI;
@@ -203,6 +210,27 @@ void poll_on_read(struct handle *h, const Hf__Node *node, uint64_t index)
     handle_changed(h);
     if (h->news_index <= index)
         h->has_news = false;
+}
+
+void poll_on_open(struct handle *h, int flags)
+{
+    h->reading = (flags & O_ACCMODE) != O_WRONLY ? POLL_READING_OPENED : POLL_READING_DONE;
+}
+
+void poll_on_slice(struct handle *h, size_t size, off_t off)
+{
+    if (h->reading == POLL_READING_DONE)
+        return;
+    bool is_eof = (uint64_t)off >= h->report.size;
+    /* A caller that polls before each read also polls before the read that returns 0 bytes, so a
+     * short read ends the pass only for other callers. */
+    bool is_last = h->reading == POLL_READING_OPENED && (uint64_t)off + size > h->report.size;
+    /* A caller that rereads the start after each POLLIN may never reach the end, and would spin. */
+    bool is_rewound = off == 0 && h->has_report;
+    if (is_eof || is_last || is_rewound) {
+        h->reading = POLL_READING_DONE;
+        handle_changed(h);
+    }
 }
 
 /* ---- Jeopardy and loss ---- */
@@ -352,6 +380,10 @@ void poll_restored(struct fs *fs)
 unsigned poll_events(struct handle *h, struct fuse_pollhandle *wake_by)
 {
     struct poller *p = begin(h);
+    if (h->reading == POLL_READING_OPENED) {
+        h->reading = POLL_READING_POLLED;
+        handle_changed(h);
+    }
     if (wake_by != NULL) {
         if (p->wake != NULL)
             fuse_pollhandle_destroy(p->wake);

@@ -5,6 +5,9 @@
  *                     or somebody waits for what this descriptor holds.  Renewals and waiters are
  *                     no change.  What another mount writes into a file, and that it removes it, is
  *                     one from the first poll on.
+ *                     Also set until the descriptor has read to the end of the file once, because
+ *                     busybox and io_uring poll before they read.  This does not apply to a
+ *                     descriptor that created the file or requested a lock.
  *     POLLOUT         always: a write never waits for a lock.
  *     POLLPRI         jeopardy: for half the ttl no renewal of what this descriptor holds was
  *                     acknowledged (a lease's own, or the session's).
@@ -33,6 +36,13 @@ uint64_t poll_state(const struct handle *h, const Hf__Node *node);
 
 /* The descriptor has read: what it was shown, at which log index. */
 void poll_on_read(struct handle *h, const Hf__Node *node, uint64_t index);
+
+/* Record that an existing name was opened with the open(2) @flags. */
+void poll_on_open(struct handle *h, int flags);
+
+/* Record a read of up to @size bytes at @off from h->report.  For the descriptor's first read, call
+ * this before setting h->has_report. */
+void poll_on_slice(struct handle *h, size_t size, off_t off);
 
 /* What it holds is lost, or in jeopardy, or not any more. */
 void poll_wake(struct handle *h);
