@@ -75,6 +75,7 @@ static void reply_entry(fuse_req_t req, enum control_file file)
 {
     struct fuse_entry_param e = {.ino = CONTROL_NUMBER(file)};
     stat_of(fuse_request_fs(req)->control, file, &e.attr);
+    snapshot_on_lookup(&fuse_request_fs(req)->control->snapshots[file], &e);
     (void)fuse_reply_entry(req, &e); /* These inodes are always there: lookups are not counted. */
 }
 
@@ -120,6 +121,9 @@ static void on_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
         (void)fuse_reply_err(req, ESTALE);
         return;
     }
+    const struct snapshot *snapshot = control_snapshot(fs->control, ino);
+    if (snapshot != NULL && fi == NULL)
+        (void)snapshot_on_getattr(snapshot, fs, ino, &st);
     (void)fuse_reply_attr(req, &st, 0);
 }
 
@@ -137,11 +141,11 @@ static void on_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_dat
 }
 
 /* Open a lock's report, or a directory below `locks`. */
-static void open_view(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+static void open_view(fuse_req_t req, fuse_ino_t ino)
 {
     char *path = control_locks_path(fuse_request_fs(req)->control, ino);
     if (path != NULL)
-        control_open(req, CONTROL_LOCKS, path, fi);
+        control_open(req, ino, CONTROL_LOCKS, path);
     else
         (void)fuse_reply_err(req, ESTALE);
 }
@@ -151,7 +155,7 @@ static void on_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
     if (!is_ours(ino))
         fs_ops.opendir(req, ino, fi);
     else if (file_of(ino) == CONTROL_LOCKS)
-        open_view(req, ino, fi);
+        open_view(req, ino);
     else
         (void)fuse_reply_open(req, fi);
 }
@@ -219,18 +223,24 @@ static void on_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     else if ((fi->flags & O_ACCMODE) != O_RDONLY || (fi->flags & O_TRUNC) != 0)
         (void)fuse_reply_err(req, EROFS);
     else if (file_of(ino) == CONTROL_LOCKS)
-        open_view(req, ino, fi);
+        open_view(req, ino);
     else
-        control_open(req, file_of(ino), NULL, fi);
+        control_open(req, ino, file_of(ino), NULL);
 }
 
 static void
 on_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file_info *fi)
 {
     struct control_handle *h;
-    if (!is_ours(ino))
+    if (!is_ours(ino)) {
         fs_ops.read(req, ino, size, off, fi);
-    else if ((h = handle_from(req, fi)) != NULL)
+        return;
+    }
+    if ((h = handle_from(req, fi)) == NULL)
+        return;
+    if (h->snapshot != NULL && snapshot_serves(fi))
+        control_reply_text(req, &h->snapshot->text, size, off);
+    else
         control_read(req, h, size, off);
 }
 

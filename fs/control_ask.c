@@ -25,6 +25,7 @@ struct asking {
     struct control_handle *handle; /* With a reference. */
     size_t size;
     off_t off;
+    bool is_open; /* The request is OPEN, not READ. */
     struct buf text;
 };
 
@@ -33,7 +34,9 @@ static void asking_done(struct asking *a, int error)
 {
     struct control_handle *h = a->handle;
     fuse_req_t request = fuse_request_take(&a->request);
-    if (request != NULL && error != 0) {
+    if (a->is_open) {
+        control_open_done(request, h, &a->text, error);
+    } else if (request != NULL && error != 0) {
         (void)fuse_reply_err(request, error);
     } else if (request != NULL) {
         struct buf old = h->text;
@@ -277,13 +280,14 @@ static void ask_lock(struct asking *a)
         asking_done(a, error);
 }
 
-void control_ask(fuse_req_t req, struct control_handle *h, size_t size, off_t off)
+static void start(fuse_req_t req, struct control_handle *h, size_t size, off_t off, bool is_open)
 {
     struct asking *a = xcalloc(1, sizeof *a);
     a->handle = h;
     h->n_refs++;
     a->size = size;
     a->off = off;
+    a->is_open = is_open;
     fuse_request_init(&a->request, req, NULL);
     if (h->file == CONTROL_STATUS)
         ask_status(a);
@@ -293,4 +297,14 @@ void control_ask(fuse_req_t req, struct control_handle *h, size_t size, off_t of
         ask_lock(a);
     else
         ask_sessions(a, 0);
+}
+
+void control_ask(fuse_req_t req, struct control_handle *h, size_t size, off_t off)
+{
+    start(req, h, size, off, false);
+}
+
+void control_ask_for_open(fuse_req_t req, struct control_handle *h)
+{
+    start(req, h, 0, 0, true);
 }

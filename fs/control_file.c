@@ -21,15 +21,67 @@ control_handle_new(struct control *c, uint64_t number, enum control_file file, c
     return h;
 }
 
-void control_open(fuse_req_t req, enum control_file file, char *path, struct fuse_file_info *fi)
+static void add_metrics(struct control *c, struct buf *out)
+{
+    process_stats_read(&c->process, NULL);
+    build_info_write("mount", out);
+    control_metrics(c->fs, out);
+    process_stats_write(&c->process, out);
+}
+
+static void reply_open(fuse_req_t req, struct control_handle *h)
+{
+    const struct fuse_file_info fi = {.fh = h->number, .direct_io = 1};
+    if (fuse_reply_open(req, &fi) < 0)
+        control_handle_unref(h);
+}
+
+static void on_published(void *arg)
+{
+    struct control_handle *h = arg;
+    reply_open(h->open_request, h);
+}
+
+void control_open_done(fuse_req_t req, struct control_handle *h, const struct buf *text, int error)
+{
+    if (req == NULL || error != 0) {
+        if (req != NULL)
+            (void)fuse_reply_err(req, error);
+        control_handle_unref(h); /* No RELEASE follows a failed OPEN. */
+        return;
+    }
+    struct snapshot *snapshot = control_snapshot(h->control, h->node);
+    if (snapshot == NULL) {
+        reply_open(req, h);
+        return;
+    }
+    snapshot_attach(snapshot, &h->snapshot, bytes_of(text->data, text->size));
+    control_handle_changed(h);
+    h->open_request = req;
+    snapshot_publish(snapshot, h->control->fs, h->node, on_published, h);
+}
+
+void control_open(fuse_req_t req, fuse_ino_t node, enum control_file file, char *path)
 {
     struct control *c = fuse_request_fs(req)->control;
-    struct control_handle *h = control_handle_new(c, c->fs->unique, file, path);
-    fi->fh = h->number;
-    fi->direct_io = 1;
-    fi->keep_cache = 0;
-    if (fuse_reply_open(req, fi) < 0)
-        control_handle_unref(h);
+    struct control_handle *h;
+    /* A restarted daemon can receive an OPEN whose handle it has restored already. */
+    HASH_FIND(hh, c->handles, &c->fs->unique, sizeof c->fs->unique, h);
+    if (h == NULL)
+        h = control_handle_new(c, c->fs->unique, file, path);
+    else
+        free(path);
+    h->node = node;
+    if (control_snapshot(c, node) == NULL) {
+        reply_open(req, h);
+    } else if (file == CONTROL_METRICS) {
+        struct buf text = BUF_INIT;
+        add_metrics(c, &text);
+        control_open_done(req, h, &text, 0);
+        buf_deinit(&text);
+    } else {
+        control_ask_for_open(req, h);
+    }
 }
 
 void control_handle_unref(struct control_handle *h)
@@ -40,6 +92,7 @@ void control_handle_unref(struct control_handle *h)
     saved_end(&h->control->fs->saved, &h->saved);
     if (h->file == CONTROL_EVENTS)
         control_events_closed(h->control, h);
+    snapshot_detach(&h->snapshot);
     buf_deinit(&h->text);
     control_locks_page_free(h->page);
     free(h->path);
@@ -76,10 +129,7 @@ void control_read(fuse_req_t req, struct control_handle *h, size_t size, off_t o
     } else if (h->file == CONTROL_METRICS) {
         h->text.size = 0;
         h->has_text = true;
-        process_stats_read(&h->control->process, NULL);
-        build_info_write("mount", &h->text);
-        control_metrics(h->control->fs, &h->text);
-        process_stats_write(&h->control->process, &h->text);
+        add_metrics(h->control, &h->text);
         control_handle_changed(h);
         control_reply_text(req, &h->text, size, off);
     } else {

@@ -59,6 +59,9 @@ struct control_handle {
     struct control_page *page;    /* LOCKS: of a directory, once it was read; owned. */
     struct buf text;              /* What reads at offsets behind 0 see: taken by the read at 0. */
     bool has_text;                /* It was taken. */
+    uint64_t node;                /* FUSE node ID; 0 if the handle was opened by version 0.2.0. */
+    struct snapshot *snapshot;    /* NULL unless the handle is one of its readers. */
+    fuse_req_t open_request;      /* Valid only while OPEN waits for snapshot_publish(). */
     struct event_reader reader;   /* EVENTS. */
     struct fuse_pollhandle *poll; /* EVENTS: wants to be woken; NULL: nobody does. Owned. */
     uint64_t poll_number;         /* The kernel's, of the last that did. */
@@ -82,6 +85,7 @@ struct control_view {
     uint64_t number;    /* Key. */
     char *key;        /* Owned: its path, with a slash behind that of a directory; the other key. */
     struct stat attr; /* As last told. */
+    struct snapshot snapshot;
     uint64_t n_lookups; /* What the kernel will forget in the end. */
     UT_hash_handle hh;
     UT_hash_handle hh_key;
@@ -95,6 +99,7 @@ struct control {
     struct control_view *views;        /* What the kernel knows below `locks`: uthash, by number, */
     struct control_view *views_by_key; /* and by path. */
     uint64_t n_views_made;
+    struct snapshot snapshots[CONTROL_FILES];
     struct control_events events;
     uint64_t session_id; /* Our last one; 0 = there was none. */
     uint64_t term;       /* Of the node that we asked last; 0 = none has answered. */
@@ -123,7 +128,10 @@ uint64_t control_left_ns(uint64_t deadline_boot_ns);
 uint64_t control_wall_ms(void);
 
 /* control_file.c.  @path: of a lock or a directory below `locks`, taken over; else NULL. */
-void control_open(fuse_req_t req, enum control_file file, char *path, struct fuse_file_info *fi);
+void control_open(fuse_req_t req, fuse_ino_t node, enum control_file file, char *path);
+/* Complete an OPEN that waits for the file's text.  @req is NULL if the request was interrupted.
+ * @error: 0, or a positive errno. */
+void control_open_done(fuse_req_t req, struct control_handle *h, const struct buf *text, int error);
 void control_read(fuse_req_t req, struct control_handle *h, size_t size, off_t off);
 void control_release(fuse_req_t req, struct control_handle *h);
 void control_handle_unref(struct control_handle *h);
@@ -137,7 +145,12 @@ void control_reply_text(fuse_req_t req, const struct buf *text, size_t size, off
 /* control_ask.c: make the text of a file, answer the read from it. */
 void control_ask(fuse_req_t req, struct control_handle *h, size_t size, off_t off);
 
+/* Generate the text of a file and pass it to control_open_done(). */
+void control_ask_for_open(fuse_req_t req, struct control_handle *h);
+
 /* control_locks.c */
+/* Return the snapshot of FUSE node @node, or NULL if it is a directory, `events` or unknown. */
+struct snapshot *control_snapshot(struct control *c, fuse_ino_t node);
 void control_locks_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 void control_locks_forget(struct control *c, fuse_ino_t number, uint64_t n_lookups);
 void control_locks_free(struct control *c);

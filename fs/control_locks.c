@@ -65,6 +65,12 @@ static void view_free(struct control *c, struct control_view *v)
     HASH_DELETE(hh, c->views, v);
     HASH_DELETE(hh_key, c->views_by_key, v);
     saved_end(&c->fs->saved, &v->saved);
+    /* A handle outlives its view while an interrupted request is in flight. */
+    for (struct control_handle *h = c->handles; h != NULL && v->snapshot.n_readers > 0;
+         h = h->hh.next) {
+        if (h->snapshot == &v->snapshot)
+            snapshot_detach(&h->snapshot);
+    }
     free(v->key);
     free(v);
 }
@@ -107,6 +113,16 @@ bool control_locks_stat(const struct control *c, fuse_ino_t number, struct stat 
     if (v != NULL)
         *ret_stat = v->attr;
     return v != NULL;
+}
+
+struct snapshot *control_snapshot(struct control *c, fuse_ino_t node)
+{
+    struct control_view *v = view_find(c, node);
+    uint64_t file = node - CONTROL_NUMBER(0);
+    if (v != NULL)
+        return S_ISREG(v->attr.st_mode) ? &v->snapshot : NULL;
+    bool is_text = file > CONTROL_DIRECTORY && file < CONTROL_LOCKS && file != CONTROL_EVENTS;
+    return is_text ? &c->snapshots[file] : NULL;
 }
 
 /* What stands there, as it is shown here.  Return: false: nothing does. */
@@ -161,6 +177,7 @@ static void reply_entry(struct looking_up *l, const struct stat *attr)
     struct fuse_entry_param e = {.ino = v->number, .attr = *attr};
     v->attr = *attr;
     v->n_lookups++;
+    snapshot_on_lookup(&v->snapshot, &e);
     saved_changed(&c->fs->saved, &v->saved);
     if (fuse_reply_entry(request, &e) < 0)
         control_locks_forget(c, v->number, 1);

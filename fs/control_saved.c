@@ -43,6 +43,8 @@ static void pack_handle(const struct saved *s, struct buf *out)
     m.gap = pack_binary(bytes_of(h->reader.gap.data, h->reader.gap.size));
     m.gap_at = h->reader.gap_at;
     m.poll = h->poll_number;
+    m.node = h->node;
+    m.snapshot = pack_binary(snapshot_text(h->snapshot));
     pack_add(out, &m.base);
 }
 
@@ -113,6 +115,10 @@ static bool take_handle(void *arg, const ProtobufCMessage *message, uint64_t pla
     buf_add(&h->reader.gap, m->gap.data, m->gap.len);
     h->reader.gap_at = m->gap_at;
     h->poll_number = m->poll;
+    h->node = m->node;
+    struct snapshot *snapshot = control_snapshot(c, h->node);
+    if (snapshot != NULL && m->snapshot.len > 0)
+        snapshot_attach(snapshot, &h->snapshot, pack_bytes(m->snapshot));
     return true;
 }
 

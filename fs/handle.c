@@ -71,6 +71,7 @@ void handle_unref(struct fs *fs, struct handle *h)
 void handle_closed(struct handle *h)
 {
     h->closed = true;
+    snapshot_detach(&h->snapshot);
     h->inode->n_open--;
     saved_end(&h->fs->saved, &h->saved);
 }

@@ -36,6 +36,8 @@ struct handle {
     uint64_t news_index; /*   the last time at this log index. */
     bool wanted;         /* Likewise: somebody waits for what it holds. */
     enum poll_reading reading;
+    /* The inode's snapshot, if this handle is one of its readers; otherwise NULL. */
+    struct snapshot *snapshot;
     struct poller *poller;      /* Once it was polled; NULL before.  Not saved, but for: */
     uint64_t poll_number;       /* The kernel's, of who waits for it in poll(2); 0: nobody did. */
     struct locker_list lockers; /* flock and fcntl locks that were taken through it first. */

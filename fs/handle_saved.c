@@ -23,6 +23,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.news_index = h->news_index;
     m.wanted = h->wanted;
     m.reading = h->reading;
+    m.snapshot = pack_binary(snapshot_text(h->snapshot));
     pack_add(out, &m.base);
 }
 
@@ -52,6 +53,8 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     h->news_index = m->news_index;
     h->wanted = m->wanted;
     h->reading = (enum poll_reading)m->reading;
+    if (m->snapshot.len > 0)
+        snapshot_attach(&inode->snapshot, &h->snapshot, pack_bytes(m->snapshot));
     return true;
 }
 

@@ -12,6 +12,7 @@
 #define HOLDFAST_FS_INODE_H
 
 #include "fs/saved.h"
+#include "fs/snapshot.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -56,6 +57,8 @@ struct inode {
     UT_hash_handle hh;      /* By number. */
     bool by_path;           /* It is in the table by path. */
     UT_hash_handle hh_path; /* FREE, DIRECTORY, drafts: by path. */
+
+    struct snapshot snapshot; /* Saved with the handles that read it. */
 };
 
 /* A directory stays in the table as long as what was found in it, so that the way to it can be

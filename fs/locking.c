@@ -91,6 +91,7 @@ void locking_start(fuse_req_t req, struct handle *h, uint64_t owner, const struc
     handle_ref(h);
     if (!h->was_locked) {
         h->was_locked = true;
+        snapshot_detach(&h->snapshot); /* It shows the previous holder. */
         handle_changed(h);
     }
     r->want = *want;

@@ -81,6 +81,10 @@ void ops_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fus
         (void)fuse_reply_err(req, ESTALE);
         return;
     }
+    if (handle->snapshot != NULL && snapshot_serves(fi)) {
+        reply_slice(req, &handle->snapshot->text, size, off);
+        return;
+    }
     if (off != 0 && handle->has_report && !is_plain(handle)) {
         poll_on_slice(handle, size, off);
         reply_slice(req, &handle->report, size, off);

@@ -70,6 +70,7 @@ static void on_lookup(void *arg, const struct client_reply *reply)
     request = fuse_request_take(&l->request);
     if (request != NULL) {
         inode_looked_up(inode);
+        snapshot_on_lookup(&inode->snapshot, &entry);
         if (fuse_reply_entry(request, &entry) < 0)
             inode_forget(&fs->inodes, inode->number, 1);
         else
@@ -142,7 +143,8 @@ struct getattr {
     struct fuse_request request;
     struct inode *inode; /* With a reference. */
     uint64_t asked_mono_ns;
-    bool by_id; /* Where else the file stands was asked. */
+    bool by_id;   /* Where else the file stands was asked. */
+    bool is_seek; /* The request has a file handle: it comes from lseek(SEEK_END). */
 };
 
 static void ask_by_id(struct getattr *g);
@@ -158,8 +160,11 @@ static void getattr_done(struct getattr *g, int error, nlink_t n_links)
     } else if (request != NULL) {
         attr_inode(g->inode, &st);
         st.st_nlink = n_links;
-        (void)fuse_reply_attr(request, &st,
-                              n_links > 0 ? attr_timeout_s(g->request.fs, g->inode) : 0);
+        double timeout_s = n_links > 0 ? attr_timeout_s(g->request.fs, g->inode) : 0;
+        if (!g->is_seek &&
+            snapshot_on_getattr(&g->inode->snapshot, g->request.fs, g->inode->number, &st))
+            timeout_s = 0;
+        (void)fuse_reply_attr(request, &st, timeout_s);
     }
     inode_unref(&g->request.fs->inodes, g->inode);
     free(g);
@@ -235,7 +240,6 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     struct fs *fs = fuse_request_fs(req);
     struct inode *inode = inode_get(&fs->inodes, ino);
-    (void)fi; /* The inode knows. */
     if (notifier_asks(req)) {
         notifier_answer_getattr(req, ino);
         return;
@@ -254,6 +258,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     }
     struct getattr *g = xcalloc(1, sizeof *g);
     g->inode = inode;
+    g->is_seek = fi != NULL;
     inode_ref(inode);
     fuse_request_init(&g->request, req, NULL);
     if (inode->kind == INODE_FREE && inode->file_id == 0 &&

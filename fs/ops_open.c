@@ -8,6 +8,7 @@
 #include "fs/lease_acquire.h"
 #include "fs/locking.h"
 #include "fs/poller.h"
+#include "fs/snapshot_open.h"
 #include "fs/watchers.h"
 #include "raftstore/wire/codes.h"
 
@@ -16,7 +17,7 @@
 
 static void set_flags(struct fuse_file_info *fi)
 {
-    fi->direct_io = 1; /* Nothing is cached, sizes mean nothing. */
+    fi->direct_io = 1; /* Only sendfile and splice use the page cache: see fs/snapshot.h. */
     fi->keep_cache = 0;
 }
 
@@ -95,7 +96,8 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     handle_changed(handle);
     fi->fh = handle->number;
     set_flags(fi);
-    if (!file_ops_empty(req, handle, fi) && fuse_reply_open(req, fi) < 0)
+    if (!file_ops_empty(req, handle, fi) && !snapshot_open(req, handle, fi) &&
+        fuse_reply_open(req, fi) < 0)
         handle_unref(fs, handle);
 }
 

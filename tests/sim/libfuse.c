@@ -1,4 +1,5 @@
 /* The daemon's side of /dev/fuse: what libfuse does for a mount. */
+#include "fs/cached_size.h"
 #include "tests/sim/kernel.h"
 
 #include "fs/inflight.h"
@@ -204,6 +205,16 @@ int fuse_lowlevel_notify_poll(struct fuse_pollhandle *h)
 void fuse_pollhandle_destroy(struct fuse_pollhandle *h)
 {
     (void)h;
+}
+
+/* The simulated kernel has no page cache. */
+void cached_size_raise(
+    const struct fs *fs, uint64_t node, struct bytes text, void (*done)(void *arg), void *arg)
+{
+    (void)fs;
+    (void)node;
+    (void)text;
+    done(arg);
 }
 
 int fuse_lowlevel_notify_inval_inode(struct fuse_session *s, fuse_ino_t ino, off_t off, off_t len)

@@ -182,6 +182,8 @@ test(
       '../../fs/handle_saved.c',
       '../../fs/inode.c',
       '../../fs/inode_saved.c',
+      '../../fs/cached_size.c',
+      '../../fs/snapshot.c',
       'test_fs_handle.c',
     ),
     dependencies: [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep, cmocka_dep],

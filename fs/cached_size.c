@@ -1,0 +1,54 @@
+#include "fs/cached_size.h"
+
+#include "fs/fs.h"
+
+#include <linux/fuse.h>
+#include <stdlib.h>
+#include <sys/uio.h>
+
+struct size_notification {
+    uv_work_t work;
+    int fd;
+    struct fuse_notify_store_out store;
+    uint8_t last_byte;
+    void (*done)(void *arg);
+    void *arg;
+};
+
+/* Runs in the thread pool, and therefore bypasses libfuse's session. */
+static void send_notification(uv_work_t *work)
+{
+    struct size_notification *n = work->data;
+    struct fuse_out_header head = {.len = sizeof head + sizeof n->store + 1,
+                                   .error = FUSE_NOTIFY_STORE};
+    struct iovec parts[] = {{&head, sizeof head}, {&n->store, sizeof n->store}, {&n->last_byte, 1}};
+    ssize_t written = writev(n->fd, parts, 3);
+    (void)written; /* If the inode or the mount is gone, there is no size to raise. */
+}
+
+static void on_sent(uv_work_t *work, int status)
+{
+    struct size_notification *n = work->data;
+    (void)status; /* The work is never canceled. */
+    n->done(n->arg);
+    free(n);
+}
+
+void cached_size_raise(
+    const struct fs *fs, uint64_t node, struct bytes text, void (*done)(void *arg), void *arg)
+{
+    if (text.size == 0 || fs->closed) {
+        done(arg);
+        return;
+    }
+    struct size_notification *n = xmalloc(sizeof *n);
+    *n = (struct size_notification){
+        .work.data = n,
+        .fd = fuse_session_fd(fs->session),
+        .store = {.nodeid = node, .offset = text.size - 1, .size = 1},
+        .last_byte = ((const uint8_t *)text.data)[text.size - 1],
+        .done = done,
+        .arg = arg,
+    };
+    (void)uv_queue_work(fs->loop, &n->work, send_notification, on_sent); /* Cannot fail. */
+}
