@@ -238,7 +238,9 @@ on_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file
     }
     if ((h = handle_from(req, fi)) == NULL)
         return;
-    if (h->snapshot != NULL && snapshot_serves(fi))
+    if (h->open_error != 0 && snapshot_serves(fi))
+        (void)fuse_reply_err(req, h->open_error);
+    else if (h->snapshot != NULL && snapshot_serves(fi))
         control_reply_text(req, &h->snapshot->text, size, off);
     else
         control_read(req, h, size, off);

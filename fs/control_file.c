@@ -44,10 +44,8 @@ static void on_published(void *arg)
 
 void control_open_done(fuse_req_t req, struct control_handle *h, const struct buf *text, int error)
 {
-    if (req == NULL || error != 0) {
-        if (req != NULL)
-            (void)fuse_reply_err(req, error);
-        control_handle_unref(h); /* No RELEASE follows a failed OPEN. */
+    if (req == NULL) {
+        control_handle_unref(h); /* No RELEASE follows an interrupted OPEN. */
         return;
     }
     struct snapshot *snapshot = control_snapshot(h->control, h->node);
@@ -55,9 +53,15 @@ void control_open_done(fuse_req_t req, struct control_handle *h, const struct bu
         reply_open(req, h);
         return;
     }
-    snapshot_attach(snapshot, &h->snapshot, bytes_of(text->data, text->size));
-    control_handle_changed(h);
     h->open_request = req;
+    h->open_error = error; /* Callers expect it from read. */
+    if (error == 0) {
+        snapshot_attach(snapshot, &h->snapshot, bytes_of(text->data, text->size));
+    } else if (snapshot->n_readers == 0) {
+        /* With a cached size of 0, sendfile would send no READ and report an empty file. */
+        snapshot_attach(snapshot, &h->snapshot, bytes_str("\n"));
+    }
+    control_handle_changed(h);
     snapshot_publish(snapshot, h->control->fs, h->node, on_published, h);
 }
 
@@ -122,7 +126,11 @@ void control_reply_text(fuse_req_t req, const struct buf *text, size_t size, off
  * one moment. */
 void control_read(fuse_req_t req, struct control_handle *h, size_t size, off_t off)
 {
-    if (h->file == CONTROL_EVENTS) {
+    if (h->open_error != 0) {
+        (void)fuse_reply_err(req, h->open_error);
+        h->open_error = 0;
+        snapshot_detach(&h->snapshot);
+    } else if (h->file == CONTROL_EVENTS) {
         control_events_read(req, h, size, off);
     } else if (off != 0 && h->has_text) {
         control_reply_text(req, &h->text, size, off);

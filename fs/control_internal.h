@@ -55,13 +55,14 @@ struct control_handle {
     unsigned n_refs;    /* The kernel's, and one of each request under way. */
     struct control *control;
     enum control_file file;
-    char *path;                   /* LOCKS: of the lock or the directory; owned.  Else NULL. */
-    struct control_page *page;    /* LOCKS: of a directory, once it was read; owned. */
-    struct buf text;              /* What reads at offsets behind 0 see: taken by the read at 0. */
-    bool has_text;                /* It was taken. */
-    uint64_t node;                /* FUSE node ID; 0 if the handle was opened by version 0.2.0. */
-    struct snapshot *snapshot;    /* NULL unless the handle is one of its readers. */
-    fuse_req_t open_request;      /* Valid only while OPEN waits for snapshot_publish(). */
+    char *path;                /* LOCKS: of the lock or the directory; owned.  Else NULL. */
+    struct control_page *page; /* LOCKS: of a directory, once it was read; owned. */
+    struct buf text;           /* What reads at offsets behind 0 see: taken by the read at 0. */
+    bool has_text;             /* It was taken. */
+    uint64_t node;             /* FUSE node ID; 0 if the handle was opened by version 0.2.0. */
+    struct snapshot *snapshot; /* NULL unless the handle is one of its readers. */
+    fuse_req_t open_request;   /* Valid only while OPEN waits for snapshot_publish(). */
+    int open_error; /* errno of the query in OPEN, until read(2) has returned it.  Not saved. */
     struct event_reader reader;   /* EVENTS. */
     struct fuse_pollhandle *poll; /* EVENTS: wants to be woken; NULL: nobody does. Owned. */
     uint64_t poll_number;         /* The kernel's, of the last that did. */

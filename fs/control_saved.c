@@ -44,7 +44,7 @@ static void pack_handle(const struct saved *s, struct buf *out)
     m.gap_at = h->reader.gap_at;
     m.poll = h->poll_number;
     m.node = h->node;
-    m.snapshot = pack_binary(snapshot_text(h->snapshot));
+    m.snapshot = pack_binary(snapshot_text(h->open_error == 0 ? h->snapshot : NULL));
     pack_add(out, &m.base);
 }
 

@@ -294,6 +294,8 @@ def no_majority(c):
           "no time-out in the metrics")
     check(metric(hasty, "holdfast_mount_operations_total", operation="read", result="ETIMEDOUT") == 1,
           "the read's ETIMEDOUT was not counted")
+    with open(hasty.path(".holdfast/sessions"), "rb") as sessions, open(os.devnull, "wb") as sink:
+        expect_errno(errno.ETIMEDOUT, lambda: os.sendfile(sink.fileno(), sessions.fileno(), 0, 4096), "sendfile")
     for node in stopped:
         node.process.cont()
     for mount in (m, hasty):

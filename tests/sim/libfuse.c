@@ -1,7 +1,7 @@
 /* The daemon's side of /dev/fuse: what libfuse does for a mount. */
-#include "fs/cached_size.h"
 #include "tests/sim/kernel.h"
 
+#include "fs/cached_size.h"
 #include "fs/inflight.h"
 #include "raftstore/base/buf.h"
 
