@@ -28,7 +28,8 @@ def wait_poll(fd, wanted, seconds=60, mask=select.POLLIN | select.POLLPRI):
 
 
 def settle(fd):
-    """A first poll: from now on the mount watches."""
+    """Read the file, so that POLLIN reports only changes, and poll once, so that the mount watches it."""
+    os.pread(fd, 4096, 0)
     wait_poll(fd, 0, 0.3)
 
 

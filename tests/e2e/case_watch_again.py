@@ -37,6 +37,7 @@ def look_repeated(c, a, b):
     subscribed to has no majority to read by."""
     holder = a.acquire("p")
     fd = os.open(b.path("p"), os.O_RDONLY)
+    os.pread(fd, 4096, 0)
     os.unlink(a.path("p"))
     os.close(holder)
     others = c.followers()

@@ -40,6 +40,13 @@ def soon(fd, wanted, mask=ALL, seconds=60):
         time.sleep(0.005)
 
 
+def open_and_read(path):
+    """Return a descriptor that has read the file, so that POLLIN reports only changes."""
+    fd = os.open(path, os.O_RDONLY)
+    os.pread(fd, 4096, 0)
+    return fd
+
+
 def settle(fd):
     """Begin to watch, and let the mount have its first look."""
     assert events(fd) == 0
@@ -75,7 +82,7 @@ def flock_in_child(path, mode=fcntl.LOCK_EX):
 def test_a_release_is_news_until_it_is_read(m):
     path = m.path("p1")
     holder = acquire(path)
-    fd = os.open(path, os.O_RDONLY)
+    fd = open_and_read(path)
     settle(fd)
     os.unlink(path)
     soon(fd, select.POLLIN)
@@ -96,7 +103,7 @@ def test_a_release_is_news_until_it_is_read(m):
 def test_what_happened_before_the_first_poll_counts(m):
     path = m.path("p2")
     holder = acquire(path)
-    fd = os.open(path, os.O_RDONLY)
+    fd = open_and_read(path)
     os.unlink(path)
     soon(fd, select.POLLIN)
     os.close(fd)
@@ -117,7 +124,7 @@ def test_own_actions_and_renewals_are_no_news(m):
     os.write(fd, b"a note\n")
     time.sleep(0.1)
     assert events(fd) == 0
-    reader = os.open(path, os.O_RDONLY)
+    reader = open_and_read(path)
     settle(reader)
     os.write(fd, b"renew 31m\n")
     time.sleep(0.1)
@@ -188,7 +195,7 @@ def test_epoll_level_and_edge(m):
     path = m.path("p6")
     for edge in (False, True):
         holder = acquire(path)
-        fd = os.open(path, os.O_RDONLY)
+        fd = open_and_read(path)
         ep = select.epoll()
         ep.register(fd, select.EPOLLIN | (select.EPOLLET if edge else 0))
         assert ep.poll(0.2) == []
@@ -261,7 +268,7 @@ def test_many_descriptors_of_many_locks(m):
     holders = [acquire(m.path("many", str(i))) for i in range(n)]
     ep = select.epoll()
     for i in range(n):
-        fds.append(os.open(m.path("many", str(i)), os.O_RDONLY))
+        fds.append(open_and_read(m.path("many", str(i))))
         ep.register(fds[-1], select.EPOLLIN | select.EPOLLET)
     assert ep.poll(0.3) == []
     for i in range(n):

@@ -1,0 +1,187 @@
+"""sendfile and splice on lock files, small files and the files in .holdfast."""
+
+import contextlib
+import fcntl
+import os
+import re
+import subprocess
+import tempfile
+
+from fs_control import control
+from fs_survives import kill, mounted
+from mountlib import NOBODY, Mount, acquire, at_once, fails, in_child, need, say, take
+
+# seconds: 5
+OPTIONS = ""
+CHUNK = 16384  # Fits into an empty pipe.
+
+
+@contextlib.contextmanager
+def opened(path, flags=os.O_RDONLY):
+    fd = os.open(path, flags)
+    try:
+        yield fd
+    finally:
+        os.close(fd)
+
+
+def by_sendfile(fd):
+    with tempfile.TemporaryFile() as copy:
+        while os.sendfile(copy.fileno(), fd, None, 1 << 24):
+            pass
+        copy.seek(0)
+        return copy.read()
+
+
+def by_splice(fd):
+    source, sink = os.pipe()
+    text = b""
+    while size := os.splice(fd, sink, CHUNK):
+        text += os.read(source, size)
+    os.close(source)
+    os.close(sink)
+    return text
+
+
+def by_read(fd):
+    return b"".join(iter(lambda: os.read(fd, CHUNK), b""))
+
+
+def fetch(path, method):
+    with opened(path) as fd:
+        if method is by_splice:
+            os.fstat(fd)  # Rust's cat does so, and the response must not reset the cached size.
+        return method(fd)
+
+
+def without_times(report):
+    return re.sub(rb"(?m)^(remaining_ms|since|expires)=[-0-9:.TZ]+$", rb"\1=", report)
+
+
+def check_report(path):
+    """Check that all three methods return the same report, and return it."""
+    spliced = [without_times(fetch(path, method)) for method in (by_sendfile, by_splice)]
+    expected = without_times(fetch(path, by_read))
+    assert b"token=" in expected and spliced == [expected] * 2, (spliced, expected)
+    return expected
+
+
+def test_held_lock(m):
+    take(m.path("job"))
+    say(m.path("job"), "a note")
+    for path in (m.path("job"), control(m, "locks/job")):
+        assert check_report(path).endswith(b"note=a note\n")
+
+
+def test_busybox_cat(m):
+    need("busybox", "busybox")
+    take(m.path("busybox"))
+    output = subprocess.check_output(["busybox", "cat", m.path("busybox")], timeout=60)
+    assert without_times(output) == check_report(m.path("busybox"))
+
+
+def test_report_of_many_holders(m):
+    with contextlib.ExitStack() as stack:
+        for _ in range(100):
+            fcntl.flock(stack.enter_context(opened(m.path("shared"), os.O_RDWR | os.O_CREAT)), fcntl.LOCK_SH)
+        for path in (m.path("shared"), control(m, "locks/shared")):
+            report = check_report(path)
+            assert report.count(b"token=") == 100 and len(report) > 3 * 4096
+
+
+def test_each_open_sees_the_current_report(m):
+    """An earlier reader keeps the inode and its page cache alive while the report grows and shrinks."""
+    path = m.path("changing")
+    take(path)
+    for name in (path, control(m, "locks/changing")):
+        with opened(name) as earlier:
+            assert by_sendfile(earlier)
+            for note in ("first", "other", "a much longer note", "x"):
+                say(path, note)
+                assert check_report(name).endswith(b"note=%s\n" % note.encode())
+
+
+def test_change_of_holder(m):
+    path = m.path("handed")
+    with opened(path, os.O_RDWR | os.O_CREAT) as holder:
+        os.write(holder, b"text\n")
+        fcntl.flock(holder, fcntl.LOCK_EX)
+        with opened(path) as earlier:
+            first = without_times(by_sendfile(earlier))
+            fcntl.flock(holder, fcntl.LOCK_UN)
+            assert fetch(path, by_sendfile) == b"text\n" and os.stat(path).st_size == 5
+            fcntl.flock(holder, fcntl.LOCK_EX)
+            assert check_report(path) != first
+
+
+def test_size_of_a_held_lock_stays_zero(m):
+    holder = acquire(m.path("sized"))
+    for path in (m.path("sized"), control(m, "locks/sized"), control(m, "status")):
+        with opened(path) as fd:
+            assert os.fstat(fd).st_size == 0 and os.stat(path).st_size == 0
+            assert by_sendfile(fd).endswith(b"\n")
+            assert os.lseek(holder, 0, os.SEEK_END) == 0 and os.lseek(fd, 0, os.SEEK_END) == 0
+    os.close(holder)
+
+
+def test_mode_changes_apply_while_a_reader_is_open(m):
+    path = m.path("private")
+    take(path)
+    view = control(m, "locks/private")
+
+    def check_refused():
+        with fails("EACCES"):
+            os.open(view, os.O_RDONLY)
+
+    with opened(view):
+        in_child(lambda: fetch(view, by_sendfile), NOBODY)
+        subprocess.run(["chmod", "600", path], check=True)
+        in_child(check_refused, NOBODY)
+
+
+def test_concurrent_readers(m):
+    path = m.path("popular")
+    take(path)
+    expected = check_report(path)
+
+    def check(_):
+        report = without_times(fetch(path, by_sendfile))
+        assert report == expected, report
+
+    at_once(check, range(1000))
+
+
+def test_control_files(m):
+    def keys(text):
+        assert text.endswith(b"\n") and b"\0" not in text, text
+        return {re.match(rb"[a-z_#]*", line)[0] for line in text.splitlines()}
+
+    with opened(m.path("session"), os.O_RDWR | os.O_CREAT) as fd:
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        for name in ("status", "metrics", "members", "sessions"):
+            expected = keys(fetch(control(m, name), by_read))
+            for method in (by_sendfile, by_splice):
+                assert keys(fetch(control(m, name), method)) == expected, name
+
+
+def test_small_files(_):
+    for options in ("", "files"):
+        with Mount(options) as m:
+            for text in (b"one\n", b"two\n", b"0123456789" * 1000, b"x\n"):
+                with opened(m.path("small"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
+                    os.write(fd, text)
+                    if options:
+                        fcntl.flock(fd, fcntl.LOCK_EX)
+                    assert fetch(m.path("small"), by_sendfile) == fetch(m.path("small"), by_splice) == text
+                    assert os.stat(m.path("small")).st_size == len(text)
+
+
+def test_reader_survives_a_daemon_restart(_):
+    with mounted() as m:
+        take(m.path("job"))
+        expected = check_report(m.path("job"))
+        for path in (m.path("job"), control(m, "locks/job")):
+            with opened(path) as fd:
+                kill(m)
+                os.stat(path)
+                assert without_times(by_sendfile(fd)) == expected
