@@ -32,6 +32,7 @@ PROGRAMS = {
     "holdfast-bench": ["tools/holdfast-bench"],
     "holdfast-gateway": ["tools/gateway/holdfast-gateway"],
     "peers-load": ["tools/bench/peers_load/peers-load"],
+    "differential_worker": ["tests/differential/differential_worker"],
     "linear_worker": ["tests/linear/linear_worker"],
     "linear_network": ["tests/linear/linear_network"],
     "clockio.so": ["tests/linear/clockio.so"],

@@ -1,0 +1,51 @@
+"""The allowed differences between a mount and a local disk.  The manual must have the same list."""
+import enum
+import os
+import re
+
+MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "files.md")
+HEADING = "## Differences from a local disk"
+
+
+class Difference(enum.Enum):
+    REMOVED = ("Removed files", """
+        Through a descriptor of a file that has no name left, `write`, `ftruncate` and `fchmod` fail with ESTALE, and
+        `read` returns the last contents or fails with ESTALE.""")
+    BUSY = ("Renaming locked files", """
+        `rename` fails with EBUSY if the source is a file that is locked with `flock` or `fcntl` through another mount,
+        or a directory below which such a lock is held or awaited.""")
+    FAMILIES = ("`flock` and `fcntl`", """
+        The two kinds of locks exclude each other, and `F_GETLK` reports both. One process may hold both through one
+        descriptor if the first is exclusive and covers the whole file. The file is then locked exclusively until both
+        are released.""")
+    ORDER = ("Request order", """
+        Locks are granted in request order: a request does not overtake a waiter that it conflicts with.""")
+    PID = ("Process IDs", """
+        `F_GETLK` reports process ID 0 for a lock on another host, and never -1 for an open file description lock.""")
+    DIRECTORIES = ("Directories", """
+        A lock on a directory descriptor is not cluster-wide. The `st_nlink` and `st_size` of a directory have no
+        meaning.""")
+    LIMITS = ("Limits", """
+        A file holds at most 16 KiB: a write beyond that is short or fails with EFBIG. `RENAME_EXCHANGE` fails
+        with EINVAL.""")
+    LEASES = ("Leases, only without `persist`", """
+        A name created by `O_EXCL`, `symlink` or `mkdir` is a [lease of its creator](#programs-that-know-only-files).
+        Other processes cannot lock it (EAGAIN), nor remove, rename, link or replace it (EPERM, EEXIST or EBUSY). It
+        disappears when the creator and its heirs have exited. After its removal, the descriptor that created it fails
+        with ESTALE. A hard link to it is a second lease. It becomes an ordinary file when the creator locks it, sets
+        its mode, or renames it without `RENAME_NOREPLACE` to a name that is not another of its leases. A directory
+        also becomes ordinary when something is created in it.""")
+
+    def __init__(self, title: str, text: str) -> None:
+        self.title = title
+        self.item = " ".join(f"**{title}.** {text}".split())
+
+
+def check_manual() -> list[str]:
+    """Return a message for each list item that is only in the manual or only in the test."""
+    with open(MANUAL, encoding="utf-8") as f:
+        section = f.read().partition(f"\n{HEADING}\n")[2].partition("\n#")[0]
+    documented = [" ".join(item.split()) for item in re.findall(r"^- (.*(?:\n  .*)*)", section, re.M)]
+    tested = [difference.item for difference in Difference]
+    return [*(f"only in docs/files.md: {item}" for item in documented if item not in tested),
+            *(f"only in tests/differential/differences.py: {item}" for item in tested if item not in documented)]

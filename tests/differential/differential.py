@@ -1,0 +1,103 @@
+"""Compare two mounts with a local directory on random sequences of file operations.  As root:
+
+    tests/differential/run BUILDDIR [OPTION...]
+
+Exit status: 0 only the allowed differences occurred; 1 a sequence failed; 2 invalid usage.
+"""
+import argparse
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+from cluster import Test, check, run_case  # noqa: E402
+from differences import check_manual  # noqa: E402
+from search import Search, replay  # noqa: E402
+from steps import SYNTAX, Sequence, parse  # noqa: E402
+from trial import Setup, Statistics  # noqa: E402
+from workers import Pool  # noqa: E402
+
+OPTION_SETS = ("files", "files,persist")
+PATIENT = "ttl=10m,session_ttl=10m,timeout=10m"  # No lock expires because the machine is slow.
+
+
+def sequence_file(path: str) -> Sequence:
+    try:
+        with open(path, encoding="utf-8") as f:
+            return parse(f.read())
+    except (OSError, ValueError) as e:
+        raise argparse.ArgumentTypeError(f"cannot read {path}: {e}") from None
+
+
+def parse_arguments(arguments: list[str]) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(usage="tests/differential/run BUILDDIR [OPTION...]", description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    add = parser.add_argument
+    add("-o", "--options", action="append", help="mount options; may be repeated (files, then files,persist)")
+    add("-n", "--sequences", type=int, default=1000, help="sequences for each set of options (1000)")
+    add("--first-seed", type=int, default=1, help="seed of the first sequence (1)")
+    add("--seed", type=int, help="run only this sequence, and print it")
+    add("--replay", type=sequence_file, metavar="FILE", help="run the sequence in FILE, as printed for a failure")
+    add("-k", "--keep-going", action="store_true", help="continue after a failure, and group the failures by kind")
+    add("--without", nargs="+", default=[], choices=SYNTAX, metavar="OP", help="do not generate these operations")
+    add("--timeout", type=float, default=30, metavar="SECONDS", help="limit for an asynchronous release or grant (30)")
+    add("--local", action="store_true", help="check the test itself: use a local directory instead of the mounts")
+    return parser.parse_args(arguments)
+
+
+def start_mounts(t: Test, option_sets: list[str]) -> dict[str, tuple[str, str]]:
+    """Start one node, and two mounts for each set of options.  Return a directory on each mount."""
+    t.need_root()
+    t.need_fuse()
+    cluster = t.cluster(1).start()
+    cluster.wait_files()
+    directories = {}
+    for number, options in enumerate(option_sets):
+        first, second = (cluster.mount(f"{host}{number}", options=f"{PATIENT},host={host}{number},{options}")
+                         for host in "ab")
+        directories[options] = (first.dir, second.dir)
+    return directories
+
+
+def run(setup: Setup, arguments: argparse.Namespace) -> bool:
+    """Return whether all sequences have passed."""
+    if arguments.replay:
+        mismatch = replay(setup, arguments.replay, Statistics())
+        print(mismatch or "the sequence passes")
+        return mismatch is None
+    search = Search(setup, arguments.without)
+    if arguments.seed is not None:
+        print(f"# seed {arguments.seed}, all steps\n{search.run(arguments.seed)}\n")
+    else:
+        for seed in range(arguments.first_seed, arguments.first_seed + arguments.sequences):
+            search.run(seed)
+            if search.failures and not arguments.keep_going:
+                break
+    search.print_totals()
+    return not search.failures
+
+
+def main(t: Test, defaults: tuple[str, ...] = ()) -> None:
+    arguments = parse_arguments([*defaults, *t.arguments])
+    messages = check_manual()
+    check(not messages, "\n".join(("the lists of allowed differences are not identical; update one", *messages)))
+    reference, local = (os.path.join(t.directory, name) for name in ("reference", "local"))
+    os.mkdir(reference)
+    os.mkdir(local)
+    mounts = {"local": (local, local)} if arguments.local else start_mounts(t, arguments.options or OPTION_SETS)
+    pool = Pool(t.program("differential_worker"))
+    setup = Setup(pool, (local, local), reference, False, arguments.local, arguments.timeout)
+    failed = []
+    try:
+        for options, setup.mounts in mounts.items():
+            print(f"# options: {options}", flush=True)
+            setup.leases = not arguments.local and "persist" not in options.split(",")
+            if not run(setup, arguments):
+                failed.append(options)
+    finally:
+        pool.close()
+    check(not failed, f"the mounts differ from a local directory with the options {' and '.join(failed)}")
+
+
+if __name__ == "__main__":
+    parse_arguments([word for word in sys.argv[1:2] if word.startswith("-")] + sys.argv[2:])
+    run_case(main)

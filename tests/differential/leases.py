@@ -1,0 +1,44 @@
+"""Track which names are leases on a mount without the option `persist`."""
+from call import LOCKING, Call
+from state import File, Lease, State
+
+
+def is_specified(call: Call) -> bool:
+    """Return False for a call on a lease whose result the list of differences leaves open."""
+    if call.op == "rename" and call.target and (lease := call.target.active_lease) and lease.linked:
+        return False
+    lease = call.file.lease if call.file else None
+    if lease is None:
+        return True
+    if lease.linked:  # The two leases share neither contents nor locks.
+        return not (call.modifies_contents or call.op in (*LOCKING, "getlk", "fchmod", "rename"))
+    if call.op == "fchmod":
+        return call.process is lease.creator
+    if call.op in ("rename", "link"):  # The new lease could belong to the creator or to its descendant.
+        return call.process is lease.creator or not call.process.descends_from(lease.creator)
+    return True
+
+
+def update(state: State, call: Call) -> None:
+    """Apply a call that has succeeded on both sides.  The names in `state` are those after the call."""
+    file, target = call.file, call.target
+    if call.op in ("mkdir", "symlink"):
+        call.resolve(state, 0).lease = Lease(call.process, None)
+    elif call.creates_exclusively:
+        description = call.process.descriptors[call.args[0]].description
+        description.file.lease = Lease(call.process, description)
+    elif file and (lease := file.active_lease):
+        if call.op == "link":
+            lease.linked = True
+        elif call.op == "fchmod" or (call.op in LOCKING and call.lock):
+            file.lease = None
+        elif call.op == "rename" and not call.rename_flag and file is not target:
+            if not (target and target.lease and target.lease.creator is lease.creator):
+                file.lease = None
+    for directory in state.names.values():
+        if directory.lease and directory.is_directory and state.below(directory):
+            directory.lease = None
+
+
+def created_by(state: State, process: object) -> dict[str, File]:
+    return {path: file for path, file in state.names.items() if file.lease and file.lease.creator is process}

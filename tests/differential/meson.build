@@ -1,0 +1,1 @@
+executable('differential_worker', files('worker.c'))

@@ -1,0 +1,82 @@
+"""Run many sequences, shrink the failing ones, and report the totals."""
+import time
+from collections import defaultdict
+
+from differences import Difference
+from failure import Mismatch
+from generate import Generator
+from shrink import shrink
+from steps import Sequence
+from trial import Setup, Statistics, Trial
+
+ATTEMPTS_PER_STEP = 20
+SHRINK_TIMEOUT_S = 0.2  # Keeps shrinking fast.  The result is confirmed with the full timeout.
+
+
+def replay(setup: Setup, sequence: Sequence, statistics: Statistics) -> Mismatch | None:
+    try:
+        with Trial(setup, sequence.observer, statistics) as trial:
+            for step in sequence.steps:
+                trial.run(step)
+            trial.finish()
+    except Mismatch as mismatch:
+        return mismatch
+    return None
+
+
+class Search:
+    def __init__(self, setup: Setup, excluded: list[str]) -> None:
+        self.setup = setup
+        self.excluded = excluded
+        self.statistics = Statistics()
+        self.n_sequences = 0
+        self.failures: dict[str, list[int]] = defaultdict(list)  # Seeds by kind of failure.
+        self.started = time.monotonic()
+
+    def run(self, seed: int) -> Sequence:
+        """Run the sequence of one seed.  The first failure of each kind is shrunk and printed."""
+        generator = Generator(seed, self.excluded)
+        sequence = Sequence(generator.observer)
+        self.n_sequences += 1
+        try:
+            with Trial(self.setup, sequence.observer, self.statistics) as trial:
+                for _ in range(generator.length * ATTEMPTS_PER_STEP):
+                    if step := generator.step(trial.state):
+                        sequence.steps.append(step)
+                        if not trial.run(step):
+                            sequence.steps.pop()
+                    if len(sequence.steps) == generator.length:
+                        break
+                trial.finish()
+        except Mismatch as mismatch:
+            self.failures[mismatch.kind].append(seed)
+            if len(self.failures[mismatch.kind]) == 1:
+                self.print_failure(seed, sequence, mismatch)
+        return sequence
+
+    def print_failure(self, seed: int, sequence: Sequence, mismatch: Mismatch) -> None:
+        def reproduce(candidate: Sequence) -> Mismatch | None:
+            result = replay(self.setup, candidate, Statistics())
+            return result if result and result.kind == mismatch.kind else None
+
+        timeout_s, self.setup.timeout_s = self.setup.timeout_s, min(self.setup.timeout_s, SHRINK_TIMEOUT_S)
+        shrunk = shrink(sequence, lambda candidate: reproduce(candidate) is not None)
+        self.setup.timeout_s = timeout_s
+        if confirmed := reproduce(shrunk):
+            print(f"# seed {seed}: {confirmed}\n# shrunk from {len(sequence.steps)} steps\n{shrunk}\n", flush=True)
+        else:
+            print(f"# seed {seed}: {mismatch}\n# not shrunk: the failure is intermittent\n{sequence}\n", flush=True)
+
+    def print_totals(self) -> None:
+        statistics, seconds = self.statistics, time.monotonic() - self.started
+        print(f"{self.n_sequences} sequences, {statistics.steps.total()} steps ({statistics.succeeded.total()} "
+              f"succeeded, {statistics.waits} waited) in {seconds:.1f} s, {self.n_sequences / seconds:.0f} sequences/s")
+        print("succeeded/run: " + ", ".join(f"{op} {statistics.succeeded[op]}/{count}"
+                                            for op, count in statistics.steps.most_common()))
+        print("allowed differences:")
+        for difference in Difference:
+            print(f"{statistics.differences[difference]:9}  {difference.title}")
+        if self.failures:
+            print("failures:")
+        for kind, seeds in sorted(self.failures.items(), key=lambda item: -len(item[1])):
+            print(f"{len(seeds):9}  {kind}; seeds {', '.join(map(str, seeds[:3]))}")

@@ -1,0 +1,35 @@
+"""Reduce a failing sequence to a short one that fails in the same way."""
+from collections.abc import Callable, Iterator
+
+from steps import Sequence, Step
+
+
+def simpler_steps(step: Step) -> Iterator[Step]:
+    if step.op == "open":
+        label, path, flags = step.args
+        words = flags.split("|")
+        for word in words[1:]:
+            yield step._replace(args=(label, path, "|".join(other for other in words if other != word)))
+    elif step.args[-1:] in (("wait",), ("RENAME_NOREPLACE",)):
+        yield step._replace(args=step.args[:-1])
+
+
+def candidates(steps: list[Step]) -> Iterator[list[Step]]:
+    size = len(steps) // 2
+    while size > 0:
+        for start in reversed(range(0, len(steps), size)):
+            yield steps[:start] + steps[start + size:]
+        size //= 2
+    for index, step in enumerate(steps):
+        for simpler in simpler_steps(step):
+            yield [*steps[:index], simpler, *steps[index + 1:]]
+
+
+def shrink(sequence: Sequence, still_fails: Callable[[Sequence], bool]) -> Sequence:
+    """Return a sequence from which no single step or flag can be removed."""
+    while True:
+        smaller = (Sequence(sequence.observer, steps) for steps in candidates(sequence.steps))
+        failing = next(filter(still_fails, smaller), None)
+        if failing is None:
+            return sequence
+        sequence = failing
