@@ -7,15 +7,11 @@
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
+#include <stdio.h>
 
-static bool is_releasing(const struct fs *fs, const Hf__Node *node, const Hf__Hold *hold)
+static bool is_releasing(const struct fs *fs, const Hf__Hold *hold)
 {
-    char path[WIRE_PATH_BYTES_MAX + 1];
-    if (fs->lock_files == NULL || !hold->session_bound || node->path.len >= sizeof path)
-        return false;
-    memcpy(path, node->path.data, node->path.len);
-    path[node->path.len] = '\0';
-    return lock_file_releases(fs, path, pack_bytes(hold->owner));
+    return hold->session_bound && lockers_release(fs, pack_bytes(hold->owner));
 }
 
 /* Does a lease that the cluster still shows count for nothing here?  Not while somebody waits to hear that it is
@@ -30,9 +26,7 @@ const Hf__Hold *attr_hold(const struct fs *fs, const Hf__Node *node)
     for (size_t i = 0; i < node->n_holds; i++) {
         const Hf__Hold *shown = node->holds[i];
         const struct lease *h = leases_find(&fs->leases, shown->token);
-        /* (With -o files a released lock leaves its file: nothing goes.) */
-        bool stays = fs->options->files && !lock_name_is_tree(pack_bytes(node->path));
-        if (h != NULL ? !is_gone(h) : stays || !is_releasing(fs, node, shown))
+        if (h != NULL ? !is_gone(h) : !is_releasing(fs, shown))
             return shown;
     }
     return NULL;
@@ -76,21 +70,28 @@ static bool is_held(const Hf__Node *node, uint64_t token)
     return false;
 }
 
-void attr_update_file(const struct fs *fs, struct inode *inode, const Hf__Node *node)
+void attr_bind(struct fs *fs, struct inode *inode, uint64_t file_id)
+{
+    if (inode->file_id != 0 || file_id == 0)
+        return;
+    struct target name = target_of_inode(inode);
+    inode_bind(&fs->inodes, inode, file_id);
+    lockers_bind(fs, &name, inode);
+}
+
+void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node)
 {
     const Hf__File *f = node->file;
-    inode_changed(inode);
-    if (f == NULL) {
-        if (inode->kind == INODE_FREE) {
-            inode->file_id = 0;
-            inode->file = inode->number;
-            inode->n_links = 1;
-            inode->size = 0;
-        }
+    if (f == NULL)
         return;
-    }
-    if (inode->kind == INODE_FREE || (inode->id == f->id && !is_held(node, inode->id)))
-        inode->file_id = f->id;
+    bool is_leased = inode->kind == INODE_HOLD && is_held(node, inode->id);
+    /* On a default mount a lease is a lock of the name, and what it contains ends with it. */
+    if (!is_leased || fs->options->files || f->hold_token == 0)
+        attr_bind(fs, inode, f->id);
+    inode->is_leased = is_leased;
+    inode_changed(inode);
+    if (inode->kind == INODE_FREE)
+        inode->type = f->symlink ? S_IFLNK : S_IFREG;
     inode->n_links = f->n_links;
     inode_show_file(inode, f->id);
     inode->uid = f->uid;
@@ -110,14 +111,15 @@ void attr_update_directory(struct inode *inode, const Hf__Node *node, uint64_t a
     inode->uid = node->uid;
     inode->gid = node->gid;
     inode->perm = node->perm & 07777u;
-    inode->time_ns = inode->changed_ns = node->changed_wall_ms * NS_PER_MS;
+    inode->changed_ns = node->changed_wall_ms * NS_PER_MS;
+    inode->time_ns = node->mtime_ns != 0 ? node->mtime_ns : inode->changed_ns;
     inode_changed(inode);
 }
 
 void attr_inode(const struct inode *inode, struct stat *ret_stat)
 {
     struct stat st = {0};
-    st.st_ino = inode->file;
+    st.st_ino = inode_st_ino(inode);
     st.st_mode = inode->perm | inode->type;
     st.st_nlink = inode->n_links;
     st.st_uid = inode->uid;
@@ -134,9 +136,10 @@ void attr_inode(const struct inode *inode, struct stat *ret_stat)
 
 bool attr_inode_locked(struct fs *fs, const struct inode *inode, struct stat *ret_stat)
 {
-    if (inode->kind != INODE_HOLD || !lockers_on_inode(fs, inode))
+    if (inode->kind != INODE_HOLD || inode->file_id != 0 || !lockers_on_inode(fs, inode))
         return false;
-    attr_inode(lock_file_find(fs, inode->path)->inode, ret_stat);
+    struct target name = target_of_inode(inode);
+    attr_inode(lock_file_find(fs, &name)->inode, ret_stat);
     return true;
 }
 
@@ -152,38 +155,96 @@ double attr_timeout_s(const struct fs *fs, const struct inode *inode)
     if (inode->kind == INODE_DIRECTORY)
         return attr_directory_fresh_s(fs, inode);
     if (inode->kind == INODE_FREE && inode->file_id == 0 && fs->options->files)
-        return 0; /* Who unlocks it leaves a file there, which has a number of its own. */
-    return ATTR_LOCK_TIMEOUT_S;
+        return 0; /* A file can appear at any moment. */
+    /* fstat(2) and lseek(2) must see at once what another host does to an open file. */
+    return inode->file_id != 0 && inode->n_open > 0 ? 0 : ATTR_LOCK_TIMEOUT_S;
+}
+
+struct inode *attr_file_inode(
+    struct fs *fs, struct inode *directory, const char *path, uint64_t file_id, uint64_t index)
+{
+    struct inode *inode = inode_of_file(&fs->inodes, file_id);
+    if (inode != NULL) {
+        inode_ref(inode);
+        inode_found(&fs->inodes, inode, directory, path);
+        return inode;
+    }
+    inode = inode_name(&fs->inodes, directory, path);
+    if (index < inode->granted_index) { /* The file left the name before the name was locked. */
+        inode_unref(&fs->inodes, inode);
+        inode = inode_new_free(&fs->inodes, directory, path);
+    }
+    attr_bind(fs, inode, file_id);
+    return inode;
+}
+
+/* Does the lease stand for the name, or is it only held on a file that has its own inode? */
+static bool is_shown_as_lease(struct fs *fs, const Hf__Hold *hold, const Hf__File *file)
+{
+    const struct inode *known = inode_get(&fs->inodes, inode_hold_number(hold->token));
+    uint64_t file_id = file != NULL ? file->id : 0;
+    if (hold->session_bound || (known != NULL && known->file_id != 0 && known->file_id != file_id))
+        return false;
+    return file == NULL || !fs->options->files ||
+           inode_hold_number(file_id) == attr_file_number(hold);
+}
+
+static struct inode *
+lease_inode(struct fs *fs, struct inode *directory, const char *path, const Hf__Hold *hold)
+{
+    struct inode *inode = inode_hold(&fs->inodes, hold->token, path);
+    const struct lease *own = leases_find(&fs->leases, hold->token);
+    struct process_id process;
+    if (own == NULL || strcmp(own->at->path, path) == 0) /* Else the mount has newer news. */
+        inode_found(&fs->inodes, inode, directory, path);
+    inode->is_local = own != NULL || owner_parse(&fs->namer, pack_bytes(hold->owner), &process);
+    return inode;
+}
+
+/* A reply has the current path of the name, and so of its directory. */
+static void follow_directory(struct fs *fs, struct inode *directory, char *path)
+{
+    char *slash = strrchr(path, '/');
+    if (directory == NULL || slash == NULL)
+        return;
+    *slash = '\0';
+    inode_moved(&fs->inodes, directory, path);
+    *slash = '/';
 }
 
 int attr_entry(struct fs *fs,
-               const char *path,
-               const Hf__Node *node,
+               struct inode *directory,
+               const Hf__QueryReply *reply,
                uint64_t asked_mono_ns,
                struct fuse_entry_param *ret_entry,
                struct inode **ret_inode)
 {
-    struct inode *inode;
+    const Hf__Node *node = reply->nodes[0];
     const Hf__Hold *hold = attr_hold(fs, node);
-    if (node->type == WIRE_NODE_DIRECTORY && hold == NULL) {
+    char path[WIRE_PATH_BYTES_MAX + 1];
+    struct inode *inode;
+    (void)snprintf(path, sizeof path, "%.*s", (int)node->path.len,
+                   node->path.len > 0 ? (const char *)node->path.data : "");
+    follow_directory(fs, directory, path);
+    if (hold == NULL && node->type == WIRE_NODE_DIRECTORY) {
         inode = inode_directory(&fs->inodes, node->directory_id, path);
+        inode_found(&fs->inodes, inode, directory, path);
         attr_update_directory(inode, node, asked_mono_ns);
-    } else if (hold == NULL && node->file != NULL) {
-        inode = inode_free_lock(&fs->inodes, path);
-        attr_update_file(fs, inode, node);
+    } else if (hold != NULL && is_shown_as_lease(fs, hold, node->file)) {
+        inode = lease_inode(fs, directory, path, hold);
+    } else if (node->file != NULL) {
+        inode = attr_file_inode(fs, directory, path, node->file->id, reply->index);
     } else if (hold != NULL) {
-        inode = hold->session_bound ? inode_free_lock(&fs->inodes, path)
-                                    : inode_hold(&fs->inodes, hold->token, path);
-        const struct lease *own = leases_find(&fs->leases, hold->token);
-        if (!hold->session_bound) /* What we know ourselves may be newer than this answer. */
-            inode_moved(&fs->inodes, inode, own != NULL ? own->at->path : path);
-        attr_update_hold(inode, hold);
-        attr_update_file(fs, inode, node);
-        if (hold->kind == WIRE_KIND_DIRECTORY && !hold->session_bound)
-            inode_set_draft(&fs->inodes, inode);
+        inode = inode_name(&fs->inodes, directory, path);
     } else {
         return -ENOENT;
     }
+    if (hold != NULL)
+        attr_update_hold(inode, hold);
+    attr_update_file(fs, inode, node);
+    if (hold != NULL && hold->kind == WIRE_KIND_DIRECTORY && inode->kind == INODE_HOLD)
+        inode_set_draft(&fs->inodes, inode);
+    inode->is_name_lock = node->file == NULL || (hold != NULL && !hold->follows);
     inode->state = poll_state(NULL, node);
     inode_changed(inode);
     struct fuse_entry_param e = {.ino = inode->number};

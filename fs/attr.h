@@ -17,14 +17,22 @@
  * Return: NULL: the lock is free. */
 const Hf__Hold *attr_hold(const struct fs *fs, const Hf__Node *node);
 
-/* Fill in an entry for what stands at a path, and find or make its inode.
+/* Bind an inode and its locks to a file, unless it is bound already or `file_id` is 0. */
+void attr_bind(struct fs *fs, struct inode *inode, uint64_t file_id);
+
+/* The inode of a file that had this name at log index `index`, with a reference. */
+struct inode *attr_file_inode(
+    struct fs *fs, struct inode *directory, const char *path, uint64_t file_id, uint64_t index);
+
+/* Fill in an entry from the reply to a SHOW query, and find or make its inode.
  *
+ * @directory: in which the name was looked up; NULL if the query named a directory by its id.
  * @asked_mono_ns: when the cluster was asked.
  * @ret_inode: with a reference for the caller.
  * Return: 0; -ENOENT nothing stands there. */
 int attr_entry(struct fs *fs,
-               const char *path,
-               const Hf__Node *node,
+               struct inode *directory,
+               const Hf__QueryReply *reply,
                uint64_t asked_mono_ns,
                struct fuse_entry_param *ret_entry,
                struct inode **ret_inode);
@@ -52,7 +60,7 @@ uint64_t attr_file_number(const Hf__Hold *hold);
  * @asked_mono_ns: when it was asked; an answer to an older question than the last one changes
  * nothing. */
 void attr_update_hold(struct inode *inode, const Hf__Hold *hold);
-void attr_update_file(const struct fs *fs, struct inode *inode, const Hf__Node *node);
+void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node);
 void attr_update_directory(struct inode *inode, const Hf__Node *node, uint64_t asked_mono_ns);
 
 /* For how much longer may what is known of a directory be told without asking the cluster?  In

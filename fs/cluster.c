@@ -122,7 +122,7 @@ static void on_released(void *arg, const struct client_result *r)
     free(release);
 }
 
-void cluster_release(struct fs *fs, const char *path, uint64_t token)
+static void release_hold(struct fs *fs, const char *path, uint64_t token, uint32_t flags)
 {
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData target = pack_binary(bytes_str(path));
@@ -135,7 +135,7 @@ void cluster_release(struct fs *fs, const char *path, uint64_t token)
     command.paths = &target;
     command.n_paths = 1;
     command.token = token;
-    command.flags = WIRE_F_ANYWHERE; /* It may be renamed just now. */
+    command.flags = flags | WIRE_F_ANYWHERE; /* It may be renamed just now. */
     int error = cluster_command(fs, &command, CLIENT_NO_TIMEOUT, on_released, release, NULL);
     if (error != 0) {
         LOG_WARN("release not sent", "path=%s error=%d", log_quote(bytes_str(path)), error);
@@ -149,15 +149,25 @@ void cluster_release(struct fs *fs, const char *path, uint64_t token)
     }
 }
 
+void cluster_release(struct fs *fs, const char *path, uint64_t token)
+{
+    release_hold(fs, path, token, 0);
+}
+
+void cluster_leave(struct fs *fs, const char *path, uint64_t token)
+{
+    release_hold(fs, path, token, WIRE_F_LEAVE);
+}
+
 static int show(const struct fuse_request *request,
-                const char *path,
+                const struct target *target,
                 bool with_text,
                 client_reply_cb cb,
                 void *arg)
 {
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;
-    query.path = pack_binary(bytes_str(path));
+    target_query(request->fs, target, &query);
     query.brief = true;
     query.with_text = with_text;
     if (request->fs->failed)
@@ -168,19 +178,19 @@ static int show(const struct fuse_request *request,
 }
 
 int cluster_show(const struct fuse_request *request,
-                 const char *path,
+                 const struct target *target,
                  client_reply_cb cb,
                  void *arg)
 {
-    return show(request, path, false, cb, arg);
+    return show(request, target, false, cb, arg);
 }
 
 int cluster_show_text(const struct fuse_request *request,
-                      const char *path,
+                      const struct target *target,
                       client_reply_cb cb,
                       void *arg)
 {
-    return show(request, path, true, cb, arg);
+    return show(request, target, true, cb, arg);
 }
 
 bool cluster_event_is_of_file(const Hf__Event *e)

@@ -4,6 +4,7 @@
 #define HOLDFAST_FS_CLUSTER_H
 
 #include "fs/fs.h"
+#include "fs/target.h"
 
 #define CLUSTER_TRIES 3u /* When the session was ended while we asked, a new one is used. */
 
@@ -28,17 +29,20 @@ void cluster_command_cancel(struct cluster_command *c);
 /* Give back exactly this hold; nobody waits for the answer.  Repeated until it is answered. */
 void cluster_release(struct fs *fs, const char *path, uint64_t token);
 
+/* The same for a lease whose file is to stay. */
+void cluster_leave(struct fs *fs, const char *path, uint64_t token);
+
 /* What stands at a path: a linearizable read for a FUSE request; `cb` gets what client_query() gives, with reply->query->nodes[0] present on status 0.
  *
  * Return: 0; positive errno when it could not even be asked (`cb` does not come). */
 int cluster_show(const struct fuse_request *request,
-                 const char *path,
+                 const struct target *target,
                  client_reply_cb cb,
                  void *arg);
 
 /* The same with the text of a small file. */
 int cluster_show_text(const struct fuse_request *request,
-                      const char *path,
+                      const struct target *target,
                       client_reply_cb cb,
                       void *arg);
 

@@ -275,7 +275,7 @@ static void on_lock(void *arg, const struct client_reply *reply)
 
 static void ask_lock(struct asking *a)
 {
-    int error = cluster_show(&a->request, a->handle->path, on_lock, a);
+    int error = cluster_show(&a->request, &(struct target){.path = a->handle->path}, on_lock, a);
     if (error != 0)
         asking_done(a, error);
 }

@@ -132,8 +132,8 @@ void control_lease_lost(struct fs *fs, const struct lease *h)
 void control_lock_lost(struct fs *fs, const struct locker *l)
 {
     fs->control->n_locks_lost[l->kind]++;
-    add_lost(fs->control, l->file->path, l->text, l->token,
-             l->kind == LOCKER_FLOCK ? "flock" : "fcntl", l->process, l->uid);
+    add_lost(fs->control, l->path, l->text, l->token, l->kind == LOCKER_FLOCK ? "flock" : "fcntl",
+             l->process, l->uid);
 }
 
 /* ---- Open, read, wait, close ------------------------------------------------------------ */

@@ -213,7 +213,7 @@ void control_locks_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct looking_up *l = xcalloc(1, sizeof *l);
     l->path = path;
     fuse_request_init(&l->request, req, NULL);
-    r = cluster_show(&l->request, path, on_looked_up, l);
+    r = cluster_show(&l->request, &(struct target){.path = path}, on_looked_up, l);
     if (r != 0)
         lookup_done(l, r);
 }

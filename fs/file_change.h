@@ -6,22 +6,25 @@
 #define HOLDFAST_FS_FILE_CHANGE_H
 
 #include "fs/fuse_request.h"
+#include "fs/target.h"
 #include "raftstore/base/buf.h"
 
 struct handle;
 
 struct file_change {
     struct fuse_request request;
-    char *path;               /* Owned. */
-    char *to;                 /* LINK and RENAME: the other path; owned, or NULL. */
+    struct target target;     /* A copy. */
+    struct target to;         /* LINK and RENAME: the new name, a copy; else its path is NULL. */
     struct buf text;          /* WRITE: copied, since the kernel's is gone when the answer comes. */
     struct inode *inode;      /* That is changed, with a reference; or NULL. */
     struct handle *handle;    /* Through which, with a reference; or NULL. */
     uint64_t context;         /* For on_done. */
+    fuse_ino_t new_parent;    /* RENAME. */
+    uint64_t replaced_token;  /* RENAME: of the caller's lease on the new name; or 0. */
     struct fuse_file_info fi; /* OPEN: the answer. */
     int without;              /* REMOVE: the answer where there is no file. */
     uint32_t code;            /* enum wire_code, once it was answered. */
-    uint64_t file_id;         /* WRITE, done: of the file. */
+    uint64_t file_id;         /* Once it is done: the file, if the cluster names it. */
     /* Done: 0 or a positive errno.  What it does not answer is answered with `error`. */
     void (*on_done)(struct file_change *c, int error);
 };
@@ -32,9 +35,9 @@ bool fs_has_files(const struct fs *fs);
 /* At this path?  None ever stands at that of a tree lock. */
 bool fs_has_files_at(const struct fs *fs, const char *path);
 
-/* @path: copied.  @inode, @handle: may be NULL. */
+/* @target: copied.  @inode, @handle: may be NULL. */
 struct file_change *file_change_new(fuse_req_t req,
-                                    const char *path,
+                                    const struct target *target,
                                     struct inode *inode,
                                     struct handle *handle,
                                     void (*on_done)(struct file_change *c, int error));
@@ -47,7 +50,10 @@ void file_change_send(struct file_change *c, Hf__Command *command);
 void file_change_end(struct file_change *c, int error);
 
 /* WRITE, as far as it is the same for all: which file is meant, and may it be made? */
-void file_change_fill(const struct file_change *c, Hf__Command *command);
+void file_change_fill(struct file_change *c, Hf__Command *command);
+
+/* Warn if a holder overwrites contents of which it could read only the report. */
+void file_change_check_overwrite(struct inode *inode);
 
 /* The file of this inode is known now. */
 void file_change_take_id(struct file_change *c);

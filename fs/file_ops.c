@@ -1,4 +1,5 @@
 #include "fs/file_ops.h"
+#include "fs/permission.h"
 
 #include "fs/attr.h"
 #include "fs/cluster.h"
@@ -16,6 +17,8 @@
 
 static void on_noted(struct lease_change *a, int error)
 {
+    if (error == ENOENT) /* The lease that was opened has ended. */
+        fuse_request_reply_errno(&a->request, ESTALE);
     fuse_req_t request = error == 0 ? fuse_request_take(&a->request) : NULL;
     if (request != NULL)
         (void)fuse_reply_write(request, a->context);
@@ -30,14 +33,18 @@ static void on_written(struct file_change *c, int error)
         fuse_req_t request = fuse_request_take(&c->request);
         if (request != NULL)
             (void)fuse_reply_write(request, c->context);
-    } else if (c->code == WIRE_CODE_CONFLICT && !fs->options->files &&
-               fuse_request_waiting(&c->request)) {
+    } else if ((c->code == WIRE_CODE_CONFLICT ||
+                (c->code == WIRE_CODE_NOT_FOUND && inode_is_lease(c->inode))) &&
+               !fs->options->files && fuse_request_waiting(&c->request)) {
+        struct target target = target_of_inode(c->inode);
         /* A lease, perhaps the caller's own that another daemon made. */
         struct written_command note = {.verb = COMMAND_NOTE,
                                        .note = bytes_of(c->text.data, c->text.size)};
-        lease_change_start(fuse_request_take(&c->request), c->path, c->handle, &note, c->context,
+        lease_change_start(fuse_request_take(&c->request), &target, c->handle, &note, c->context,
                            on_noted);
-    } else if (c->code == WIRE_CODE_NOT_FOUND) {
+    } else if (c->code == WIRE_CODE_CONFLICT) {
+        fuse_request_reply_errno(&c->request, EPERM);
+    } else if (c->code == WIRE_CODE_NOT_FOUND || c->code == WIRE_CODE_NO_PARENT) {
         fuse_request_reply_errno(&c->request, ESTALE); /* Removed since it was opened. */
     }
 }
@@ -65,22 +72,26 @@ void file_ops_write(
     size_t room = WIRE_FILE_BYTES_MAX - (is_append ? 0 : (size_t)at);
     if (text.size > room)
         text.size = room; /* The rest is refused when it comes, as on any file system. */
-    struct file_change *c =
-        file_change_new(req, handle->inode->path, handle->inode, handle, on_written);
+    struct target target = target_of_inode(handle->inode);
+    struct file_change *c = file_change_new(req, &target, handle->inode, handle, on_written);
     c->context = text.size;
     buf_add(&c->text, text.data, text.size);
     if (handle->inode->kind == INODE_FREE && handle->inode->file_id == 0 &&
-        lost_it(&c->request, c->path)) {
+        lost_it(&c->request, c->target.path)) {
         file_change_end(c, ESTALE);
         return;
     }
     file_change_fill(c, &command);
-    if (handle->inode->kind == INODE_HOLD && handle->inode->file_id == 0 &&
-        !handle->fs->options->files) {
+    if (inode_is_lease(handle->inode) && !handle->fs->options->files &&
+        (command.flags & WIRE_F_MAKE) == 0) {
         /* What somebody holds by a lease only he may write: on_written().  Its number would say that it is
          * written as a file. */
         command.token = 0;
         command.flags &= ~WIRE_F_ANYWHERE;
+        if (fs_has_identity(handle->fs)) { /* Never the file that has the name by now. */
+            command.flags |= WIRE_F_OR_NAME;
+            c->target.file_id = c->target.file_id != 0 ? c->target.file_id : handle->inode->id;
+        }
     }
     command.flags |= is_append ? WIRE_F_APPEND : 0;
     command.start = is_append ? 0 : at;
@@ -98,7 +109,8 @@ static void on_emptied(struct file_change *c, int error)
         if (fuse_reply_open(request, &c->fi) == 0)
             return;
     } else if (request != NULL) {
-        (void)fuse_reply_err(request, error);
+        /* ESTALE makes the kernel look the name up again. */
+        (void)fuse_reply_err(request, c->code == WIRE_CODE_NOT_FOUND ? ESTALE : error);
     }
     handle_unref(fs, c->handle); /* The kernel will not close it. */
 }
@@ -114,10 +126,11 @@ bool file_ops_empty(fuse_req_t req, struct handle *handle, const struct fuse_fil
 {
     const struct inode *i = handle->inode;
     Hf__Command command = HF__COMMAND__INIT;
-    bool has_text = i->file_id != 0 || (handle->fs->options->files && i->kind == INODE_HOLD);
+    bool has_text = inode_is_lease(i) ? handle->fs->options->files : i->file_id != 0;
     if ((fi->flags & O_TRUNC) == 0 || !has_text || !fs_has_files_at(handle->fs, i->path))
         return false;
-    struct file_change *c = file_change_new(req, i->path, handle->inode, handle, on_emptied);
+    struct target target = target_of_inode(i);
+    struct file_change *c = file_change_new(req, &target, handle->inode, handle, on_emptied);
     c->request.on_interrupt = on_empty_interrupted;
     c->fi = *fi;
     file_change_fill(c, &command);
@@ -145,11 +158,14 @@ static void on_changed(struct file_change *c, int error)
     if (error != 0) {
         if (was_lease)
             leases_not_released(left);
+        if (c->code == WIRE_CODE_NOT_FOUND)
+            fuse_request_reply_errno(&c->request, ESTALE); /* Removed since it was opened. */
         return;
     }
     if (was_lease) {
         leases_ended(left, false);
-        c->inode->file_id = c->file_id;
+        attr_bind(c->request.fs, c->inode, c->file_id);
+        c->inode->is_leased = false;
     }
     file_change_take_id(c);
     reply_attr(c);
@@ -226,10 +242,12 @@ bool file_ops_setattr(
     fuse_req_t req, struct inode *inode, struct handle *handle, const struct stat *attr, int to_set)
 {
     struct fs *fs = fuse_request_fs(req);
-    struct lease *lease = inode->kind == INODE_HOLD && inode->file_id == 0
-                              ? leases_find(&fs->leases, inode->id)
-                              : NULL;
-    bool is_file = inode->kind == INODE_FREE || inode->file_id != 0;
+    struct lease *lease = inode_is_lease(inode) ? leases_find(&fs->leases, inode->id) : NULL;
+    /* With `-o files`, only the mount that has a lease treats its file as anything but a file. */
+    bool is_file = !inode_is_lease(inode) ||
+                   (fs->options->files && inode->file_id != 0 && (lease == NULL || lease->left));
+    if (is_file)
+        lease = NULL;
     bool prepares = (to_set & FUSE_SET_ATTR_MODE) != 0 ||
                     (fs->options->files && (to_set & (FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0);
     bool cuts = (to_set & FUSE_SET_ATTR_SIZE) != 0 && fs->options->files;
@@ -248,8 +266,9 @@ bool file_ops_setattr(
         (void)fuse_reply_err(req, EFBIG);
         return true;
     }
-    struct file_change *c = file_change_new(req, inode->path, inode, handle, on_changed);
-    if (is_file && inode->file_id == 0 && lost_it(&c->request, c->path)) {
+    struct target target = target_of_inode(inode);
+    struct file_change *c = file_change_new(req, &target, inode, handle, on_changed);
+    if (is_file && inode->file_id == 0 && lost_it(&c->request, c->target.path)) {
         file_change_end(c, ESTALE);
         return true;
     }
@@ -261,9 +280,10 @@ bool file_ops_setattr(
         }
         /* Who makes a file and sets its mode or owner prepares it for others, as install(1) does: it stays, and
          * is no lock.  By chmod(1), a script that holds a lock opens its file to others. */
-        if (is_maker(c, lease)) {
+        if (is_maker(c, lease) && lease->n_adopters == 0) {
             leases_leaving(lease);
-            command.flags |= WIRE_F_LEAVE;
+            command.token = lease->token;
+            command.flags |= WIRE_F_LEAVE | WIRE_F_ANYWHERE;
         }
     }
     fill_attributes(c, attr, to_set, &command);
@@ -274,7 +294,8 @@ bool file_ops_setattr(
 void file_ops_touch(fuse_req_t req, struct inode *inode)
 {
     Hf__Command command = HF__COMMAND__INIT;
-    struct file_change *c = file_change_new(req, inode->path, inode, NULL, on_changed);
+    struct target target = target_of_inode(inode);
+    struct file_change *c = file_change_new(req, &target, inode, NULL, on_changed);
     file_change_fill(c, &command);
     command.mtime_ns = inode->time_ns;
     file_change_send(c, &command);
@@ -282,27 +303,12 @@ void file_ops_touch(fuse_req_t req, struct inode *inode)
 
 /* ---- UNLINK ------------------------------------------------------------------------------- */
 
-/* What was made by opening alone and is open still: it will not become a file. */
-static bool unmake(struct fs *fs, const struct inode *i)
-{
-    struct handle *h = i != NULL && fs->options->files ? handle_making(fs, i) : NULL;
-    if (h == NULL)
-        return false;
-    for (; h != NULL; h = LIST_NEXT(h, link)) {
-        h->is_new = h->is_new && h->inode != i;
-        handle_changed(h);
-    }
-    return true;
-}
-
 static void on_removed(struct file_change *c, int error)
 {
     struct fs *fs = c->request.fs;
     struct inode *i = c->inode;
-    if (error == ENOENT || error == EPERM)
+    if (error == ENOENT || (error == EPERM && c->without != ENOENT))
         error = c->without;
-    if ((error == 0 || error == ENOENT) && unmake(fs, i))
-        error = 0;
     fuse_request_reply_errno(&c->request, error);
     if (error != 0)
         return;
@@ -313,12 +319,16 @@ static void on_removed(struct file_change *c, int error)
         i->n_links = 0;
 }
 
-void file_ops_remove(fuse_req_t req, const char *path, fuse_ino_t parent, int without)
+void file_ops_remove(fuse_req_t req, const struct target *name, fuse_ino_t parent, int without)
 {
     struct fs *fs = fuse_request_fs(req);
     Hf__Command command = HF__COMMAND__INIT;
+    if (without != 0 && !permission_to_remove_in(req, inode_get(&fs->inodes, parent))) {
+        (void)fuse_reply_err(req, EPERM);
+        return;
+    }
     struct file_change *c =
-        file_change_new(req, path, inode_free_lock_at(&fs->inodes, path), NULL, on_removed);
+        file_change_new(req, name, inode_free_lock_at(&fs->inodes, name->path), NULL, on_removed);
     c->context = parent;
     c->without = without;
     command.op = WIRE_OP_REMOVE;
@@ -360,12 +370,15 @@ bool file_ops_made(fuse_req_t req, struct handle *handle)
     handle->is_new = false;
     handle->is_making = true;
     handle_changed(handle);
-    struct file_change *c = file_change_new(req, i->path, i, handle, on_made);
+    struct target target = target_of_inode(i);
+    struct file_change *c = file_change_new(req, &target, i, handle, on_made);
     if (lost_it(&c->request, i->path)) {
         file_change_end(c, 0);
         return true;
     }
     file_change_fill(c, &command);
+    command.flags |= fs_has_identity(handle->fs) ? WIRE_F_CREATE : 0;
+    command.mtime_ns = i->time_ns;
     file_change_send(c, &command);
     return true;
 }
@@ -380,13 +393,14 @@ void file_ops_made_late(const struct handle *handle)
 {
     const struct inode *i = handle->inode;
     Hf__Command command = HF__COMMAND__INIT;
-    ProtobufCBinaryData path = pack_binary(bytes_str(i->path));
+    struct target target = target_of_inode(i);
+    ProtobufCBinaryData path;
     if (!makes_file(handle) || handle->fs->closed)
         return;
     command.op = WIRE_OP_WRITE;
-    command.flags = WIRE_F_MAKE;
-    command.paths = &path;
-    command.n_paths = 1;
+    command.flags = WIRE_F_MAKE | (fs_has_identity(handle->fs) ? WIRE_F_CREATE : 0);
+    target_command(handle->fs, &target, &command, &path);
+    command.mtime_ns = i->time_ns;
     command.uid = i->uid;
     command.gid = i->gid;
     command.perm = i->perm;

@@ -4,6 +4,7 @@
 #define HOLDFAST_FS_FILE_OPS_H
 
 #include "fs/handle.h"
+#include "fs/target.h"
 
 /* Put bytes into the file that is open, made if nothing stands there.
  *
@@ -29,7 +30,7 @@ void file_ops_touch(fuse_req_t req, struct inode *inode);
 /* UNLINK of a name that nobody holds.
  *
  * @parent: inode number of its directory.  @without: the answer where there is no file. */
-void file_ops_remove(fuse_req_t req, const char *path, fuse_ino_t parent, int without);
+void file_ops_remove(fuse_req_t req, const struct target *name, fuse_ino_t parent, int without);
 
 /* FLUSH: the open file made a name, and nobody has locked it: from now on it is a file.
  *

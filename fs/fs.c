@@ -1,4 +1,5 @@
 #include "fs/fs.h"
+#include "raftstore/base/clock.h"
 
 #include "fs/cluster.h"
 #include "fs/control.h"
@@ -70,12 +71,23 @@ const struct fuse_lowlevel_ops fs_ops = {
     .setlk = ops_setlk,
 };
 
+#define EXIT_AT_ONCE_NS (2 * NS_PER_S)
+
 /* The process that a hold was kept for has ended. */
 static void on_keeper_gone(void *arg, struct lease *h)
 {
     struct fs *fs = arg;
     LOG_INFO("kept hold released: its process has ended", "path=%s token=%" PRIu64,
              log_quote(bytes_str(h->at->path)), h->token);
+    if (h->is_published && !h->holder_killed) {
+        cluster_leave(fs, h->at->path, h->token);
+        return;
+    }
+    if (fs->options->files && !h->holder_killed && h->made_boot_ns != 0 &&
+        clock_boot_ns(clock_system()) - h->made_boot_ns < EXIT_AT_ONCE_NS)
+        LOG_WARN_LIMITED("lock released because its creator exited at once; to keep names until "
+                         "they are removed, mount with -o files,persist",
+                         "path=%s", log_quote(bytes_str(h->at->path)));
     cluster_release(fs, h->at->path, h->token);
 }
 
@@ -159,7 +171,9 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
     if (event->type == WIRE_EFFECT_ENDED) {
         /* Something was made in the directory that it stood for: that is no loss. */
         bool entered = h->is_draft && event->code == WIRE_CODE_RELEASED;
-        bool lost = h->state == LEASE_LIVE && !entered; /* Also by a release: it was not ours. */
+        h->left = h->left || event->left;
+        bool lost = h->state == LEASE_LIVE && !entered &&
+                    !event->left; /* Also by a release: it was not ours. */
         if (lost)
             LOG_INFO("hold lost", "path=%s token=%" PRIu64 " reason=%s",
                      log_quote(bytes_str(h->at->path)), h->token, wire_code_name(event->code));

@@ -66,8 +66,9 @@ struct fs {
     struct handle *handles_by_number; /* uthash: the same. */
     struct dir_handle *dir_handles;   /* uthash, by number: open directories. */
     struct poller_list pollers;       /* Of open files that were polled. */
-    struct lock_file *lock_files;     /* uthash: paths with flock and fcntl locks of ours. */
-    unsigned n_files_moving;          /* Of them: they are getting another name. */
+    struct lock_file *lock_files; /* uthash: files and names with flock and fcntl locks of ours. */
+    struct locker *lockers_by_text;        /* uthash: by their owner at the cluster. */
+    struct lock_release *releases_by_text; /* uthash: likewise. */
     uint64_t n_held[2]; /* Lockers that hold something by a hold of their own, by locker_kind. */
     LIST_HEAD(, lock_request) lock_requests; /* All of them. */
     uint64_t n_lockers_made;

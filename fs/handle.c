@@ -90,23 +90,6 @@ void handle_free_all(struct fs *fs)
         handle_unref(fs, h); /* Requests are all answered: the last reference is the kernel's. */
 }
 
-struct handle *handle_making(const struct fs *fs, const struct inode *i)
-{
-    unsigned n = i->n_open;
-    struct handle *h;
-    LIST_FOREACH(h, &fs->handles, link)
-    {
-        if (n == 0)
-            break;
-        if (h->inode != i)
-            continue;
-        if (h->is_new && !h->was_locked && !h->lost)
-            return h;
-        n--;
-    }
-    return NULL;
-}
-
 bool handle_lost(const struct handle *h)
 {
     struct locker *l;

@@ -28,6 +28,7 @@ struct handle {
     uint32_t
         maker; /* Likewise: the process that did.  0: not known, as by another daemon.  Not saved. */
     bool is_making;      /* That is on its way to the cluster. */
+    bool is_of_file;     /* Its locks belong to the file; otherwise to the name (LOCK_F_OR_NAME). */
     bool was_locked;     /* A lock was asked for through it. */
     bool lost;           /* A lock that was taken through it was lost: ESTALE for ever. */
     uint64_t seen;       /* poll_state() as it was last read, or when it was opened (0: free). */
@@ -65,10 +66,6 @@ void handle_closed(struct handle *h);
 
 /* The mount is gone, with all that was open. */
 void handle_free_all(struct fs *fs);
-
-/* An open file that made the name of this inode, which will be a file: nobody has locked it.  NULL: there is
- * none. */
-struct handle *handle_making(const struct fs *fs, const struct inode *i);
 
 /* Return: NULL: none of that number is open. */
 struct handle *handle_find(const struct fs *fs, uint64_t number);

@@ -14,6 +14,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.makes = h->is_new || h->is_making; /* Who is asked for the same again makes it. */
     m.was_locked = h->was_locked;
     m.lost = h->lost;
+    m.of_file = h->is_of_file;
     m.seen = h->seen;
     m.seen_index = h->seen_index;
     m.report = pack_binary(bytes_of(h->report.data, h->report.size));
@@ -42,6 +43,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     h->saved.place = place;
     h->is_new = m->makes;
     h->was_locked = m->was_locked;
+    h->is_of_file = m->of_file;
     h->lost =
         m->lost || (m->lease != 0 && lease == NULL); /* It can't be told what became of that. */
     h->seen = m->seen;

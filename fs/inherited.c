@@ -140,24 +140,11 @@ int inherited_claim(
 
 /* ---- The rest ---- */
 
-static struct locker *find_text(const struct fs *fs, const char *path, struct bytes text)
-{
-    const struct lock_file *f = lock_file_find(fs, path);
-    struct locker *l = NULL;
-    if (f != NULL)
-        LIST_FOREACH(l, &f->lockers, in_file)
-        {
-            if (bytes_equal(bytes_str(l->text), text))
-                break;
-        }
-    return l;
-}
-
 /* It was for a request that the kernel does not repeat, though it has had no answer that we know of.  So nobody can
  * tell what its locker has. */
 static void settle_lock(struct fs *fs, const char *path, const Hf__Command *command)
 {
-    struct locker *l = find_text(fs, path, pack_bytes(command->owner));
+    struct locker *l = locker_with_text(fs, pack_bytes(command->owner));
     if (l != NULL && !l->lost && (l->ranges.n > 0 || !TAILQ_EMPTY(&l->requests)))
         lock_lost(fs, l);
     else if (l != NULL && !l->lost)

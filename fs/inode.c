@@ -1,4 +1,5 @@
 #include "fs/inode.h"
+#include "raftstore/wire/codes.h"
 
 #include "fs/path.h"
 #include "raftstore/base/buf.h"
@@ -17,6 +18,30 @@ uint64_t inode_hold_number(uint64_t token)
 uint64_t inode_directory_number(uint64_t directory_id)
 {
     return directory_id;
+}
+
+/* Tokens are microseconds since 1970 and stay below this range until the year 2184.  The range
+ * above it belongs to `.holdfast`. */
+#define PUBLIC_NAMES     (UINT64_C(6) << 50)
+#define PUBLIC_NAMES_MAX (UINT64_C(1) << 50)
+
+uint64_t inode_public_number(uint64_t number)
+{
+    if ((number & INODE_FREE_BIT) != 0)
+        return PUBLIC_NAMES + number % PUBLIC_NAMES_MAX;
+    return number & ~(INODE_HOLD_BIT | WIRE_LEASE_DIRECTORY);
+}
+
+uint64_t inode_st_ino(const struct inode *i)
+{
+    return i->is_wide ? i->file : inode_public_number(i->file);
+}
+
+uint64_t inode_directory_id(const struct inode *directory)
+{
+    if (directory == NULL)
+        return 0;
+    return directory->kind == INODE_HOLD ? WIRE_LEASE_DIRECTORY | directory->id : directory->id;
 }
 
 struct inode *inode_get(struct inode_table *t, uint64_t number)
@@ -47,16 +72,59 @@ static struct inode *parent_of(struct inode_table *t, const char *path)
     return i;
 }
 
+/* The tables by path have one inode for a path between them: the one that was seen there last. */
+static void vacate(struct inode_table *t, const char *path)
+{
+    struct inode *directory = inode_directory_at(t, path), *file = inode_free_lock_at(t, path);
+    if (directory != NULL) {
+        HASH_DELETE(hh_path, t->directory_by_path, directory);
+        directory->by_path = false;
+        inode_changed(directory);
+    }
+    if (file != NULL) {
+        HASH_DELETE(hh_path, t->free_by_path, file);
+        file->by_path = false;
+        inode_changed(file);
+    }
+}
+
 static void directory_add(struct inode_table *t, struct inode *i)
 {
-    struct inode *old = inode_directory_at(t, i->path);
-    if (old != NULL) {
-        HASH_DELETE(hh_path, t->directory_by_path, old);
-        old->by_path = false;
-        inode_changed(old);
-    }
+    vacate(t, i->path);
     i->by_path = true;
     HASH_ADD_KEYPTR(hh_path, t->directory_by_path, i->path, strlen(i->path), i);
+}
+
+static void free_add(struct inode_table *t, struct inode *i)
+{
+    vacate(t, i->path);
+    i->by_path = true;
+    HASH_ADD_KEYPTR(hh_path, t->free_by_path, i->path, strlen(i->path), i);
+}
+
+struct inode *inode_of_file(const struct inode_table *t, uint64_t file_id)
+{
+    struct inode *i;
+    HASH_FIND(hh_file, t->free_by_file, &file_id, sizeof file_id, i);
+    return i;
+}
+
+static void index_file(struct inode_table *t, struct inode *i)
+{
+    i->by_file = i->kind == INODE_FREE && i->file_id != 0 && inode_of_file(t, i->file_id) == NULL;
+    if (i->by_file)
+        HASH_ADD(hh_file, t->free_by_file, file_id, sizeof i->file_id, i);
+}
+
+void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id)
+{
+    const struct inode *lease = inode_get(t, inode_hold_number(file_id));
+    assert(i->file_id == 0 && file_id != 0);
+    i->file_id = file_id;
+    i->is_wide = i->is_wide || (lease != NULL && lease->is_wide);
+    inode_show_file(i, file_id);
+    index_file(t, i);
+    inode_changed(i);
 }
 
 void inode_insert(struct inode_table *t, struct inode *i, bool by_path)
@@ -64,11 +132,11 @@ void inode_insert(struct inode_table *t, struct inode *i, bool by_path)
     i->table = t;
     HASH_ADD(hh, t->by_number, number, sizeof i->number, i);
     if (by_path && i->kind == INODE_FREE) {
-        HASH_ADD_KEYPTR(hh_path, t->free_by_path, i->path, strlen(i->path), i);
-        i->by_path = true;
+        free_add(t, i);
     } else if (by_path) {
         directory_add(t, i);
     }
+    index_file(t, i);
 }
 
 static struct inode *inode_add(
@@ -105,6 +173,10 @@ static void inode_delete(struct inode_table *t, struct inode *i)
     } else if (i->by_path) {
         assert(t->directory_by_path != NULL); /* and in there. */
         HASH_DELETE(hh_path, t->directory_by_path, i);
+    }
+    if (i->by_file) {
+        assert(t->free_by_file != NULL);
+        HASH_DELETE(hh_file, t->free_by_file, i);
     }
     saved_end(t->saved, &i->saved);
     free(i->path);
@@ -159,7 +231,10 @@ void inode_set_draft(struct inode_table *t, struct inode *i)
 void inode_entered(struct inode_table *t, struct inode *i, uint64_t directory_id)
 {
     const struct inode *known = inode_directory_at(t, i->path);
-    if (i->kind != INODE_HOLD || !i->is_draft || i->ended || i->unlinked ||
+    /* From level 4 on, the id tells whether this is the directory that the lease became. */
+    bool is_other =
+        (directory_id & WIRE_LEASE_DIRECTORY) != 0 && directory_id != inode_directory_id(i);
+    if (is_other || i->kind != INODE_HOLD || !i->is_draft || i->ended || i->unlinked ||
         (known != NULL && known->kind == INODE_DIRECTORY && known->id == directory_id))
         return;
     i->kind = INODE_DIRECTORY;
@@ -174,7 +249,11 @@ void inode_entered(struct inode_table *t, struct inode *i, uint64_t directory_id
 struct inode *inode_directory(struct inode_table *t, uint64_t directory_id, const char *path)
 {
     uint64_t number = inode_directory_number(directory_id);
-    struct inode *i = inode_directory_at(t, path);
+    struct inode *i = (directory_id & WIRE_LEASE_DIRECTORY) != 0
+                          ? inode_get(t, inode_hold_number(directory_id & ~WIRE_LEASE_DIRECTORY))
+                          : NULL;
+    if (i == NULL)
+        i = inode_directory_at(t, path);
     if (i != NULL)
         inode_entered(t, i, directory_id);
     if (i != NULL && i->kind == INODE_DIRECTORY && i->id == directory_id) {
@@ -196,62 +275,97 @@ struct inode *inode_free_lock_at(const struct inode_table *t, const char *path)
     return i;
 }
 
+struct inode *inode_new_free(struct inode_table *t, struct inode *directory, const char *path)
+{
+    uint64_t id = ++t->n_free_made;
+    struct inode *i = inode_add(t, INODE_FREE_BIT | id, INODE_FREE, id, path);
+    inode_ref(i);
+    inode_found(t, i, directory, path);
+    return i;
+}
+
 struct inode *inode_free_lock(struct inode_table *t, const char *path)
 {
     struct inode *i = inode_free_lock_at(t, path);
-    if (i == NULL) {
-        uint64_t id = ++t->n_free_made;
-        i = inode_add(t, INODE_FREE_BIT | id, INODE_FREE, id, path);
-    }
+    if (i == NULL)
+        return inode_new_free(t, NULL, path);
     inode_ref(i);
     return i;
 }
 
-void inode_moved(struct inode_table *t, struct inode *i, const char *path)
+struct inode *inode_name(struct inode_table *t, struct inode *directory, const char *path)
 {
-    struct inode *parent = i->parent;
+    struct inode *i = inode_free_lock_at(t, path);
+    if (i == NULL || i->file_id != 0 ||
+        inode_directory_id(i->parent) != inode_directory_id(directory))
+        return inode_new_free(t, directory, path);
+    inode_ref(i);
+    return i;
+}
+
+static void set_path(struct inode_table *t, struct inode *i, const char *path)
+{
     bool is_directory = i->kind == INODE_DIRECTORY || i->is_draft;
-    if (strcmp(i->path, path) == 0)
-        return;
     char *old = i->path; /* `path` may lie in it. */
-    if (i->kind == INODE_FREE && i->by_path) {
-        HASH_DELETE(hh_path, t->free_by_path, i);
-        i->by_path = false;
-    }
-    if (is_directory && i->by_path) {
+    if (i->by_path && is_directory) {
+        assert(t->directory_by_path != NULL);
         HASH_DELETE(hh_path, t->directory_by_path, i);
-        i->by_path = false;
+    } else if (i->by_path) {
+        assert(t->free_by_path != NULL);
+        HASH_DELETE(hh_path, t->free_by_path, i);
     }
+    i->by_path = false;
     i->path = xstrdup(path);
     if (is_directory)
         directory_add(t, i);
-    if (i->kind == INODE_FREE && inode_free_lock_at(t, i->path) == NULL) {
-        HASH_ADD_KEYPTR(hh_path, t->free_by_path, i->path, strlen(i->path), i);
-        i->by_path = true;
-    }
-    i->parent = parent_of(t, i->path);
+    else if (i->kind == INODE_FREE)
+        free_add(t, i);
     inode_changed(i);
     free(old);
-    if (parent != NULL)
-        inode_unref(t, parent);
 }
 
-void inode_tree_moved(struct inode_table *t, const char *from, const char *to)
+static bool is_below(const struct inode *i, const struct inode *directory)
 {
-    struct inode *i = t->by_number, *next;
-    size_t size = strlen(from);
-    inode_ref(i);
-    for (; i != NULL; i = next) {
-        next = i->hh.next;
-        if (next != NULL)
-            inode_ref(next); /* Their old directories may go. */
-        if (strncmp(i->path, from, size) == 0 && (i->path[size] == '\0' || i->path[size] == '/')) {
-            char *path = xasprintf("%s%s", to, i->path + size);
-            inode_moved(t, i, path);
-            free(path);
-        }
-        inode_unref(t, i);
+    while (i != NULL && i != directory)
+        i = i->parent;
+    return i != NULL;
+}
+
+void inode_moved(struct inode_table *t, struct inode *i, const char *path)
+{
+    if (strcmp(i->path, path) == 0)
+        return;
+    char *to = xstrdup(path);
+    size_t size = strlen(i->path);
+    for (struct inode *below = i->type == S_IFDIR ? t->by_number : NULL; below != NULL;
+         below = below->hh.next) {
+        if (strncmp(below->path, i->path, size) != 0 || below->path[size] != '/' ||
+            !is_below(below, i))
+            continue;
+        char *moved = xasprintf("%s%s", to, below->path + size);
+        set_path(t, below, moved);
+        free(moved);
     }
+    set_path(t, i, to);
+    free(to);
+}
+
+void inode_found(struct inode_table *t, struct inode *i, struct inode *directory, const char *path)
+{
+    struct inode *old = i->parent;
+    inode_moved(t, i, path);
+    if (!i->by_path && (i->kind != INODE_HOLD || i->is_draft))
+        set_path(t, i, path); /* Another inode had the path in between. */
+    else if (!i->by_path)
+        vacate(t, path);
+    /* Outdated parents must not form a cycle. */
+    if (directory == NULL || directory == old || is_below(directory, i))
+        return;
+    inode_ref(directory);
+    i->parent = directory;
+    inode_changed(i);
+    if (old != NULL)
+        inode_unref(t, old);
 }
 
 int inode_child(struct inode_table *t,

@@ -1,13 +1,18 @@
-/* Inodes: the kernel's handles on what stands at a path.
+/* Inodes: the kernel's handles on directories, leases, files and names.
  *
- * Numbers say what they are and never name two things: a directory has its directory id (the root
- * 1), a hold has bit 63 and its token, a free lock that is open has bit 62 and a counter.  So a
- * number is stable as long as the thing lives, on every mount of the cluster (free locks: of this
- * one), and a new hold on the same path is a new file.  A directory that the kernel knew as a lock
- * before something was made in it keeps that lock's number here: programs may work in it.
+ * There are three kinds, told apart by the FUSE node number:
  *
- * An inode lives while the kernel knows it (lookups) or somebody here refers to it.  It has a record
- * (fs/saved.h): whoever changes it says so by inode_changed(). */
+ *   DIRECTORY  the directory's id; the root is 1.  A directory that began as a mkdir lease keeps
+ *              the lease's number while the kernel knows it.
+ *   HOLD       a lease: bit 63 and its token.
+ *   FREE       a file, or a name without a file: bit 62 and a counter.
+ *
+ * An inode that is not a directory stands for a name until it is bound to a file (`file_id`), and
+ * for that file from then on.  It is never bound to another one.  `path` is only where the inode
+ * was seen last: the cluster finds it by `file_id`, or by `parent` and the last component.
+ *
+ * An inode lives while the kernel or the daemon refers to it.  It has a saved record (fs/saved.h),
+ * so every change is followed by inode_changed(). */
 #ifndef HOLDFAST_FS_INODE_H
 #define HOLDFAST_FS_INODE_H
 
@@ -31,7 +36,7 @@ struct inode {
     uint64_t number; /* Key. */
     enum inode_kind kind;
     uint64_t id;         /* DIRECTORY: its directory id; HOLD: token. */
-    char *path;          /* Owned.  HOLD: where it stood when it was last seen. */
+    char *path;          /* Owned. */
     uid_t uid;           /* As last told by the cluster; FREE: of who opened it first. */
     gid_t gid;           /* Likewise. */
     uint32_t perm;       /* Likewise. */
@@ -40,9 +45,18 @@ struct inode {
     mode_t type;         /* S_IFDIR; HOLD: S_IFREG, or what the habit wants that made it. */
     uint64_t file;       /* HOLD: number that stat(2) shows; hard links have one in common. */
     nlink_t n_links;     /* Names; of a directory 1: "count them yourself". */
-    uint64_t file_id;    /* Small file that stands there; 0: none is known. */
-    uint64_t state;      /* poll_state() of the path when it was looked up last. */
-    off_t size;          /* HOLD: bytes of a symbolic link's text. */
+    uint64_t file_id;    /* The file that it is bound to; 0: none. */
+    bool is_leased;      /* HOLD, bound: the lease had not ended when it was seen last. */
+    bool is_wide;        /* Opened under version 0.2.0: keeps its 64-bit st_ino. */
+    /* The next four are not saved. */
+    bool is_name_lock;    /* At the last lookup, its lock belonged to the name and not to a file. */
+    bool is_local;        /* HOLD: the lease was taken on this host. */
+    bool report_was_read; /* A holder read the report in place of the file's contents. */
+    uint64_t granted_index; /* Log index of the last grant of the name. */
+    bool by_file;           /* It is in the table by file. */
+    UT_hash_handle hh_file;
+    uint64_t state; /* poll_state() of the path when it was looked up last. */
+    off_t size;     /* HOLD: bytes of a symbolic link's text. */
     uint64_t
         asked_mono_ns; /* DIRECTORY: when the cluster was asked for the above; 0: ask again.  Not saved. */
     bool ended;        /* HOLD: the cluster says that the hold is over. */
@@ -65,8 +79,9 @@ struct inode {
  * told. */
 struct inode_table {
     struct saved_state *saved;
-    struct inode *by_number; /* uthash. */
-    struct inode *free_by_path;
+    struct inode *by_number;    /* uthash. */
+    struct inode *free_by_path; /* Of several at one path, the one seen last. */
+    struct inode *free_by_file;
     struct inode *directory_by_path; /* Drafts as well.  Of several at one path, the newest. */
     uint64_t n_free_made;            /* Numbers used for free locks. */
 };
@@ -78,6 +93,32 @@ void inode_table_deinit(struct inode_table *t);
 /* Number of a hold's or a directory's file. */
 uint64_t inode_hold_number(uint64_t token);
 uint64_t inode_directory_number(uint64_t directory_id);
+
+/* The st_ino of an internal number.  It is below 2^53, so that a double holds it exactly. */
+uint64_t inode_public_number(uint64_t number);
+uint64_t inode_st_ino(const struct inode *i);
+
+/* The id by which the cluster knows a directory or a mkdir lease; 0 for NULL. */
+uint64_t inode_directory_id(const struct inode *directory);
+
+/* Is it a lease, as far as this mount knows, and not an ordinary file that the lease left? */
+static inline bool inode_is_lease(const struct inode *i)
+{
+    return i->kind == INODE_HOLD && (i->file_id == 0 || i->is_leased);
+}
+
+/* Bind an unbound inode to a file.  Use attr_bind(), which also updates its locks. */
+void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id);
+
+/* The FREE inode of a file, without a reference; NULL if there is none. */
+struct inode *inode_of_file(const struct inode_table *t, uint64_t file_id);
+
+/* A new FREE inode, and the unbound one of a name (created if necessary).  With a reference. */
+struct inode *inode_new_free(struct inode_table *t, struct inode *directory, const char *path);
+struct inode *inode_name(struct inode_table *t, struct inode *directory, const char *path);
+
+/* An inode was found in this directory (NULL: not known), at this path. */
+void inode_found(struct inode_table *t, struct inode *i, struct inode *directory, const char *path);
 
 /* A small file stands there: stat(2) shows its number, but not as long as a free lock is open that became it.  Java
  * tells by the number alone whether one of its threads has locked the file already. */
@@ -104,11 +145,8 @@ struct inode *inode_free_lock_at(const struct inode_table *t, const char *path);
 /* The directory, or draft of one, that was seen last at a path.  Return: NULL: the kernel knows none. */
 struct inode *inode_directory_at(const struct inode_table *t, const char *path);
 
-/* What an inode stands for was seen at another path. */
+/* An inode was seen at another path.  The inodes below a directory follow it. */
 void inode_moved(struct inode_table *t, struct inode *i, const char *path);
-
-/* A directory has another path, and all that is below it. */
-void inode_tree_moved(struct inode_table *t, const char *from, const char *to);
 
 /* The path of a name in a directory that the kernel knows by number.
  *

@@ -33,6 +33,8 @@ static void pack(const struct saved *s, struct buf *out)
     m.ended = i->ended;
     m.unlinked = i->unlinked;
     m.draft = i->is_draft;
+    m.leased = i->is_leased;
+    m.narrow = !i->is_wide;
     pack_add(out, &m.base);
 }
 
@@ -69,6 +71,8 @@ static void set(struct inode *i, const Saved__Inode *m)
     i->ended = m->ended;
     i->unlinked = m->unlinked;
     i->is_draft = m->draft;
+    i->is_leased = m->leased;
+    i->is_wide = !m->narrow;
     i->n_lookups = m->lookups;
 }
 
@@ -126,6 +130,12 @@ void inodes_restored(struct fs *fs)
     struct inode *i = fs->inodes.by_number, *next;
     inode_ref(i);
     for (; i != NULL; i = next) {
+        /* Programs compare the number of an open file with the one that they saw before. */
+        const struct inode *lease = inode_get(&fs->inodes, inode_hold_number(i->file_id));
+        if (i->is_wide && i->n_open == 0 && (lease == NULL || lease->n_open == 0)) {
+            i->is_wide = false;
+            inode_changed(i);
+        }
         next = i->hh.next;
         if (next != NULL)
             inode_ref(next); /* The directory that goes with this one may be it. */

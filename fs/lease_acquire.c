@@ -17,7 +17,7 @@ void lease_acquire_done(struct lease_acquire *a, int error)
 {
     fuse_request_reply_errno(&a->request, error);
     free(a->path);
-    free(a->from);
+
     free(a);
 }
 
@@ -55,6 +55,8 @@ lease_acquire_new(fuse_req_t req,
     fuse_request_init(&a->request, req, on_acquire_interrupt);
     a->path = path;
     a->parent = parent;
+    a->parent_id = inode_directory_id(directory);
+    a->mode = mode;
     a->kind = kind;
     a->perm = (uint32_t)mode & 0777u;
     a->gid = (directory->perm & S_ISGID) != 0 ? directory->gid : a->request.caller.gid;
@@ -76,8 +78,12 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
     struct lease *l = leases_add(&fs->leases, a->path, token, a->request.caller.uid, &a->lineage,
                                  r->result->ttl_ms, r->deadline_boot_ns);
     l->is_draft = a->kind == WIRE_KIND_DIRECTORY;
+    l->is_private = (a->perm & 077u) == 0;
     leases_end_earlier(l);
     struct inode *inode = inode_hold(&fs->inodes, token, a->path);
+    inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->parent), a->path);
+    attr_bind(fs, inode, r->result->file_id);
+    inode->is_leased = inode->is_local = true;
     inode->type = attr_type_of_kind(a->kind);
     inode->n_links = inode->type == S_IFDIR ? 2 : 1;
     if (l->is_draft)
@@ -106,7 +112,7 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
 static bool searches_in_vain(const struct lease_acquire *a, const Hf__Result *r)
 {
     bool is_in_tree = r->code == WIRE_CODE_CONFLICT && r->holder_path.len > 0;
-    return is_in_tree && (a->perm & 077u) == 0 && a->from == NULL &&
+    return is_in_tree && (a->perm & 077u) == 0 &&
            name_search_is_over(&a->request.fs->name_searches, (uint32_t)a->request.caller.pid,
                                a->path);
 }
@@ -117,11 +123,13 @@ static void on_acquire(void *arg, const struct client_result *r)
     a->command = NULL;
     if (r->status != 0)
         lease_acquire_done(a, errno_of_status(r->status));
+    else if (a->on_conflict != NULL && r->result->code == WIRE_CODE_CONFLICT &&
+             fuse_request_waiting(&a->request))
+        a->on_conflict(a);
     else if (searches_in_vain(a, r->result))
         lease_acquire_done(a, EBUSY);
     else if (r->result->code != WIRE_CODE_OK)
-        lease_acquire_done(
-            a, errno_of_code(a->from != NULL ? ERRNO_LINK : ERRNO_ACQUIRE, r->result->code));
+        lease_acquire_done(a, errno_of_code(ERRNO_ACQUIRE, r->result->code));
     else
         acquired(a, r);
 }
@@ -132,20 +140,16 @@ void lease_acquire_start(struct lease_acquire *a)
     struct process_id process = fuse_request_process(&a->request);
     struct buf owner = BUF_INIT;
     Hf__Command command = HF__COMMAND__INIT;
-    ProtobufCBinaryData paths[2] = {pack_binary(bytes_str(a->path))};
+    ProtobufCBinaryData path;
+    target_command(fs, &(struct target){.path = a->path, .parent_id = a->parent_id}, &command,
+                   &path);
     owner_format(&fs->namer, process, a->request.unique, &owner);
     command.op = WIRE_OP_ACQUIRE;
     command.token = lock_beside(fs, a->path, a->request.caller.uid, process);
-    command.paths = paths;
-    command.n_paths = 1;
-    if (a->from != NULL) {
-        command.op = WIRE_OP_LINK;
-        command.token = 0;
-        command.flags = WIRE_F_FILE | WIRE_F_MAKE;
-        paths[1] = paths[0];
-        paths[0] = pack_binary(bytes_str(a->from));
-        command.n_paths = 2;
-    }
+    if (fs_has_identity(fs) && a->mtime_ns == 0)
+        a->mtime_ns = clock_wall_ns(clock_system());
+    if (fs_has_identity(fs) && fs->options->files && a->kind == WIRE_KIND_EXCL)
+        command.flags = WIRE_F_MAKE;
     command.owner = pack_binary(bytes_of(owner.data, owner.size));
     command.mode = WIRE_MODE_EXCLUSIVE;
     command.kind = a->kind;

@@ -1,18 +1,18 @@
-/* Acquire a lease for a request that makes a file: CREATE with O_EXCL, MKDIR, SYMLINK, and LINK of a
- * file that nobody holds.
+/* Acquire a lease for a request that makes a file: CREATE with O_EXCL, MKDIR, SYMLINK.
  *
  * It never waits for a lock: the kernel holds the directory while the request is unanswered. */
 #ifndef HOLDFAST_FS_LEASE_ACQUIRE_H
 #define HOLDFAST_FS_LEASE_ACQUIRE_H
 
 #include "fs/fuse_request.h"
+#include "fs/target.h"
 
 struct cluster_command;
 
 struct lease_acquire {
     struct fuse_request request;
     char *path; /* Owned. */
-    char *from; /* LINK: the file that gets one more name; owned, or NULL. */
+    uint64_t parent_id;
     fuse_ino_t parent;
     uint32_t kind; /* enum wire_kind. */
     uint32_t perm;
@@ -22,6 +22,9 @@ struct lease_acquire {
     struct fuse_file_info fi;        /* CREATE: of the request. */
     struct lineage lineage;          /* Of the caller. */
     struct cluster_command *command; /* On its way; NULL once answered. */
+    /* Takes over a request that is refused because the name is locked; NULL: EEXIST. */
+    void (*on_conflict)(struct lease_acquire *a);
+    mode_t mode;
     /* Answer with the new file.  Return: false when the kernel does not want it any more. */
     bool (*reply)(struct lease_acquire *a, struct inode *inode, struct lease *lease);
 };

@@ -27,7 +27,7 @@ static void lease_change_done(struct lease_change *a, int error)
         locker_unref(a->locker);
     buf_deinit(&a->note);
     free(a->to);
-    free(a->path);
+    target_free(&a->target);
     free(a);
 }
 
@@ -197,7 +197,13 @@ static void lease_change_send(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
     Hf__Command command = HF__COMMAND__INIT;
-    ProtobufCBinaryData paths[2] = {pack_binary(bytes_str(a->path))};
+    ProtobufCBinaryData paths[2];
+    struct target target = a->locker != NULL ? locker_target(a->locker) : a->target;
+    if (a->token != 0 && a->locker == NULL)
+        target.file_id = 0; /* The token tells which lease is meant. */
+
+    target_command(fs, &target, &command, paths);
+    command.parent2_id = command.parent_id != 0 ? a->command.to_parent_id : 0;
     if (has_two_paths(a) && !fuse_request_waiting(&a->request)) {
         lease_change_done(a, EINTR);
         return;
@@ -209,7 +215,6 @@ static void lease_change_send(struct lease_change *a)
     if (has_two_paths(a))
         paths[1] = pack_binary(bytes_str(a->to));
     command.op = ops[a->command.verb];
-    command.paths = paths;
     command.n_paths = has_two_paths(a) ? 2 : 1;
     command.kind = a->command.kind;
     command.flags = wherever(a) ? WIRE_F_ANYWHERE : 0;
@@ -218,6 +223,10 @@ static void lease_change_send(struct lease_change *a)
         command.owner = pack_binary(bytes_str(a->locker->text));
     command.ttl_ms = a->command.ttl_ms;
     command.mtime_ns = a->command.mtime_ns;
+    if (a->locker != NULL && command.file_id != 0 && !a->locker->is_of_file)
+        command.flags |= WIRE_F_OR_NAME;
+    if (command.op == WIRE_OP_RENEW && command.mtime_ns == 0 && fs_has_identity(fs))
+        command.mtime_ns = clock_wall_ns(clock_system()); /* Automatic renewals keep it. */
     command.note = pack_binary(bytes_of(a->note.data, a->note.size));
     struct lease *h = lease_change_hold(a);
     if (a->command.verb == COMMAND_RELEASE && fs->options->release_async && h != NULL &&
@@ -305,8 +314,8 @@ static void on_shown(void *arg, const struct client_reply *reply)
         return;
     }
     for (size_t i = 0; i < node->n_holds; i++) {
-        lease_renamed(a->request.fs, node->holds[i]->token, bytes_str(a->path), reply->query->index,
-                      false);
+        lease_renamed(a->request.fs, node->holds[i]->token, pack_bytes(node->path),
+                      reply->query->index, false);
         if (may_act_on_shown(a, node->holds[i])) {
             a->token = node->holds[i]->token;
             lease_change_send(a);
@@ -318,7 +327,7 @@ static void on_shown(void *arg, const struct client_reply *reply)
 
 static void lease_change_show(struct lease_change *a)
 {
-    int error = cluster_show(&a->request, a->path, on_shown, a);
+    int error = cluster_show(&a->request, &a->target, on_shown, a);
     if (error != 0)
         lease_change_done(a, error);
 }
@@ -364,17 +373,13 @@ static void lease_change_release_locker(struct lease_change *a)
     uid_t uid = a->request.caller.uid;
     locker_ref(stake);
     locker_ref(stake);
-    l->is_removed = stake->is_removed = true;
-    locker_changed(l);
+
     a->locker = stake;
     locker_set(stake, 0, RANGE_END, RANGE_NONE);
     locking_stand_alone(stake);
     locker_unref(l);
-    while ((other = locker_find_authorised(a->request.fs, a->path, uid, &a->lineage)) != NULL) {
-        other->is_removed = true;
-        locker_changed(other);
+    while ((other = locker_find_authorised(a->request.fs, &a->target, uid, &a->lineage)) != NULL)
         locking_release(other);
-    }
     lease_change_send(a); /* For its answer; may end it. */
     locking_release(stake);
     locker_unref(stake);
@@ -396,6 +401,10 @@ static void lease_change_by_locker(struct lease_change *a, struct locker *l)
         lease_change_send(a);
     } else if (a->command.verb != COMMAND_RELEASE) {
         lease_change_done(a, 0);
+    } else if (a->by_name && l->is_of_file && l->file->file_id != 0 &&
+               fs_has_identity(a->request.fs)) {
+        lease_change_done(a,
+                          ENOENT); /* No lock of the name: the file goes, and its lock with it. */
     } else {
         lease_change_release_locker(a);
     }
@@ -424,14 +433,27 @@ static bool lease_change_inherit(struct lease_change *a)
     return true;
 }
 
+struct lease *lease_change_lease_of(struct fs *fs, const struct target *target)
+{
+    struct lease *h = leases_find_live(&fs->leases, target->path);
+    const struct inode *i = h != NULL ? inode_get(&fs->inodes, inode_hold_number(h->token)) : NULL;
+    if (h == NULL || target->file_id == 0)
+        return h;
+    return h->file_id == target->file_id ||
+                   (i != NULL && i->file_id == target->file_id && i->is_leased)
+               ? h
+               : NULL;
+}
+
 /* By the process: on the hold that stands at the path now. */
 static void lease_change_by_process(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
-    struct lease *h = leases_find_live(&fs->leases, a->path);
+    struct lease *h = lease_change_lease_of(fs, &a->target);
     fuse_request_lineage(&a->request, &a->lineage);
     struct locker *l =
-        h == NULL ? locker_find_authorised(fs, a->path, a->request.caller.uid, &a->lineage) : NULL;
+        h == NULL ? locker_find_authorised(fs, &a->target, a->request.caller.uid, &a->lineage)
+                  : NULL;
     if (l != NULL) {
         lease_change_by_locker(a, l);
         return;
@@ -462,7 +484,7 @@ static void on_change_interrupt(struct fuse_request *request)
 }
 
 void lease_change_start(fuse_req_t req,
-                        const char *path,
+                        const struct target *target,
                         const struct handle *handle,
                         const struct written_command *command,
                         uint64_t context,
@@ -470,7 +492,9 @@ void lease_change_start(fuse_req_t req,
 {
     struct lease_change *a = xcalloc(1, sizeof *a);
     fuse_request_init(&a->request, req, on_change_interrupt);
-    a->path = xstrdup(path);
+    a->target = target_copy(target);
+    a->path = a->target.path;
+    a->by_name = handle == NULL;
     a->to = command->to != NULL ? xstrdup(command->to) : NULL;
     a->command = *command;
     buf_add(&a->note, command->note.data, command->note.size);

@@ -10,11 +10,14 @@
 #include "fs/fuse_request.h"
 #include "fs/handle.h"
 #include "fs/locker.h"
+#include "fs/target.h"
 #include "fs/written_command.h"
 
 struct lease_change {
     struct fuse_request request;
-    char *path; /* Owned. */
+    struct target target; /* A copy. */
+    const char *path;     /* That of `target`. */
+    bool by_name;         /* unlink(2) and the like, not a write to an open file. */
     struct written_command command;
     struct buf note;       /* The command's note, copied. */
     char *to;              /* The command's other path, copied; or NULL. */
@@ -36,13 +39,16 @@ struct lease_change {
     uint64_t context; /* For on_done. WRITE: bytes written; UNLINK: the directory's inode number. */
 };
 
+/* The live lease of this mount on a name, unless the target is another file; or NULL. */
+struct lease *lease_change_lease_of(struct fs *fs, const struct target *target);
+
 /* Begin.
  *
- * @path: copied.  @handle: NULL for operations on a name.
+ * @target: copied.  @handle: NULL for operations on a name.
  * @command: its note and other path are copied.
  * `on_done` comes exactly once, perhaps before this returns. */
 void lease_change_start(fuse_req_t req,
-                        const char *path,
+                        const struct target *target,
                         const struct handle *handle,
                         const struct written_command *command,
                         uint64_t context,

@@ -133,6 +133,7 @@ static void fall_back(struct lease *h, int error)
 /* There is nobody to keep it for. */
 static void give_up(struct lease *h)
 {
+    h->holder_killed = h->succession != NULL && h->succession->end == PROCESS_KILLED;
     lease_unkeep(h);
     client_lease_keep(h->deadline, false);
     h->table->on_keeper_gone(h->table->arg, h);

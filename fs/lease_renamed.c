@@ -18,11 +18,9 @@ void lease_renamed(struct fs *fs, uint64_t token, struct bytes to, uint64_t inde
     if (h == NULL || leases_moved(h, path, index, event)) {
         if (inode != NULL)
             inode_moved(&fs->inodes, inode, path);
-        if (h != NULL) {
+        if (h != NULL)
             LOG_DEBUG("renamed", "path=%s to=%s token=%" PRIu64, log_quote(bytes_str(old)),
                       log_quote(bytes_str(path)), token);
-            lockers_follow(fs, h, old);
-        }
     }
     free(old);
     free(path);

@@ -37,6 +37,9 @@ static void pack(const struct saved *s, struct buf *out)
     m.left = h->left && !h->for_request;
     m.lost = h->lost;
     m.is_draft = h->is_draft;
+    m.file_id = h->file_id;
+    m.is_published = h->is_published;
+    m.is_private = h->is_private;
     m.uid = h->uid;
     m.moved_index = h->moved_index;
     saved_heirs_fill(&heirs, h->heirs, h->n_heirs);
@@ -87,6 +90,9 @@ static void take_in(struct lease_table *t, const struct found_lease *f)
     h->left = m->left;
     h->lost = m->lost;
     h->is_draft = m->is_draft;
+    h->file_id = m->file_id != 0 ? m->file_id : m->token;
+    h->is_published = m->is_published;
+    h->is_private = m->is_private;
     h->uid = m->uid;
     h->moved_index = m->moved_index;
     h->heirs = saved_heirs_take(m->heir_pids, m->n_heir_pids, m->heir_starts, &h->n_heirs);

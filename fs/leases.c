@@ -133,7 +133,7 @@ static void on_change(void *arg)
 static struct lease *lease_new(struct lease_table *t, const char *path, uint64_t token)
 {
     struct lease *h = xcalloc(1, sizeof *h);
-    h->token = token;
+    h->token = h->file_id = token;
     h->table = t;
     h->at = path_get(t, path);
     h->n_refs = 1;
@@ -158,6 +158,7 @@ struct lease *leases_add(struct lease_table *t,
     }
     h = lease_new(t, path, token);
     h->uid = uid;
+    h->made_boot_ns = clock_boot_ns(clock_system());
     h->n_heirs = lineage->n_heirs;
     if (h->n_heirs > 0)
         h->heirs = xmemdup(lineage->ids, h->n_heirs * sizeof h->heirs[0]);

@@ -37,14 +37,20 @@ struct lease {
     struct lease_table *table;
     struct lease_path *at; /* Its path. */
     enum lease_state state;
-    bool for_request; /* RELEASING: leases_for_request(). */
-    bool lost;        /* ENDED: not by a release of ours. */
-    bool is_draft;    /* Of a directory: it ends when something is made in it. */
-    bool left;        /* It gave way to a lock, or its file was made an ordinary one: no loss. */
-    bool remembered;  /* ENDED, lost and without references: in lease_table.ended. */
-    uid_t uid;        /* Of the process that acquired. */
-    char *moves_to;   /* A request of the kernel renames it to this; owned, or NULL. */
-    uint64_t moved_index;          /* Log index of the last news of another path. */
+    bool for_request;   /* RELEASING: leases_for_request(). */
+    bool lost;          /* ENDED: not by a release of ours. */
+    bool is_draft;      /* Of a directory: it ends when something is made in it. */
+    bool left;          /* It gave way to a lock, or its file was made an ordinary one: no loss. */
+    bool is_private;    /* Created without access for others, as temporary files are. */
+    bool is_published;  /* Renamed into place: its file stays unless the holder is killed. */
+    bool holder_killed; /* Set for on_keeper_gone(). */
+    uint64_t file_id;   /* The file that it is, or becomes. */
+    uint64_t made_boot_ns; /* Not saved: 0 after a restart of the daemon. */
+    unsigned n_adopters;   /* Lock owners that rely on it; it must not end while there are any. */
+    bool remembered;       /* ENDED, lost and without references: in lease_table.ended. */
+    uid_t uid;             /* Of the process that acquired. */
+    char *moves_to;        /* A request of the kernel renames it to this; owned, or NULL. */
+    uint64_t moved_index;  /* Log index of the last news of another path. */
     struct client_lease *deadline; /* LIVE: follows the deadline. */
     struct keeper *keeper;         /* `keep`: the process that it hangs on; NULL: none. */
     struct succession *succession; /* Option `keep`: and who inherits from it; NULL: nobody. */

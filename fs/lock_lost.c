@@ -76,7 +76,7 @@ static void on_lost(struct fs *fs, struct locker *l)
     control_lock_lost(fs, l);
     poll_wake(l->handle);
     poll_wake(l->latest);
-    LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->file->path)), process.pid);
+    LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
     if (o->lost_freeze)
         frozen_add(fs, process);
     else if (o->lost_signal != 0 && process.pid != 0)
@@ -138,7 +138,7 @@ void lock_lost(struct fs *fs, struct locker *l)
 {
     const struct options *o = fs->options;
     struct process_id process = process_of(l);
-    LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->file->path)), process.pid);
+    LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
     control_lock_lost(fs, l);
     lose(l);
     locking_release(l); /* What is left of it; `l` may be gone. */
@@ -150,41 +150,43 @@ void lock_lost(struct fs *fs, struct locker *l)
 
 /* The end of a hold that was released: by an unlock of ours, which has been answered before, or by
  * somebody who knows its token? */
-static void on_released(struct fs *fs, const struct lock_file *f, const Hf__Event *event)
+static void on_released(struct fs *fs, const Hf__Event *event)
 {
-    struct locker *l = locker_find_owner(f, pack_bytes(event->owner));
+    struct locker *l = locker_find_owner(fs, pack_bytes(event->owner));
     if (l != NULL && byte_ranges_any(&l->ranges, event->start, UINT64_MAX - event->end_inverted))
         lock_recheck(fs, l);
 }
 
-/* It was broken; or renamed, by somebody with its token: no mount renames what was locked by flock
- * or fcntl. */
-static void on_taken_away(struct fs *fs, const struct lock_file *f, const Hf__Event *event)
+static void on_taken_away(struct fs *fs, const Hf__Event *event)
 {
-    struct locker *l = locker_find_owner(f, pack_bytes(event->owner));
-    if (l != NULL && event->type == WIRE_EFFECT_RENAMED)
-        cluster_release(fs, f->path, event->token); /* Wherever it stands now. */
-    for (; l != NULL; l = locker_find_owner(f, pack_bytes(event->owner)))
+    struct locker *l;
+    while ((l = locker_find_owner(fs, pack_bytes(event->owner))) != NULL)
         lock_lost(fs, l); /* And who leans on it. */
+}
+
+/* A hold that moves with its file is still held.  Any other was renamed by a client that knew its
+ * token, or its release by the old name came too late. */
+static void on_renamed(struct fs *fs, const Hf__Event *event)
+{
+    struct bytes owner = pack_bytes(event->owner);
+    if (!owner_is_of(&fs->namer, owner) || event->deadline_ns != 0 ||
+        (event->file_id != 0 && locker_with_text(fs, owner) != NULL))
+        return;
+    char *path = pack_text(event->path2);
+    cluster_release(fs, path, event->token);
+    free(path);
+    on_taken_away(fs, event);
 }
 
 void lock_lost_on_event(struct fs *fs, const Hf__Event *event)
 {
-    struct lock_file *f = NULL;
     bool ended = event->type == WIRE_EFFECT_ENDED; /* With its session: that is told otherwise. */
-    if (fs->lock_files != NULL)
-        HASH_FIND(hh, fs->lock_files, event->path.data, event->path.len, f);
-    if (f == NULL)
-        return;
-    if (event->type == WIRE_EFFECT_RENAMED && f->moves_to != NULL &&
-        bytes_equal(pack_bytes(event->path2), bytes_str(f->moves_to)))
-        return; /* By our own rename(2). */
-    lock_file_ref(f);
     if (ended && event->code == WIRE_CODE_RELEASED)
-        on_released(fs, f, event);
-    else if ((ended && event->code == WIRE_CODE_BROKEN) || event->type == WIRE_EFFECT_RENAMED)
-        on_taken_away(fs, f, event);
-    lock_file_unref(f);
+        on_released(fs, event);
+    else if (ended && event->code == WIRE_CODE_BROKEN)
+        on_taken_away(fs, event);
+    else if (event->type == WIRE_EFFECT_RENAMED)
+        on_renamed(fs, event);
 }
 
 void lock_lost_gap(struct fs *fs)

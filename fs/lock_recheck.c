@@ -1,4 +1,5 @@
 #include "fs/lock_recheck.h"
+#include "fs/target.h"
 
 #include "fs/lease_renamed.h"
 #include "fs/lock_leftover.h"
@@ -18,9 +19,9 @@ struct lock_recheck {
     struct fs *fs;
     bool of_session; /* Of all that it holds.  `token`, `start`: of the last hold looked at. */
     uint64_t start;
-    char *path;        /* Of a locker; owned.  NULL: it is a lease, or the session. */
-    char *owner;       /* Its text at the cluster; owned. */
+    char *owner;       /* The text of a locker; owned.  NULL: it is a lease, or the session. */
     uint64_t token;    /* Of the lease; of the locker's latest grant when it was asked. */
+    uint64_t file_id;  /* Of the locker when it was asked. */
     uint64_t stamp_ns; /* Of the lease's newest news when it was asked. */
     TAILQ_ENTRY(lock_recheck) link;
 };
@@ -37,7 +38,7 @@ void lock_rechecks_init(struct lock_rechecks *all,
 
 static void recheck_free(struct lock_recheck *d)
 {
-    free(d->path);
+
     free(d->owner);
     free(d);
 }
@@ -65,8 +66,7 @@ void lock_rechecks_close(struct lock_rechecks *all)
 
 static struct locker *locker_of(const struct lock_recheck *d)
 {
-    const struct lock_file *f = lock_file_find(d->fs, d->path);
-    return f != NULL ? locker_find_owner(f, bytes_str(d->owner)) : NULL;
+    return locker_find_owner(d->fs, bytes_str(d->owner));
 }
 
 /* Return: false: there is nothing to ask about any more. */
@@ -77,7 +77,10 @@ static bool ask_lock(struct lock_recheck *d, Hf__Query *query)
         return false;
     d->token = l->token;
     query->what = HF__QUERY__WHAT__SHOW;
-    query->path = pack_binary(bytes_str(d->path));
+    struct target target = locker_target(l);
+    target_query(d->fs, &target, query);
+    query->or_name = !l->is_of_file;
+    d->file_id = target.file_id;
     query->owner = pack_binary(bytes_str(d->owner));
     query->own = query->brief = true;
     return true;
@@ -115,8 +118,8 @@ static bool judge_lock(const struct lock_recheck *d, const Hf__QueryReply *reply
 {
     struct locker *l;
     while ((l = locker_of(d)) != NULL) {
-        if (l->token != d->token || locking_unlocks(l) || l->file->moves_to != NULL ||
-            reply->n_nodes == 0)
+        if (l->token != d->token || locking_unlocks(l) || l->file->is_moving ||
+            l->file->file_id != d->file_id || reply->n_nodes == 0)
             return false;
         if (shows_all(reply->nodes[0], &l->ranges))
             return true;
@@ -152,13 +155,12 @@ static void on_adopted(void *arg, const struct client_result *r)
 
 /* The news of a lease go to the session that acquired it; once that has ended, to the one that
  * renews it.  So after a session of ours has ended, the next one renews, by so little that nothing
- * else changes.  (Not where the holder sets the times himself, which a renewal would undo: he
- * renews by that.) */
+ * else changes.  (Below level 4 that would reset a time that the holder has set.) */
 static void adopt(struct fs *fs, const struct lease *h, const Hf__Hold *shown)
 {
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(bytes_str(h->at->path));
-    if (h->state != LEASE_LIVE || shown->mtime_ns != 0 ||
+    if (h->state != LEASE_LIVE || (shown->mtime_ns != 0 && !fs_has_identity(fs)) ||
         shown->session_id == client_info(fs->client).session_id)
         return;
     command.op = WIRE_OP_RENEW;
@@ -166,7 +168,7 @@ static void adopt(struct fs *fs, const struct lease *h, const Hf__Hold *shown)
     command.n_paths = 1;
     command.token = h->token;
     command.ttl_ms = WIRE_TTL_MS_MIN;
-    command.flags = WIRE_F_ANYWHERE | WIRE_F_NO_LESS;
+    command.flags = WIRE_F_ANYWHERE | WIRE_F_NO_LESS | (fs_has_identity(fs) ? WIRE_F_SAME_TIME : 0);
     struct lock_recheck *d = xcalloc(1, sizeof *d);
     d->fs = fs;
     d->token = h->token;
@@ -247,7 +249,7 @@ static void on_answer(void *arg, const struct client_reply *reply)
     fs->rechecks.n_asked--;
     if (reply->status == 0 && d->of_session)
         decided = judge_session(d, reply->query);
-    else if (reply->status == 0 && d->path != NULL)
+    else if (reply->status == 0 && d->owner != NULL)
         decided = judge_lock(d, reply->query);
     else if (reply->status == 0)
         judge_lease(d, reply->query);
@@ -266,9 +268,9 @@ static void ask_next(struct fs *fs)
            all->n_asked < LOCK_RECHECKS_ASKED_MAX && (d = TAILQ_FIRST(&all->waiting)) != NULL) {
         Hf__Query query = HF__QUERY__INIT;
         TAILQ_REMOVE(&all->waiting, d, link);
-        if (!(d->of_session     ? ask_session(d, &query)
-              : d->path != NULL ? ask_lock(d, &query)
-                                : ask_lease(d, &query)))
+        if (!(d->of_session      ? ask_session(d, &query)
+              : d->owner != NULL ? ask_lock(d, &query)
+                                 : ask_lease(d, &query)))
             recheck_free(d);
         else if (client_query(fs->client, &query, CLIENT_NO_TIMEOUT, false, on_answer, d) == 0)
             all->n_asked++;
@@ -287,7 +289,7 @@ void lock_recheck(struct fs *fs, struct locker *l)
 {
     struct lock_recheck *d = xcalloc(1, sizeof *d);
     d->fs = fs;
-    d->path = xstrdup(l->file->path);
+
     d->owner = xstrdup(l->text);
     add(d);
 }

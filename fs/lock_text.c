@@ -50,7 +50,7 @@ static void lock_text_hold(const Hf__Hold *h, const Hf__Node *node, struct buf *
     buf_printf(out, "pid=%" PRIu32 "\n", h->pid);
     add_value(out, "host", host_of(h));
     buf_printf(out, "mode=%s\n", wire_hold_mode_name(h->mode, h->limit));
-    buf_printf(out, "token=%" PRIu64 "\n", h->token);
+    buf_printf(out, "token=%" PRIu64 "\n", WIRE_SHOWN_TOKEN(h));
     buf_printf(out, "since=");
     lock_text_time(h->since_wall_ms, out);
     buf_printf(out, "\nexpires=");

@@ -1,43 +1,81 @@
 #include "fs/locker.h"
+#include "fs/path.h"
+#include "raftstore/base/lock_name.h"
+#include "raftstore/wire/codes.h"
 
 #include "fs/file_change.h"
 #include "fs/locker_saved.h"
 
 #include "raftstore/base/buf.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
-struct lock_file *lock_file_find(const struct fs *fs, const char *path)
+#define KEY_BYTES (LOCK_COMPONENT_BYTES_MAX + 2 * sizeof(uint64_t))
+
+/* Return: the size of the key. */
+static size_t key_of(const struct target *target, char *key)
+{
+    uint64_t ids[2] = {target->file_id, target->file_id != 0 ? 0 : target->parent_id};
+    const char *name = target->file_id != 0 ? "" : path_name(target->path);
+    size_t size = strnlen(name, LOCK_COMPONENT_BYTES_MAX);
+    memcpy(key, ids, sizeof ids);
+    memcpy(key + sizeof ids, name, size);
+    return sizeof ids + size;
+}
+
+struct lock_file *lock_file_find(const struct fs *fs, const struct target *target)
 {
     struct lock_file *f = NULL;
-    if (fs->lock_files != NULL)
-        HASH_FIND_STR(fs->lock_files, path, f);
+    char key[KEY_BYTES];
+    if (fs->lock_files == NULL)
+        return NULL;
+    size_t size = key_of(target, key);
+    HASH_FIND(hh, fs->lock_files, key, size, f);
     return f;
 }
 
-struct lock_file *lock_file_find_moving(const struct fs *fs, struct bytes to)
+struct lock_file *lock_file_at(const struct fs *fs, const char *path)
 {
-    struct lock_file *f = fs->n_files_moving > 0 ? fs->lock_files : NULL;
-    while (f != NULL && (f->moves_to == NULL || !bytes_equal(bytes_str(f->moves_to), to)))
-        f = f->hh.next;
-    return f;
+    const struct inode *i = inode_free_lock_at(&fs->inodes, path);
+    if (i == NULL)
+        return NULL;
+    struct target target = target_of_inode(i);
+    return lock_file_find(fs, &target);
 }
 
-struct lock_file *lock_file_get(struct fs *fs, const char *path)
+/* Return: NULL if the kernel does not know the directory. */
+static struct inode *directory_inode(struct fs *fs, uint64_t id)
 {
-    struct lock_file *f = lock_file_find(fs, path);
+    struct inode *lease =
+        (id & WIRE_LEASE_DIRECTORY) != 0
+            ? inode_get(&fs->inodes, inode_hold_number(id & ~WIRE_LEASE_DIRECTORY))
+            : NULL;
+    return lease != NULL ? lease : inode_get(&fs->inodes, inode_directory_number(id));
+}
+
+struct lock_file *lock_file_get(struct fs *fs, const struct target *target)
+{
+    struct lock_file *f = lock_file_find(fs, target);
+    char key[KEY_BYTES];
     if (f != NULL)
         return f;
+    size_t size = key_of(target, key);
     f = xcalloc(1, sizeof *f);
-    f->path = xstrdup(path);
+    f->key = xmemdup(key, size);
+    f->path = xstrdup(target->path);
+    f->file_id = target->file_id;
     f->fs = fs;
-    f->inode = inode_free_lock(&fs->inodes, path);
+    struct inode *directory = f->file_id == 0 ? directory_inode(fs, target->parent_id) : NULL;
+    if (f->file_id == 0)
+        f->inode = directory != NULL ? inode_name(&fs->inodes, directory, f->path)
+                                     : inode_free_lock(&fs->inodes, f->path);
     LIST_INIT(&f->lockers);
     LIST_INIT(&f->fcntl);
     LIST_INIT(&f->releases);
     TAILQ_INIT(&f->retry);
-    HASH_ADD_KEYPTR(hh, fs->lock_files, f->path, strlen(f->path), f);
+    HASH_ADD_KEYPTR(hh, fs->lock_files, f->key, size, f);
     return f;
 }
 
@@ -46,94 +84,89 @@ void lock_file_ref(struct lock_file *f)
     f->n_refs++;
 }
 
-static void stop_moving(struct lock_file *f)
-{
-    f->fs->n_files_moving -= f->moves_to != NULL;
-    free(f->moves_to);
-    f->moves_to = NULL;
-}
-
 void lock_file_unref(struct lock_file *f)
 {
     if (--f->n_refs > 0)
         return;
     HASH_DEL(f->fs->lock_files, f);
-    inode_unref(&f->fs->inodes, f->inode);
-    stop_moving(f);
+    if (f->inode != NULL)
+        inode_unref(&f->fs->inodes, f->inode);
+    free(f->key);
     free(f->path);
     free(f);
 }
 
-static bool has_holders(const struct lock_file *f)
+bool lock_file_may_move(const struct lock_file *f)
 {
     const struct locker *l;
-    LIST_FOREACH(l, &f->lockers, in_file)
-    {
-        if (locker_holds(l))
-            return true;
-    }
-    return false;
-}
-
-bool lock_file_may_move(const struct fs *fs, const char *path, const char *to)
-{
-    const struct lock_file *f = lock_file_find(fs, path), *other = lock_file_find(fs, to);
-    const struct locker *l;
-    if (f == NULL || !has_holders(f))
+    if (f == NULL || (f->file_id != 0 && fs_has_identity(f->fs)))
         return true;
     LIST_FOREACH(l, &f->lockers, in_file)
     {
-        if (locker_holds(l) && !TAILQ_EMPTY(&l->requests))
-            return false; /* It is asking for more, by the old name. */
+        bool is_asking = !TAILQ_EMPTY(&l->requests);
+        /* A request by name may reach the cluster after the rename. */
+        if (fs_has_identity(f->fs) ? locker_holds(l) && is_asking : locker_holds(l) || is_asking)
+            return false;
     }
-    return other == NULL || !has_holders(other);
+    return true;
 }
 
-void lock_file_moves(struct fs *fs, const char *path, const char *to)
+bool lockers_release(const struct fs *fs, struct bytes owner)
 {
-    struct lock_file *f = lock_file_find(fs, path);
-    struct lock_release *release;
-    if (f == NULL)
-        return;
-    stop_moving(f);
-    f->moves_to = xstrdup(to);
-    fs->n_files_moving++;
-    LIST_FOREACH(release, &f->releases, link)
-    {
-        free(release->moves_to);
-        release->moves_to = xstrdup(to);
-    }
-}
-
-bool lock_file_releases(const struct fs *fs, const char *path, struct bytes owner)
-{
-    const struct lock_file *f = lock_file_find(fs, path);
     const struct lock_release *release;
-    if (f == NULL)
-        return false;
-    LIST_FOREACH(release, &f->releases, link)
-    {
-        if (release->text != NULL && bytes_equal(bytes_str(release->text), owner))
-            return true;
-    }
-    return false;
+    HASH_FIND(hh, fs->releases_by_text, owner.data, owner.size, release);
+    return release != NULL;
 }
 
-struct locker *locker_find_owner(const struct lock_file *f, struct bytes text)
+struct locker *locker_with_text(const struct fs *fs, struct bytes text)
 {
     struct locker *l;
-    LIST_FOREACH(l, &f->lockers, in_file)
-    {
-        if (locker_holds(l) && bytes_equal(bytes_str(l->text), text))
-            return l;
-    }
-    return NULL;
+    HASH_FIND(hh, fs->lockers_by_text, text.data, text.size, l);
+    return l != NULL && l->handle == NULL ? l->leaner : l;
 }
 
-static struct locker *
-locker_find_fcntl(const struct fs *fs, const char *path, uint64_t kernel_owner)
+struct locker *locker_find_owner(const struct fs *fs, struct bytes text)
 {
-    struct lock_file *f = lock_file_find(fs, path);
+    struct locker *l = locker_with_text(fs, text);
+    if (l != NULL && !locker_holds(l))
+        l = l->leaner;
+    return l != NULL && l->handle != NULL && locker_holds(l) ? l : NULL;
+}
+
+void locker_set_text(struct locker *l, char *text)
+{
+    struct fs *fs = l->file->fs;
+    struct locker *other = NULL;
+    if (l->by_text) {
+        assert(fs->lockers_by_text != NULL);
+        HASH_DELETE(hh, fs->lockers_by_text, l);
+    }
+    free(l->text);
+    l->text = text;
+    if (text != NULL)
+        HASH_FIND(hh, fs->lockers_by_text, text, strlen(text), other);
+    /* A locker that leans shares the text, and is found through the one that it leans on. */
+    l->by_text = text != NULL && other == NULL && l->leans == NULL;
+    if (l->by_text)
+        HASH_ADD_KEYPTR(hh, fs->lockers_by_text, l->text, strlen(l->text), l);
+}
+
+void locker_adopt(struct locker *l, struct lease *lease)
+{
+    l->adopted = lease;
+    lease->n_adopters++;
+    lease_ref(lease);
+}
+
+struct target locker_target(const struct locker *l)
+{
+    return (struct target){l->path, l->parent_id, l->file->file_id, false};
+}
+
+static struct locker *locker_find_fcntl(const struct handle *h, uint64_t kernel_owner)
+{
+    struct target target = target_of_inode(h->inode);
+    struct lock_file *f = lock_file_find(h->fs, &target);
     struct locker *l;
     if (f == NULL)
         return NULL;
@@ -150,11 +183,11 @@ struct locker *locker_find(const struct handle *h, enum locker_kind kind, uint64
     struct locker *l;
     LIST_FOREACH(l, &h->lockers, in_handle)
     {
-        /* (The file may have got another name since, which a lock of the session does not.) */
+
         if (l->kind == kind && (kind == LOCKER_FLOCK || l->kernel_owner == kernel_owner))
             return l;
     }
-    return kind == LOCKER_FCNTL ? locker_find_fcntl(h->fs, h->inode->path, kernel_owner) : NULL;
+    return kind == LOCKER_FCNTL ? locker_find_fcntl(h, kernel_owner) : NULL;
 }
 
 void locker_changed(struct locker *l)
@@ -182,7 +215,8 @@ static char *make_text(struct fs *fs, enum locker_kind kind)
 static bool may_adopt(const struct handle *h, enum locker_kind kind)
 {
     const struct locker *l;
-    if (handle_lease(h) == NULL || fs_has_files(h->fs) || !lease_is_live(h->lease))
+    if (handle_lease(h) == NULL || (fs_has_files(h->fs) && h->lease->n_adopters == 0) ||
+        !lease_is_live(h->lease))
         return false;
     LIST_FOREACH(l, &h->lockers, in_handle)
     {
@@ -207,14 +241,18 @@ static void file_leave(struct locker *l)
         LIST_REMOVE(l, in_fcntl);
 }
 
-struct locker *
-locker_add_again(struct fs *fs, const char *path, enum locker_kind kind, uint64_t kernel_owner)
+struct locker *locker_add_again(struct fs *fs,
+                                const struct target *target,
+                                enum locker_kind kind,
+                                uint64_t kernel_owner)
 {
     struct locker *l = xcalloc(1, sizeof *l);
     l->n_refs = 1;
     l->kind = kind;
     l->kernel_owner = kernel_owner;
-    l->file = lock_file_get(fs, path);
+    l->path = xstrdup(target->path);
+    l->parent_id = target->parent_id;
+    l->file = lock_file_get(fs, target);
     lock_file_ref(l->file);
     TAILQ_INIT(&l->requests);
     saved_begin(&fs->saved, &l->saved, &locker_saved_type, 0);
@@ -229,13 +267,14 @@ void locker_attach(struct locker *l)
 
 struct locker *locker_new(struct handle *h, enum locker_kind kind, uint64_t kernel_owner)
 {
-    struct locker *l = locker_add_again(h->fs, h->inode->path, kind, kernel_owner);
+    struct target target = target_of_inode(h->inode);
+    struct locker *l = locker_add_again(h->fs, &target, kind, kernel_owner);
+    l->is_of_file = h->is_of_file;
     l->handle = h;
-    l->text = make_text(h->fs, kind);
+    locker_set_text(l, make_text(h->fs, kind));
     l->number = h->fs->n_lockers_made;
     if (may_adopt(h, kind)) {
-        l->adopted = h->lease;
-        lease_ref(l->adopted);
+        locker_adopt(l, h->lease);
     } else {
         l->ranges.counter = &h->fs->n_held[kind];
     }
@@ -288,8 +327,13 @@ void locker_lean(struct locker *l, struct locker *on)
     l->leans = on;
     locker_ref(on);
     on->leaner = l;
-    free(l->text);
-    l->text = xstrdup(on->text);
+    bool has_text = l->by_text;
+    locker_set_text(l, xstrdup(on->text));
+    if (has_text && !on->by_text) /* It was restored first. */
+        locker_set_text(on, xstrdup(on->text));
+    free(l->path);
+    l->path = xstrdup(on->path);
+    l->parent_id = on->parent_id;
     l->token = on->token;
     locker_changed(l);
 }
@@ -332,8 +376,11 @@ void locker_unref(struct locker *l)
     if (--l->n_refs > 0)
         return;
     saved_end(&l->file->fs->saved, &l->saved);
-    if (l->adopted != NULL)
+    locker_set_text(l, NULL);
+    if (l->adopted != NULL) {
+        l->adopted->n_adopters--;
         lease_unref(l->adopted);
+    }
     if (l->leans != NULL) {
         l->leans->leaner = NULL;
         locker_unref(l->leans);
@@ -343,14 +390,13 @@ void locker_unref(struct locker *l)
     lock_file_unref(l->file);
     byte_ranges_deinit(&l->ranges);
     free(l->heirs);
-    free(l->text);
+    free(l->path);
     free(l);
 }
 
 void locker_rename(struct locker *l)
 {
-    free(l->text);
-    l->text = make_text(l->file->fs, l->kind);
+    locker_set_text(l, make_text(l->file->fs, l->kind));
     locker_changed(l);
 }
 
@@ -400,10 +446,14 @@ bool locker_authorised(const struct locker *l, uid_t uid, const struct lineage *
                            : heirs_authorise(fs->processes, l->heirs, l->n_heirs, caller);
 }
 
-struct locker *
-locker_find_authorised(struct fs *fs, const char *path, uid_t uid, const struct lineage *caller)
+struct locker *locker_find_authorised(struct fs *fs,
+                                      const struct target *target,
+                                      uid_t uid,
+                                      const struct lineage *caller)
 {
-    struct lock_file *f = lock_file_find(fs, path);
+    struct lock_file *f = lock_file_find(fs, target);
+    if (target->file_id == 0 && (f == NULL || LIST_EMPTY(&f->lockers)))
+        f = lock_file_at(fs, target->path);
     struct locker *l;
     if (f == NULL)
         return NULL;
@@ -426,13 +476,13 @@ struct locker *locker_of_handle(const struct handle *h)
     return NULL;
 }
 
-/* Its file has another name now.  (One that was dropped is in no list.) */
-static void follow(struct locker *l, const char *path)
+/* Move a locker to another record.  (One that was dropped is in no list.) */
+static void follow(struct locker *l, const struct target *target)
 {
     struct lock_file *old = l->file;
     if (l->handle != NULL)
         file_leave(l);
-    l->file = lock_file_get(old->fs, path);
+    l->file = lock_file_get(old->fs, target);
     lock_file_ref(l->file);
     if (l->handle != NULL)
         file_join(l);
@@ -440,61 +490,51 @@ static void follow(struct locker *l, const char *path)
     lock_file_unref(old);
 }
 
-void lockers_follow(struct fs *fs, struct lease *h, const char *old)
+void lockers_bind(struct fs *fs, const struct target *name, const struct inode *inode)
 {
-    struct lock_file *f = lock_file_find(fs, old);
+    struct lock_file *f = lock_file_find(fs, name);
+    struct target file = target_of_inode(inode);
     struct locker *l, *next;
     if (f == NULL)
         return;
     lock_file_ref(f);
     LIST_FOREACH_SAFE(l, &f->lockers, in_file, next)
     {
-        if (l->adopted != h)
+        if (l->handle->inode != inode && !(f->is_moving && locker_holds(l)))
             continue;
-        follow(l, h->at->path);
+        if (l->handle->inode->file_id == 0) /* Its holds have moved with the file. */
+            inode_bind(&fs->inodes, l->handle->inode, inode->file_id);
+        follow(l, &file);
+        if (l->leans != NULL && l->leans->handle == NULL)
+            follow(l->leans, &file);
     }
     lock_file_unref(f);
 }
 
 bool lockers_on_inode(const struct fs *fs, const struct inode *inode)
 {
-    const struct lock_file *f = lock_file_find(fs, inode->path);
+    struct target target = target_of_inode(inode);
+    const struct lock_file *f = lock_file_find(fs, &target);
     const struct locker *l;
     if (f == NULL)
         return false;
     LIST_FOREACH(l, &f->lockers, in_file)
     {
-        if (locker_holds(l) && l->handle->inode == inode)
+        if (locker_holds(l) && (l->handle->inode == inode || inode->file_id != 0))
             return true;
     }
     return false;
 }
 
-void locker_go_to(struct locker *l, const char *path)
+void locker_go_to(struct locker *l, const struct handle *h)
 {
-    if (strcmp(l->file->path, path) != 0)
-        follow(l, path);
-}
-
-void lock_file_moved(struct fs *fs, const char *path, const char *to)
-{
-    struct lock_file *f = lock_file_find(fs, path);
-    struct locker *l, *next;
-    if (f == NULL)
+    struct target target = target_of_inode(h->inode);
+    if (l->is_of_file == h->is_of_file && l->parent_id == target.parent_id &&
+        l->file->file_id == target.file_id && strcmp(l->path, target.path) == 0)
         return;
-    stop_moving(f);
-    if (to == NULL)
-        return;
-    lock_file_ref(f);
-    LIST_FOREACH_SAFE(l, &f->lockers, in_file, next)
-    {
-        /* Who waits gets the name that was asked for.  A locker that others lean on has a hold, though it has
-         * locked nothing itself any more. */
-        if (!locker_holds(l) && l->leaner == NULL)
-            continue;
-        follow(l, to);
-        if (l->leans != NULL && l->leans->handle == NULL)
-            follow(l->leans, to);
-    }
-    lock_file_unref(f);
+    free(l->path);
+    l->path = xstrdup(target.path);
+    l->parent_id = target.parent_id;
+    l->is_of_file = h->is_of_file;
+    follow(l, &target);
 }

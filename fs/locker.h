@@ -1,6 +1,6 @@
 /* Who holds flock and fcntl locks through this mount, and what.
  *
- * A locker is one owner of locks on one path: of flock the open file, of fcntl whatever the kernel
+ * A locker is one owner of locks on one file, or on one name without a file: of flock the open file, of fcntl whatever the kernel
  * names as owner (a process's files, or for F_OFD_* the open file).  Its holds hang on the mount's
  * session.  Each locker has an owner text of its own that is never used again: a release that is
  * still under way can never meet a later lock of the same open file or process.
@@ -17,6 +17,7 @@
 
 #include "fs/byte_ranges.h"
 #include "fs/handle.h"
+#include "fs/target.h"
 
 enum locker_kind { LOCKER_FLOCK, LOCKER_FCNTL };
 
@@ -27,25 +28,24 @@ TAILQ_HEAD(lock_request_list, lock_request);
 struct lock_release {
     struct lock_file *file; /* With a reference. */
     char *text;             /* Owner, if all that he has goes; else NULL. Owned. */
-    uint32_t kind;          /* enum wire_kind. */
-    uint32_t flags;
-    char *
-        moves_to; /* The file is being renamed to this: perhaps before the release. Or NULL; owned. */
+    UT_hash_handle hh;      /* Of fs.releases_by_text, if it has a text. */
     LIST_ENTRY(lock_release) link;
 };
 LIST_HEAD(lock_release_list, lock_release);
 
-/* A path on which this mount has lockers, or releases under way. */
+/* A file, or a name without a file, on which this mount has lockers, or releases under way. */
 struct lock_file {
-    char *path; /* Key; owned. */
+    char *key;        /* Owned: the file id, or the directory id and the name. */
+    char *path;       /* Owned: where it was first locked. */
+    uint64_t file_id; /* 0: it is a name. */
     struct fs *fs;
     struct locker_list lockers;     /* Not the dropped ones. */
     struct locker_list fcntl;       /* Those of fcntl among them. */
     struct lock_request_list retry; /* Refused while a release of ours was under way. */
     struct lock_release_list releases;
     unsigned n_refs;     /* Lockers and releases. */
-    char *moves_to;      /* The name that it is being given; owned, or NULL. */
-    struct inode *inode; /* The file at the path while it is held by such locks. */
+    bool is_moving;      /* A name that this mount is renaming; it becomes a file by that. */
+    struct inode *inode; /* Of a name, with a reference, so that its number stays; else NULL. */
     UT_hash_handle hh;
 };
 
@@ -64,8 +64,12 @@ struct locker {
     struct lease *adopted;     /* The lease that stands for everything (with a reference). */
     struct locker *leans;      /* On this one (with a reference); NULL: none. */
     struct locker *leaner;     /* The one that leans on it; NULL: none. */
-    bool is_removed;           /* Its file was removed by whoever held it: nothing is to stay. */
-    bool lost;                 /* Its session was lost, or an operator broke the hold. */
+    char *path; /* Owned.  With `parent_id`, the name by which it asks; fixed while it holds. */
+    uint64_t parent_id;
+    bool is_of_file; /* As handle.is_of_file. */
+    bool by_text;    /* It is in fs.lockers_by_text. */
+    UT_hash_handle hh;
+    bool lost; /* Its session was lost, or an operator broke the hold. */
     bool told; /* The program was told so (or will be killed for it): no way back. */
     uid_t uid; /* Of who locked last. */
     struct process_id process; /* Likewise; {0, 0} unknown. */
@@ -79,39 +83,49 @@ struct locker {
     LIST_ENTRY(locker) in_handle;
 };
 
-/* The path's record.  Return: NULL: no lockers. */
-struct lock_file *lock_file_find(const struct fs *fs, const char *path);
+/* The record of a file or a name.  Return: NULL if the mount has no lockers there. */
+struct lock_file *lock_file_find(const struct fs *fs, const struct target *target);
 
-/* The one that is getting this name: the cluster may have it there already.  NULL: there is none. */
-struct lock_file *lock_file_find_moving(const struct fs *fs, struct bytes to);
+/* The same for the file or name that was seen last at a path. */
+struct lock_file *lock_file_at(const struct fs *fs, const char *path);
 
 /* Find or make; without a reference for the caller. */
-struct lock_file *lock_file_get(struct fs *fs, const char *path);
+struct lock_file *lock_file_get(struct fs *fs, const struct target *target);
 void lock_file_ref(struct lock_file *f);
 void lock_file_unref(struct lock_file *f);
 
-/* Its file is given another name by this mount: the locks go along.  Return: false: there are locks of ours
- * at that name, too. */
-bool lock_file_may_move(const struct fs *fs, const char *path, const char *to);
-void lock_file_moves(struct fs *fs, const char *path, const char *to);
-/* It was done, or (to NULL) not. */
-void lock_file_moved(struct fs *fs, const char *path, const char *to);
+/* Can the locks in this record (NULL: none) follow a rename? */
+bool lock_file_may_move(const struct lock_file *f);
 
-/* It has nothing, and asks by this name from now on. */
-void locker_go_to(struct locker *l, const char *path);
+/* `inode`, which stood for `name`, was bound to a file: its lockers are that file's now. */
+void lockers_bind(struct fs *fs, const struct target *name, const struct inode *inode);
 
-/* Who holds something here by a hold with this owner text; NULL: nobody of ours.  Who leans has
- * the text of the one that he leans on: ask again when this one has lost it. */
-struct locker *locker_find_owner(const struct lock_file *f, struct bytes text);
+/* What the commands of a locker name. */
+struct target locker_target(const struct locker *l);
 
-/* Is this owner's hold on the path given up already, though the cluster may still show it? */
-bool lock_file_releases(const struct fs *fs, const char *path, struct bytes owner);
+/* A locker that holds and awaits nothing takes its target from a handle. */
+void locker_go_to(struct locker *l, const struct handle *h);
+
+/* The locker that has this owner text at the cluster, whether it holds anything or not; or NULL. */
+struct locker *locker_with_text(const struct fs *fs, struct bytes text);
+
+/* The locker that holds something by this owner text, or the one that leans on it; or NULL. */
+struct locker *locker_find_owner(const struct fs *fs, struct bytes text);
+
+/* Has the mount released this owner's holds, though the cluster may still show them? */
+bool lockers_release(const struct fs *fs, struct bytes owner);
+
+/* Give a locker its owner text, which it takes over. */
+void locker_set_text(struct locker *l, char *text);
+
+/* A locker relies on a lease instead of a hold of its own. */
+void locker_adopt(struct locker *l, struct lease *lease);
 
 /* The locker for a request that comes through `h`; NULL: none yet.
  *
  * The kernel names an open file by its address, and RELEASE comes late: another open file, closed
  * already, may have had the same name.  So of flock, the handle says whose it is; of fcntl, the
- * path does, unless it locked through this handle: its file may have been renamed since. */
+ * file does. */
 struct locker *locker_find(const struct handle *h, enum locker_kind kind, uint64_t kernel_owner);
 
 /* Make one.  It has one reference: the file's. */
@@ -119,8 +133,10 @@ struct locker *locker_new(struct handle *h, enum locker_kind kind, uint64_t kern
 
 /* For locker_saved.c: one that another daemon had, with a reference for the caller, who fills it in.  With a
  * handle that reference is the file's, after locker_attach(). */
-struct locker *
-locker_add_again(struct fs *fs, const char *path, enum locker_kind kind, uint64_t kernel_owner);
+struct locker *locker_add_again(struct fs *fs,
+                                const struct target *target,
+                                enum locker_kind kind,
+                                uint64_t kernel_owner);
 void locker_attach(struct locker *l);
 
 /* What its record holds was changed (fs/saved.h). */
@@ -174,16 +190,13 @@ bool locker_authorised(const struct locker *l, uid_t uid, const struct lineage *
 
 /* The path's locker that a process may act for: the one that locked, its descendants, or (once it
  * is gone) its heirs; with the same uid.  NULL: none. */
-struct locker *
-locker_find_authorised(struct fs *fs, const char *path, uid_t uid, const struct lineage *caller);
+struct locker *locker_find_authorised(struct fs *fs,
+                                      const struct target *target,
+                                      uid_t uid,
+                                      const struct lineage *caller);
 
 /* A locker with holds of its own on this handle; NULL: none. */
 struct locker *locker_of_handle(const struct handle *h);
-
-/* A lease was renamed: the locks that rely on it are at its new path.
- *
- * @old: the path before. */
-void lockers_follow(struct fs *fs, struct lease *h, const char *old);
 
 /* Does an open file of this inode hold its path by a session's hold? */
 bool lockers_on_inode(const struct fs *fs, const struct inode *inode);

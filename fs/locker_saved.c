@@ -26,7 +26,9 @@ static void pack(const struct saved *s, struct buf *out)
     struct saved_orphans *orphans = locking_orphans_pack(l);
     m.number = l->number;
     m.kind = (uint32_t)l->kind;
-    m.path = pack_binary(bytes_str(l->file->path));
+    m.path = pack_binary(bytes_str(l->path));
+    m.parent_id = l->parent_id;
+    m.file_id = l->file->file_id;
     m.kernel_owner = l->kernel_owner;
     m.handle = l->handle != NULL ? l->handle->number : 0;
     m.latest = l->latest != NULL ? l->latest->number : 0;
@@ -41,7 +43,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.token = l->token;
     m.adopted = l->adopted != NULL ? l->adopted->token : 0;
     m.leans = l->leans != NULL ? l->leans->number : 0;
-    m.is_removed = l->is_removed;
+    m.of_file = l->is_of_file;
     m.lost = l->lost;
     m.told = l->told;
     m.uid = l->uid;
@@ -118,9 +120,9 @@ static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
     l->handle = m->handle != 0 ? handle_find(fs, m->handle) : NULL;
     if (latest != NULL) /* Else it is closed. */
         locker_through(l, latest);
-    l->adopted = m->adopted != 0 ? leases_find(&fs->leases, m->adopted) : NULL;
-    if (l->adopted != NULL)
-        lease_ref(l->adopted);
+    struct lease *adopted = m->adopted != 0 ? leases_find(&fs->leases, m->adopted) : NULL;
+    if (adopted != NULL)
+        locker_adopt(l, adopted);
     f->is_unclear =
         (m->handle != 0 && l->handle == NULL) || (m->adopted != 0 && l->adopted == NULL);
 }
@@ -129,14 +131,18 @@ static void
 take_in(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lockers *all)
 {
     char *path = text_of(m->path);
-    struct locker *l = locker_add_again(fs, path, (enum locker_kind)m->kind, m->kernel_owner);
+    struct target target = {path, m->parent_id, m->file_id, false};
+    const struct handle *h = m->parent_id == 0 ? handle_find(fs, m->handle) : NULL;
+    if (h != NULL && strcmp(h->inode->path, path) == 0) /* Version 0.2.0 saved only the path. */
+        target = target_of_inode(h->inode);
+    struct locker *l = locker_add_again(fs, &target, (enum locker_kind)m->kind, m->kernel_owner);
     struct found_locker f = {.locker = l, .number = m->number, .leans = m->leans};
     free(path);
     l->saved.place = place;
     l->number = m->number;
-    l->text = text_of(m->text);
+    locker_set_text(l, text_of(m->text));
     l->token = m->token;
-    l->is_removed = m->is_removed;
+    l->is_of_file = m->of_file;
     l->lost = m->lost;
     l->told = m->told;
     l->uid = m->uid;

@@ -10,7 +10,7 @@
  * | same call again      | -                     | an orphan in its place takes the new request   |
  * | other call of locker | -                     | orphans are canceled; it waits in LINE         |
  * | close                | starts on a new locker| canceled, then starts on a new locker          |
- * | file is renamed      | it waits in LINE      | then its holder's file can't be (EBUSY)        |
+ * | name is renamed      | it waits in LINE      | then its holder's file can't be (EBUSY)        |
  *
  * A grant to an orphan is undone against locker.ranges, which orphans never change upwards: what the
  * program was not told it does not get, what it had before it keeps. */
@@ -40,7 +40,7 @@ void lock_request_start_anew(struct lock_request *r)
         return;
     }
     if (r->step == STEP_RETRY)
-        TAILQ_REMOVE(&old->file->retry, r, retry_link);
+        TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
     r->step = STEP_LINE;
     r->restart = false;
     TAILQ_REMOVE(&old->requests, r, link);
@@ -108,9 +108,8 @@ void locking_start(fuse_req_t req, struct handle *h, uint64_t owner, const struc
         lock_request_begin(r);
 }
 
-void locking_go_on(struct fs *fs, const char *path)
+void locking_go_on(struct lock_file *f)
 {
-    struct lock_file *f = lock_file_find(fs, path);
     struct locker *l, *next;
     if (f == NULL)
         return;

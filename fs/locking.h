@@ -54,8 +54,8 @@ void locking_stand_alone(struct locker *l);
  * be closed, and the kernel has told us, but we have not told the cluster.) */
 void locking_on_inquiry(struct fs *fs, const Hf__Event *event);
 
-/* The file at this path is not getting another name any more: who had to wait for that goes on. */
-void locking_go_on(struct fs *fs, const char *path);
+/* A rename has ended: start the requests in this record (NULL: none) that waited for it. */
+void locking_go_on(struct lock_file *f);
 
 /* Is an unlock of this locker's on its way?  The cluster may have done it already. */
 bool locking_unlocks(const struct locker *l);

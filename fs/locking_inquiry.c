@@ -7,33 +7,6 @@
 
 #define ANSWER_MS 200u /* Later nobody waits for it. */
 
-/* @f: may be NULL. */
-static const struct locker *in_file(const struct lock_file *f, struct bytes text)
-{
-    const struct locker *l = NULL;
-    if (f != NULL)
-        LIST_FOREACH(l, &f->lockers, in_file)
-        {
-            if (bytes_equal(bytes_str(l->text), text))
-                break;
-        }
-    return l;
-}
-
-/* Whose owner text is this?  It need not hold anything: its next request would have the same text,
- * and must not be met by a release. */
-static const struct locker *find_text(const struct fs *fs, const Hf__Event *event)
-{
-    struct lock_file *f = NULL;
-    const struct locker *l;
-    if (fs->lock_files != NULL)
-        HASH_FIND(hh, fs->lock_files, event->path.data, event->path.len, f);
-    l = in_file(f, pack_bytes(event->owner));
-    return l != NULL ? l
-                     : in_file(lock_file_find_moving(fs, pack_bytes(event->path)),
-                               pack_bytes(event->owner));
-}
-
 static void on_told(void *arg, const struct client_result *result)
 {
     (void)arg;
@@ -47,7 +20,9 @@ void locking_on_inquiry(struct fs *fs, const Hf__Event *event)
     if (fs->closed || fs->take_requests == NULL)
         return;
     fs->take_requests(fs->take_arg); /* RELEASE is there before close(2) returns. */
-    command.op = find_text(fs, event) != NULL ? WIRE_OP_RENEW : WIRE_OP_RELEASE;
+    /* A locker need not hold anything: a release must not meet its next request. */
+    command.op =
+        locker_with_text(fs, pack_bytes(event->owner)) != NULL ? WIRE_OP_RENEW : WIRE_OP_RELEASE;
     command.paths = &path;
     command.n_paths = 1;
     command.owner = event->owner;

@@ -31,15 +31,17 @@ struct lock_request {
     struct locker *locker; /* Likewise. */
     struct lock_want want;
     enum step step;
-    bool sent;                 /* A command is under way: its callback comes. */
-    bool orphan;               /* The kernel has its answer. */
-    bool in_place;             /* ORPHAN: `timer` runs, nothing is canceled yet. */
-    bool restart;              /* Its locker was closed under it. */
-    bool retried;              /* It was in RETRY once. */
-    unsigned n_undo;           /* UNDO: commands under way. */
-    uint64_t command;          /* For client_cancel(). */
-    struct process_id process; /* Who asks. */
-    struct lease *lease;       /* That gives way to the lock, with a reference; NULL: none. */
+    bool sent;     /* A command is under way: its callback comes. */
+    bool orphan;   /* The kernel has its answer. */
+    bool in_place; /* ORPHAN: `timer` runs, nothing is canceled yet. */
+    bool restart;  /* Its locker was closed under it. */
+    bool retried;  /* It was in RETRY once. */
+    bool by_name;  /* Its last command named no file, and the result tells which one it locked. */
+    struct lock_file *retry_file; /* RETRY: in whose list it is. */
+    unsigned n_undo;              /* UNDO: commands under way. */
+    uint64_t command;             /* For client_cancel(). */
+    struct process_id process;    /* Who asks. */
+    struct lease *lease;          /* That gives way to the lock, with a reference; NULL: none. */
     bool has_timer;
     uv_timer_t timer;                     /* Time-out; IN_PLACE: end of the place. */
     LIST_ENTRY(lock_request) in_fs;       /* Of fs.lock_requests. */

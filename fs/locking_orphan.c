@@ -21,7 +21,7 @@ static void request_free(struct lock_request *r)
     TAILQ_REMOVE(&l->requests, r, link);
     LIST_REMOVE(r, in_fs);
     if (r->step == STEP_RETRY)
-        TAILQ_REMOVE(&l->file->retry, r, retry_link);
+        TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
     handle_unref(fs, r->handle);
     locker_unref(l);
     if (r->has_timer)
@@ -43,7 +43,7 @@ bool locking_is_asking(const struct locker *l)
 
 bool locking_may_begin(const struct locker *l)
 {
-    return l->n_orphans == 0 && (l->file->moves_to == NULL || locking_is_asking(l));
+    return l->n_orphans == 0 && (!l->file->is_moving || locking_is_asking(l));
 }
 
 void locking_run_line(struct locker *l)

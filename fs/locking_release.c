@@ -20,8 +20,6 @@ static void retry_all(struct lock_file *f)
     }
 }
 
-static void release_moved(const struct lock_release *old);
-
 static void on_released(void *arg, const struct client_result *result)
 {
     struct lock_release *release = arg;
@@ -30,9 +28,8 @@ static void on_released(void *arg, const struct client_result *result)
         LOG_WARN("release not confirmed", "path=%s status=%d", log_quote(bytes_str(f->path)),
                  result->status);
     LIST_REMOVE(release, link);
-    if (release->text != NULL && release->moves_to != NULL)
-        release_moved(release);
-    free(release->moves_to);
+    if (release->text != NULL)
+        HASH_DELETE(hh, f->fs->releases_by_text, release);
     free(release->text);
     free(release);
     retry_all(f);
@@ -47,10 +44,13 @@ void lock_command_fill(Hf__Command *command,
                        uint64_t end)
 {
     hf__command__init(command);
-    *path = pack_binary(bytes_str(l->file->path));
+    const struct fs *fs = l->file->fs;
+    struct target target = locker_target(l);
+    target_command(fs, &target, command, path);
     command->op = op;
-    command->paths = path;
-    command->n_paths = 1;
+    /* Programs on a default mount rely on the name, so there a removed file is not locked. */
+    if (command->file_id != 0)
+        command->flags = !l->is_of_file ? WIRE_F_OR_NAME : fs->options->files ? WIRE_F_REMOVED : 0;
     command->owner = pack_binary(bytes_str(l->text));
     command->kind = l->kind == LOCKER_FLOCK ? WIRE_KIND_FLOCK : WIRE_KIND_POSIX;
     command->start = start;
@@ -88,31 +88,10 @@ int lock_command_give_back(struct fs *fs,
 static void release_add(struct lock_release *release, struct lock_file *f)
 {
     release->file = f;
-    release->moves_to = f->moves_to != NULL ? xstrdup(f->moves_to) : NULL;
+    if (release->text != NULL)
+        HASH_ADD_KEYPTR(hh, f->fs->releases_by_text, release->text, strlen(release->text), release);
     LIST_INSERT_HEAD(&f->releases, release, link);
     lock_file_ref(f);
-}
-
-/* The file was renamed meanwhile, and what was to go may have been carried along: it is released under
- * the new name as well.  The owner is nobody else's, so there that finds this lock or nothing. */
-static void release_moved(const struct lock_release *old)
-{
-    Hf__Command command = HF__COMMAND__INIT;
-    ProtobufCBinaryData path = pack_binary(bytes_str(old->moves_to));
-    struct fs *fs = old->file->fs;
-    struct lock_release *release = xcalloc(1, sizeof *release);
-    command.op = WIRE_OP_RELEASE;
-    command.paths = &path;
-    command.n_paths = 1;
-    command.owner = pack_binary(bytes_str(old->text));
-    command.kind = release->kind = old->kind;
-    command.flags = release->flags = old->flags;
-    if (lock_command_give_back(fs, &command, on_released, release) != 0) {
-        free(release); /* It goes with the session. */
-        return;
-    }
-    release->text = xstrdup(old->text);
-    release_add(release, lock_file_get(fs, old->moves_to));
 }
 
 void locking_send_release(const struct locker *l, uint64_t start, uint64_t end)
@@ -122,16 +101,14 @@ void locking_send_release(const struct locker *l, uint64_t start, uint64_t end)
     struct lock_file *f = l->file;
     struct lock_release *release = xcalloc(1, sizeof *release);
     lock_command_fill(&command, &path, l, WIRE_OP_RELEASE, start, end);
-    if (f->fs->options->files && fs_has_files(f->fs) && !l->is_removed)
-        command.flags |= WIRE_F_LEAVE; /* As on any disk, the lock file stays. */
+
     int error = lock_command_give_back(f->fs, &command, on_released, release);
     if (error != 0) {
         free(release);
         LOG_WARN("release not sent", "path=%s error=%d", log_quote(bytes_str(f->path)), error);
         return; /* It goes with the session. */
     }
-    release->kind = command.kind;
-    release->flags = command.flags;
+
     release->text = start == 0 && end == RANGE_END ? xstrdup(l->text) : NULL;
     release_add(release, f);
 }
@@ -144,13 +121,13 @@ void locking_release_again(struct fs *fs, const char *path, const Hf__Command *c
         free(release); /* It goes with the session. */
         return;
     }
-    release->kind = command->kind;
-    release->flags = command->flags;
+
     if (is_whole) {
         release->text = xcalloc(1, command->owner.len + 1);
         memcpy(release->text, command->owner.data, command->owner.len);
     }
-    release_add(release, lock_file_get(fs, path));
+    release_add(release, lock_file_get(fs, &(struct target){path, command->parent_id,
+                                                            command->file_id, false}));
 }
 
 bool locking_unlocks(const struct locker *l)

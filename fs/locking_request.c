@@ -1,5 +1,8 @@
 /* The steps of a request for a lock: see locking.h. */
+#include "fs/attr.h"
+#include "fs/lease_change.h"
 #include "fs/locking_internal.h"
+#include "raftstore/wire/pack.h"
 
 #include "fs/errno_table.h"
 #include "fs/file_change.h"
@@ -22,13 +25,16 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     struct lineage caller;
     struct lease *lease = handle_lease(r->handle);
     if (lease == NULL) {
-        lease = leases_find_live(&fs->leases, r->locker->file->path);
+        struct target target = target_of_inode(r->handle->inode);
+        lease = lease_change_lease_of(fs, &target);
         if (lease == NULL || lease->is_open || /* Who has it in hand means to hold it. */
             !process_lineage(fs->processes, r->process, &caller) ||
             !leases_authorised(&fs->leases, lease, r->request.caller.uid, &caller))
             return;
     }
-    if (!fs_has_files(fs) || !lease_is_live(lease))
+    /* The holder may have renamed another file over the one that it has open. */
+    bool is_other = r->handle->inode->file_id != 0 && r->handle->inode->file_id != lease->file_id;
+    if (!fs_has_files(fs) || is_other || lease->n_adopters > 0 || !lease_is_live(lease))
         return;
     lease_ref(lease);
     r->lease = lease;
@@ -55,7 +61,8 @@ static void settle_lease(struct lock_request *r, bool granted, bool unknown)
         /* No file stays: what stat(2) shows from now on is the lock, which has another number. */
         (void)fuse_lowlevel_notify_inval_inode(lock_request_fs(r)->session, i->number, -1, 0);
     } else if (granted && i != NULL) {
-        i->file_id = i->id;
+        attr_bind(lock_request_fs(r), i, lease->file_id);
+        i->is_leased = false;
         inode_changed(i);
     }
     lease_unref(lease);
@@ -105,14 +112,10 @@ void lock_request_ask(struct lock_request *r, enum step step)
         command.uid = r->request.caller.uid;
         command.gid = r->request.caller.gid;
         command.perm = r->handle->inode->perm & 0777u;
-        if (l->is_removed)
-            locker_changed(l);
-        l->is_removed = false;
+        r->by_name = command.parent_id != 0 && command.file_id == 0;
         take_lease(r, &command);
         if (command.token == 0)
-            command.token = lock_beside(lock_request_fs(r), l->file->path, command.uid, r->process);
-    } else if (lock_request_fs(r)->options->files && fs_has_files(lock_request_fs(r))) {
-        command.flags |= WIRE_F_LEAVE;
+            command.token = lock_beside(lock_request_fs(r), l->path, command.uid, r->process);
     }
     if (lock_request_send(r, step, &command) && !releases) /* While the commit is under way. */
         locker_set_process(l, r->request.caller.uid, r->process);
@@ -166,7 +169,7 @@ void lock_request_begin(struct lock_request *r)
     bool alone = TAILQ_FIRST(&l->requests) == r && TAILQ_NEXT(r, link) == NULL;
     if (has_nothing(l) &&
         !lock_request_was_begun(r)) /* Its file may have got another name since it had. */
-        locker_go_to(l, r->handle->inode->path);
+        locker_go_to(l, r->handle);
     /* An unlock that ended in line: it counts as done, so the cluster must be told, also if the
      * session is in doubt: it may go on. */
     bool late = !fuse_request_waiting(&r->request);
@@ -263,6 +266,7 @@ static void request_conflict(struct lock_request *r)
         /* A close that came first may be answered last, and must not be in the way. */
         r->retried = true;
         r->step = STEP_RETRY;
+        r->retry_file = f;
         TAILQ_INSERT_TAIL(&f->retry, r, retry_link);
     } else {
         lock_request_finish(r, EAGAIN);
@@ -318,13 +322,84 @@ static void invalidate_attributes(const struct lock_request *r)
         (void)fuse_lowlevel_notify_inval_inode(lock_request_fs(r)->session, i->number, -1, 0);
 }
 
+/* Below level 4 the cluster locks a path.  That is the lock of the open file only if the file has
+ * no other name, which cannot change while the lock is held. */
+static void on_file_checked(void *arg, const struct client_reply *reply)
+{
+    struct lock_request *r = arg;
+    const Hf__Node *node =
+        reply->status == 0 && reply->query->n_nodes > 0 ? reply->query->nodes[0] : NULL;
+    bool is_elsewhere =
+        node != NULL && (!bytes_equal(pack_bytes(node->path), bytes_str(r->locker->path)) ||
+                         (node->file != NULL && node->file->n_links > 1));
+    r->sent = false;
+    if (r->restart) {
+        locking_send_release(r->locker, r->want.start, r->want.end);
+        lock_request_start_anew(r);
+        return;
+    }
+    if (reply->status == 0 && !is_elsewhere) {
+        lock_request_granted(r);
+        return;
+    }
+    fuse_request_reply_errno(&r->request, is_elsewhere ? ESTALE : errno_of_status(reply->status));
+    r->locker->n_orphans += !r->orphan;
+    r->orphan = true;
+    lock_request_undo(r);
+}
+
+static void check_file(struct lock_request *r)
+{
+    struct fs *fs = lock_request_fs(r);
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = HF__QUERY__WHAT__TOKEN;
+    query.token = r->handle->inode->file_id;
+    query.brief = true;
+    r->sent = true;
+    int error =
+        client_query(fs->client, &query, fs->options->timeout_ms, false, on_file_checked, r);
+    if (error < 0)
+        on_file_checked(r, &(struct client_reply){.status = error});
+}
+
+static void answer_granted(struct lock_request *r, const Hf__Result *result)
+{
+    struct fs *fs = lock_request_fs(r);
+    struct locker *l = r->locker;
+    struct inode *inode = r->handle->inode;
+    /* The inode was bound while the request was on its way, and the file has left the name. */
+    if (r->by_name && inode->file_id != 0 && result->file_id != inode->file_id && !r->orphan &&
+        l->ranges.n == 0 && (l->is_of_file || strcmp(l->path, inode->path) != 0)) {
+        locking_send_release(l, 0, RANGE_END);
+        locker_rename(l);
+        lock_request_ask(r, STEP_ASK);
+        return;
+    }
+    attr_bind(fs, inode, result->file_id);
+    inode->granted_index = result->index;
+    if (inode->is_leased) {
+        inode->is_leased = false;
+        inode_changed(inode);
+    }
+    l->token = result->token;
+    locker_changed(l);
+    invalidate_attributes(r);
+    if (inode->file_id != 0 && !fs_has_identity(fs) && !fs->closed)
+        check_file(r);
+    else
+        lock_request_granted(r);
+}
+
 static void on_answer(void *arg, const struct client_result *result)
 {
     struct lock_request *r = arg;
     uint32_t code = result->status == 0 ? result->result->code : WIRE_CODE_INVALID;
     bool locks = r->step == STEP_TRY || r->step == STEP_ASK;
     r->sent = false;
-    settle_lease(r, result->status == 0 && code == WIRE_CODE_OK, result->status != 0);
+    /* A lease gives way only to a lock of its own file. */
+    bool has_left = code == WIRE_CODE_OK && r->lease != NULL &&
+                    (result->result->file_id == 0 || result->result->file_id == r->lease->file_id);
+    settle_lease(r, has_left, result->status != 0);
     if (r->restart) {
         if (locks && code == WIRE_CODE_OK)
             locking_send_release(r->locker, r->want.start, r->want.end);
@@ -334,10 +409,7 @@ static void on_answer(void *arg, const struct client_result *result)
     } else if (code == WIRE_CODE_NO_SESSION || code == WIRE_CODE_SESSION_ENDED) {
         answer_no_session(r);
     } else if (locks && code == WIRE_CODE_OK) {
-        r->locker->token = result->result->token;
-        locker_changed(r->locker);
-        invalidate_attributes(r);
-        lock_request_granted(r);
+        answer_granted(r, result->result);
     } else if (r->step == STEP_TRY) {
         answer_try(r, code);
     } else if (r->step == STEP_YIELD) {

@@ -133,25 +133,6 @@ static void ask_again(struct lock_request *r)
         lock_request_cancel_orphan(r);
 }
 
-/* Its file may have another name already, as the answer to a rename was on its way.  The owner is nobody else's, so by
- * either name that finds this lock or nothing. */
-static void release_renamed(const struct lock_request *r)
-{
-    struct fs *fs = lock_request_fs(r);
-    const struct inherited_command *renamed =
-        inherited_at(fs, WIRE_OP_RENAME, r->locker->file->path, NULL);
-    Hf__Command command;
-    ProtobufCBinaryData path;
-    if (renamed == NULL || renamed->command->n_paths < 2)
-        return;
-    lock_command_fill(&command, &path, r->locker, WIRE_OP_RELEASE, r->want.start, r->want.end);
-    path = renamed->command->paths[1];
-    if (lock_request_fs(r)->options->files && fs_has_files(fs))
-        command.flags |= WIRE_F_LEAVE; /* As on any disk, the lock file stays. */
-    (void)lock_command_give_back(fs, &command, NULL,
-                                 NULL); /* It goes with the session at the latest. */
-}
-
 void locking_orphan_restore(struct locker *l, const Saved__Orphan *m)
 {
     struct fs *fs = l->file->fs;
@@ -176,7 +157,7 @@ void locking_orphan_restore(struct locker *l, const Saved__Orphan *m)
         lease_ref(r->lease);
     if (m->step == SAVED_STEP_GIVES) {
         r->want.mode = RANGE_NONE;
-        release_renamed(r);
+
         lock_request_ask(r, STEP_UNLOCK);
     } else if (m->step == SAVED_STEP_ASKS) {
         ask_again(r);

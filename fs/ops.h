@@ -43,7 +43,8 @@ void ops_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name);
 /* ops_dir.c */
 void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode);
 void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name);
-void ops_setattr_dir(fuse_req_t req, struct inode *inode, const struct stat *attr, int to_set);
+void ops_setattr_dir(
+    fuse_req_t req, struct inode *inode, const struct stat *attr, int to_set, uint64_t mtime_ns);
 
 /* ops_readdir.c */
 void ops_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);

@@ -26,7 +26,7 @@ static void on_unlinked(struct lease_change *a, int error)
     if (may_be_file && fs_has_files_at(a->request.fs, a->path) &&
         fuse_request_waiting(&a->request)) {
         half_done_set(a->request.fs, a->request.unique, (uint64_t)error + 1);
-        file_ops_remove(fuse_request_take(&a->request), a->path, a->context, error);
+        file_ops_remove(fuse_request_take(&a->request), &a->target, a->context, error);
         return;
     }
     if (error == 0) {
@@ -41,20 +41,22 @@ void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
     struct written_command command = {.verb = COMMAND_RELEASE};
+    struct inode *directory;
     char *path;
     if (notifier_asks(req)) {
         notifier_answer_unlink(req, parent, name);
         return;
     }
-    int r = tree_lock_child(fs, parent, name, NULL, &path);
+    int r = tree_lock_child(fs, parent, name, &directory, &path);
     if (r < 0) {
         (void)fuse_reply_err(req, -r);
         return;
     }
+    struct target target = target_of_name(directory, path);
     if (half_done(fs) != 0)
-        file_ops_remove(req, path, parent, (int)half_done(fs) - 1);
+        file_ops_remove(req, &target, parent, (int)half_done(fs) - 1);
     else
-        lease_change_start(req, path, NULL, &command, parent, on_unlinked);
+        lease_change_start(req, &target, NULL, &command, parent, on_unlinked);
     free(path);
 }
 
@@ -107,14 +109,15 @@ static int truncate_error(fuse_req_t req, const struct inode *inode, const struc
 
 /* What stat(2) is to show of a lock that is touched.  A time that the caller names is shown as it
  * is; and since programs that lock by mkdir(2) compare, such a lock always has one. */
-static uint64_t mtime_of(const struct inode *inode, const struct stat *attr, int to_set)
+static uint64_t
+mtime_of(const struct inode *inode, const struct stat *attr, int to_set, bool is_stored)
 {
     bool named = (to_set & FUSE_SET_ATTR_MTIME) != 0 && (to_set & FUSE_SET_ATTR_MTIME_NOW) == 0;
     int64_t s = attr->st_mtim.tv_sec;
     if ((to_set & (FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW)) == 0 && inode->type == S_IFDIR)
         return inode->time_ns; /* Only the time of access. */
     if (!named)
-        return inode->type == S_IFDIR ? clock_wall_ns(clock_system()) : 0;
+        return inode->type == S_IFDIR || is_stored ? clock_wall_ns(clock_system()) : 0;
     if (s < 0 || s > INT64_MAX / (int64_t)NS_PER_S - 1) /* Cut, as file systems do. */
         return s < 0 ? 1 : (uint64_t)INT64_MAX;
     uint64_t ns = (uint64_t)s * NS_PER_S + (uint64_t)attr->st_mtim.tv_nsec;
@@ -136,16 +139,19 @@ void ops_setattr(
         (void)fuse_reply_err(req, ESTALE);
         return;
     }
+    uint64_t directory_mtime_ns =
+        (to_set & times) != 0 ? mtime_of(inode, attr, to_set, true) : inode->time_ns;
     if (inode->kind == INODE_DIRECTORY) {
-        ops_setattr_dir(req, inode, attr, to_set);
+        ops_setattr_dir(req, inode, attr, to_set, directory_mtime_ns);
         return;
     }
     if (fs_has_files(fuse_request_fs(req)) && inode->type == S_IFDIR &&
         (to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0) {
-        ops_setattr_dir(req, inode, attr, to_set);
+        ops_setattr_dir(req, inode, attr, to_set, directory_mtime_ns);
         return;
     }
-    if (fs_has_files_at(fuse_request_fs(req), inode->path) && inode->type == S_IFREG &&
+    if (fs_has_files_at(fuse_request_fs(req), inode->path) &&
+        (inode->type == S_IFREG || inode->kind == INODE_FREE) &&
         file_ops_setattr(req, inode, handle, attr, to_set))
         return;
     if ((to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0)
@@ -153,8 +159,9 @@ void ops_setattr(
     else if ((to_set & FUSE_SET_ATTR_SIZE) != 0)
         error = truncate_error(req, inode, handle);
     else if ((to_set & times) != 0) {
-        renew.mtime_ns = mtime_of(inode, attr, to_set);
-        lease_change_start(req, inode->path, handle, &renew, ino, on_touched);
+        renew.mtime_ns = mtime_of(inode, attr, to_set, fs_has_identity(fuse_request_fs(req)));
+        struct target target = target_of_inode(inode);
+        lease_change_start(req, &target, handle, &renew, ino, on_touched);
         return;
     }
     if (error != 0)

@@ -1,4 +1,5 @@
 /* READ and WRITE. */
+#include "fs/locker.h"
 #include "fs/ops.h"
 
 #include "fs/attr.h"
@@ -45,6 +46,24 @@ static void add_text(const struct handle *h, const Hf__Node *node, struct buf *o
         buf_add(out, node->file->text.data, node->file->text.len);
 }
 
+/* Is the file gone, with its contents?  Below level 4 the reply may be about its successor. */
+static bool is_unreachable(const struct inode *inode, const Hf__Node *node)
+{
+    return inode->file_id != 0 && (node->file == NULL || node->file->id != inode->file_id);
+}
+
+/* Remember what a read implies for the inode. */
+static void note_read(const struct handle *h, const Hf__QueryReply *reply)
+{
+    const Hf__File *file = reply->nodes[0]->file;
+    struct inode *inode = h->inode;
+    if (file == NULL)
+        return;
+    if (inode->kind == INODE_FREE && file->hold_token == 0 && reply->index >= inode->granted_index)
+        attr_bind(h->fs, inode, file->id);
+    inode->report_was_read = !is_plain(h) && file->size > 0 && lockers_on_inode(h->fs, inode);
+}
+
 static void on_read(void *arg, const struct client_reply *reply)
 {
     struct text_read *r = arg;
@@ -54,9 +73,10 @@ static void on_read(void *arg, const struct client_reply *reply)
     fuse_req_t request = fuse_request_take(&r->request);
     if (request != NULL && node == NULL) {
         (void)fuse_reply_err(request, error);
-    } else if (request != NULL && handle_lost(handle)) {
+    } else if (request != NULL && (handle_lost(handle) || is_unreachable(handle->inode, node))) {
         (void)fuse_reply_err(request, ESTALE); /* While we asked. */
     } else if (request != NULL) {
+        note_read(handle, reply->query);
         handle->report.size = 0;
         add_text(handle, node, &handle->report);
         poll_on_slice(handle, r->size, r->off);
@@ -70,7 +90,7 @@ static void on_read(void *arg, const struct client_reply *reply)
 }
 
 /* The text is taken at offset 0 and read on from there, so that a reader with a small buffer sees
- * one moment.  It is that of the path: whoever holds it now. */
+ * one moment.  An inode without a file shows the current holder of its name. */
 void ops_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file_info *fi)
 {
     struct handle *handle = handle_of(req, fi);
@@ -96,7 +116,8 @@ void ops_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fus
     r->size = size;
     r->off = off;
     fuse_request_init(&r->request, req, NULL);
-    int error = cluster_show_text(&r->request, handle->inode->path, on_read, r);
+    struct target target = target_of_inode(handle->inode);
+    int error = cluster_show_text(&r->request, &target, on_read, r);
     if (error != 0) {
         fuse_request_reply_errno(&r->request, error);
         handle_unref(r->request.fs, handle);
@@ -138,8 +159,8 @@ void ops_write(fuse_req_t req,
         handle->is_new = false; /* `echo renew >LOCK` must not make one. */
         handle_changed(handle);
     }
-    bool leased =
-        handle_lease(handle) != NULL || leases_find_live(&fs->leases, handle->inode->path) != NULL;
+    struct target target = target_of_inode(handle->inode);
+    bool leased = handle_lease(handle) != NULL || lease_change_lease_of(fs, &target) != NULL;
     bool is_text = r == -EFBIG || (r == 0 && command.verb == COMMAND_NOTE);
     if (handle->lost || ((r < 0 || is_text) && handle_lost(handle)))
         (void)fuse_reply_err(req, ESTALE);
@@ -148,5 +169,5 @@ void ops_write(fuse_req_t req,
     else if (r < 0)
         (void)fuse_reply_err(req, -r);
     else
-        lease_change_start(req, handle->inode->path, handle, &command, size, on_written);
+        lease_change_start(req, &target, handle, &command, size, on_written);
 }

@@ -1,6 +1,5 @@
-/* LINK: the dot-lock idiom.  The new name becomes a lock of its own: of who holds the old one, or of who
- * links a file that nobody holds; with a lease, a token and an end of its own.  Only what stat(2) shows
- * is one file. */
+/* LINK.  A link of an ordinary file is another name of that file.  A link of a lease, as in the
+ * dot-lock idiom, is a second lease of the same holder with a token and an end of its own. */
 #include "fs/ops.h"
 
 #include "fs/attr.h"
@@ -64,6 +63,10 @@ static void linked(struct lease_change *a)
     inode->size = from->size;
     inode->file = from->file;
     inode->time_ns = inode->changed_ns = clock_wall_ns(clock_system());
+    inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->context), a->to);
+    attr_bind(fs, inode, from->file_id);
+    inode->is_leased = true;
+    l->file_id = a->lease != NULL ? a->lease->file_id : a->token;
     from->n_links++;
     inode->n_links = from->n_links;
     inode_changed(from);
@@ -94,96 +97,47 @@ static void on_linked(struct lease_change *a, int error)
     linked(a);
 }
 
-/* ---- Of a file that nobody holds ---------------------------------------------------------- */
+/* ---- Ordinary files ----------------------------------------------------------------------- */
 
-struct link_reply {
-    struct fuse_request request;
-    char *path;
-    uint64_t token;
-    uint64_t asked_mono_ns;
-};
-
-static void link_reply_done(struct link_reply *l, int error)
+static void on_file_linked(struct file_change *c, int error)
 {
+    struct fs *fs = c->request.fs;
+    struct fuse_entry_param entry = {.ino = c->inode->number};
+    if (c->code == WIRE_CODE_LIMIT && c->inode->n_links >= WIRE_FILE_LINKS_MAX)
+        fuse_request_reply_errno(&c->request, EMLINK);
+    if (c->code == WIRE_CODE_DELAYED)
+        fuse_request_reply_errno(&c->request, EEXIST);
     if (error != 0)
-        cluster_release(l->request.fs, l->path, l->token);
-    fuse_request_reply_errno(&l->request, error);
-    free(l->path);
-    free(l);
-}
-
-/* Is the new name still the caller's?  Two questions take time. */
-static bool is_held(const struct link_reply *l)
-{
-    struct lease *h = leases_find(&l->request.fs->leases, l->token);
-    return h != NULL && lease_is_live(h);
-}
-
-/* Both names show the same number and count; the cluster knows them. */
-static void on_link_shown(void *arg, const struct client_reply *reply)
-{
-    struct link_reply *l = arg;
-    struct fs *fs = l->request.fs;
-    struct fuse_entry_param entry;
-    struct inode *inode = NULL;
-    int error;
-    const Hf__Node *node = cluster_shown_node(reply, &error);
-    if (node != NULL && !is_held(l))
-        error = ETIMEDOUT;
-    else if (node != NULL)
-        error = -attr_entry(fs, l->path, node, l->asked_mono_ns, &entry, &inode);
-    fuse_req_t request = inode != NULL ? fuse_request_take(&l->request) : NULL;
-    if (request == NULL) {
-        if (inode != NULL)
-            inode_unref(&fs->inodes, inode);
-        link_reply_done(l, error != 0 ? error : EINTR);
         return;
-    }
-    inode_looked_up(inode);
-    fs->told_lease = l->token;
-    if (fuse_reply_entry(request, &entry) < 0)
-        inode_forget(&fs->inodes, inode->number, 1);
-    fs->told_lease = 0;
-    inode_unref(&fs->inodes, inode);
-    link_reply_done(l, 0);
-}
-
-static void show_link(fuse_req_t request, const char *path, uint64_t token)
-{
-    struct link_reply *l = xcalloc(1, sizeof *l);
-    l->path = xstrdup(path);
-    l->token = token;
-    fuse_request_init(&l->request, request, NULL);
-    l->asked_mono_ns = clock_mono_ns(clock_system());
-    int error = cluster_show(&l->request, l->path, on_link_shown, l);
-    if (error != 0)
-        link_reply_done(l, error);
-}
-
-static bool reply_file_link(struct lease_acquire *a, struct inode *inode, struct lease *lease)
-{
-    struct fs *fs = a->request.fs;
-    fuse_req_t request = fuse_request_take(&a->request);
-    (void)inode;
+    attr_bind(fs, c->inode, c->file_id);
+    c->inode->n_links++;
+    inode_entries_changed(&fs->inodes, c->context);
+    fuse_req_t request = fuse_request_take(&c->request);
     if (request == NULL)
-        return false;
-    half_done_set(fs, a->request.unique, lease->token);
-    struct inode *from = inode_free_lock_at(&fs->inodes, a->from);
-    if (from != NULL) /* The kernel must not show the old count of links for a moment more. */
-        (void)fuse_lowlevel_notify_inval_inode(fs->session, from->number, -1, 0);
-    show_link(request, a->path, lease->token);
-    return true;
+        return;
+    attr_inode(c->inode, &entry.attr);
+    inode_looked_up(c->inode);
+    if (fuse_reply_entry(request, &entry) < 0)
+        inode_forget(&fs->inodes, c->inode->number, 1);
 }
 
-static void link_file(fuse_req_t req, const struct inode *from, fuse_ino_t parent, const char *name)
+static void
+link_file(fuse_req_t req, struct inode *inode, const struct target *to, fuse_ino_t parent)
 {
-    struct lease_acquire *a =
-        lease_acquire_new(req, parent, name, WIRE_KIND_EXCL, from->perm, reply_file_link);
-    if (a == NULL)
-        return;
-    a->from = xstrdup(from->path);
-    a->gid = from->gid;
-    lease_acquire_start(a);
+    Hf__Command command = HF__COMMAND__INIT;
+    struct target from = target_of_inode(inode);
+    struct file_change *c = file_change_new(req, &from, inode, NULL, on_file_linked);
+    c->to = target_copy(to);
+    c->context = parent;
+    command.op = WIRE_OP_LINK;
+    command.flags = WIRE_F_FILE | WIRE_F_MAKE;
+    command.uid = inode->uid;
+    command.gid = inode->gid;
+    command.perm = inode->perm;
+    if (fs_has_identity(c->request.fs))
+        file_change_send(c, &command);
+    else /* An older cluster would make the new name a lease, with a lock of its own. */
+        file_change_end(c, EOPNOTSUPP);
 }
 
 /* Is it a lease that is held, as far as this mount knows?  It may have a text, and then is a file as
@@ -191,7 +145,7 @@ static void link_file(fuse_req_t req, const struct inode *from, fuse_ino_t paren
 static bool is_leased(const struct fs *fs, const struct inode *i)
 {
     const struct lease *h = i->kind == INODE_HOLD ? leases_find(&fs->leases, i->id) : NULL;
-    return i->kind == INODE_HOLD && (h != NULL ? !h->left : i->file_id == 0);
+    return i->kind == INODE_HOLD && (h != NULL ? !h->left : inode_is_lease(i));
 }
 
 void ops_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent, const char *new_name)
@@ -205,27 +159,23 @@ void ops_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent, const char 
         (void)fuse_reply_err(req, EPERM); /* It has one name. */
         return;
     }
-    if (half_done(fs) != 0 && inode_child(&fs->inodes, new_parent, new_name, NULL, &path) == 0) {
-        show_link(req, path, half_done(fs));
-        free(path);
-        return;
-    }
-    if (inode != NULL && inode->type == S_IFREG && fs_has_files(fs) && !is_leased(fs, inode)) {
-        link_file(req, inode, new_parent, new_name);
-        return;
-    }
-    int r = inode == NULL ? -ESTALE : inode->kind != INODE_HOLD ? -EPERM : 0;
-    if (r == 0 && inode->n_links >= WIRE_LINKS_MAX)
-        r = -EMLINK;
-    if (r == 0)
-        r = inode_child(&fs->inodes, new_parent, new_name, NULL, &path);
+    struct inode *directory;
+    int r =
+        inode == NULL ? -ESTALE : inode_child(&fs->inodes, new_parent, new_name, &directory, &path);
     if (r < 0) {
         (void)fuse_reply_err(req, -r);
         return;
     }
+    struct target from = target_of_inode(inode), to = target_of_name(directory, path);
     command.to = path;
+    command.to_parent_id = to.parent_id;
     command.only = inode->id;
     command.kind = inode->type == S_IFLNK ? WIRE_KIND_SYMLINK : WIRE_KIND_EXCL;
-    lease_change_start(req, inode->path, NULL, &command, new_parent, on_linked);
+    if (inode->type != S_IFDIR && fs_has_files(fs) && !is_leased(fs, inode))
+        link_file(req, inode, &to, new_parent);
+    else if (inode->kind != INODE_HOLD || inode->n_links >= WIRE_LINKS_MAX)
+        (void)fuse_reply_err(req, inode->kind != INODE_HOLD ? EPERM : EMLINK);
+    else
+        lease_change_start(req, &from, NULL, &command, new_parent, on_linked);
     free(path);
 }

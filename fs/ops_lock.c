@@ -110,8 +110,7 @@ static const Hf__Hold *find_conflict(const struct getlk *g, const Hf__Node *node
         const Hf__Hold *h = node->holds[i];
         if (h->start > g->want.end || UINT64_MAX - h->end_inverted < g->want.start ||
             (h->mode == WIRE_MODE_SHARED && g->want.mode == RANGE_SHARED) || is_own(l, h) ||
-            is_own(support, h) ||
-            lock_file_releases(g->request.fs, g->handle->inode->path, pack_bytes(h->owner)))
+            is_own(support, h) || lockers_release(g->request.fs, pack_bytes(h->owner)))
             continue;
         if (first == NULL || h->start < first->start)
             first = h;
@@ -150,7 +149,10 @@ static int ask(struct getlk *g)
     const struct locker *l = locker_find(g->handle, LOCKER_FCNTL, g->owner);
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;
-    query.path = pack_binary(bytes_str(g->handle->inode->path));
+    struct target target =
+        l != NULL && locker_holds(l) ? locker_target(l) : target_of_inode(g->handle->inode);
+    target_query(fs, &target, &query);
+    query.or_name = !g->handle->is_of_file;
     query.brief = true;
     query.against = (uint32_t)g->want.mode;
     query.start = g->want.start;

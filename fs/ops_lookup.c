@@ -1,5 +1,6 @@
 /* LOOKUP, FORGET, GETATTR. */
 #include "fs/ops.h"
+#include "raftstore/wire/pack.h"
 
 #include "fs/attr.h"
 #include "fs/cluster.h"
@@ -19,7 +20,8 @@
 
 struct lookup {
     struct fuse_request request;
-    char *path; /* Owned. */
+    char *path;              /* Owned. */
+    struct inode *directory; /* With a reference. */
     uint64_t asked_mono_ns;
     struct root_told root; /* By which the caller came here; set while that is asked about. */
 };
@@ -27,23 +29,9 @@ struct lookup {
 static void lookup_done(struct lookup *l, int error)
 {
     fuse_request_reply_errno(&l->request, error);
+    inode_unref(&l->request.fs->inodes, l->directory);
     free(l->path);
     free(l);
-}
-
-/* For programs that know only files a name is there as soon as it is made, and not only when it is closed:
- * on this host. */
-static bool
-is_being_made(struct fs *fs, const char *path, struct fuse_entry_param *entry, struct inode **ret)
-{
-    struct inode *i = fs->options->files ? inode_free_lock_at(&fs->inodes, path) : NULL;
-    if (i == NULL || handle_making(fs, i) == NULL)
-        return false;
-    inode_ref(i);
-    *entry = (struct fuse_entry_param){.ino = i->number};
-    attr_inode(i, &entry->attr);
-    *ret = i;
-    return true;
 }
 
 static void on_lookup(void *arg, const struct client_reply *reply)
@@ -60,10 +48,10 @@ static void on_lookup(void *arg, const struct client_reply *reply)
     }
     /* A lease may have been renamed to this name, and the answer to that be still on its way. */
     for (size_t i = 0; i < node->n_holds; i++)
-        lease_renamed(fs, node->holds[i]->token, bytes_str(l->path), reply->query->index, false);
+        lease_renamed(fs, node->holds[i]->token, pack_bytes(node->path), reply->query->index,
+                      false);
     fuse_req_t request = NULL;
-    if (attr_entry(fs, l->path, node, l->asked_mono_ns, &entry, &inode) < 0 &&
-        !is_being_made(fs, l->path, &entry, &inode)) {
+    if (attr_entry(fs, l->directory, reply->query, l->asked_mono_ns, &entry, &inode) < 0) {
         lookup_done(l, ENOENT);
         return;
     }
@@ -83,7 +71,8 @@ static void on_lookup(void *arg, const struct client_reply *reply)
 static void lookup_ask(struct lookup *l)
 {
     l->asked_mono_ns = clock_mono_ns(clock_system());
-    int r = cluster_show(&l->request, l->path, on_lookup, l);
+    struct target name = target_of_name(l->directory, l->path);
+    int r = cluster_show(&l->request, &name, on_lookup, l);
     if (r != 0)
         lookup_done(l, r);
 }
@@ -103,11 +92,12 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
     char *path = NULL;
+    struct inode *directory;
     if (notifier_asks(req)) {
         notifier_answer_lookup(req, parent, name);
         return;
     }
-    int r = tree_lock_child(fs, parent, name, NULL, &path);
+    int r = tree_lock_child(fs, parent, name, &directory, &path);
     if (r < 0) {
         /* With older nodes the reserved name is nothing below the root; nor is anything in a lock that
          * is a directory. */
@@ -116,6 +106,8 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     }
     struct lookup *l = xcalloc(1, sizeof *l);
     l->path = path;
+    l->directory = directory;
+    inode_ref(directory);
     fuse_request_init(&l->request, req, NULL);
     if (parent != INODE_ROOT || !fs->root_stale) {
         lookup_ask(l);
@@ -173,8 +165,11 @@ static void getattr_done(struct getattr *g, int error, nlink_t n_links)
 /* Does the small file that stands there belong to this inode? */
 static bool is_file_of(const struct inode *i, const Hf__Node *node)
 {
-    return node->file != NULL &&
-           (i->kind == INODE_FREE || node->file->id == i->id || node->file->id == i->file_id);
+    if (node->file == NULL)
+        return false;
+    if (i->file_id != 0)
+        return node->file->id == i->file_id;
+    return i->kind == INODE_FREE || inode_hold_number(node->file->id) == i->file;
 }
 
 /* A file whose hold has ended is like one that was unlinked: attributes remain, without links. */
@@ -191,7 +186,9 @@ static void on_getattr(void *arg, const struct client_reply *reply)
         inode_entered(&g->request.fs->inodes, g->inode, node->directory_id);
     if (g->inode->kind == INODE_DIRECTORY) {
         if (node->directory_id != g->inode->id) {
-            getattr_done(g, ENOENT, 0);
+            /* Removed.  An older cluster would take its path for the directory that is there now. */
+            bool is_replaced = node->type != WIRE_NODE_NONE && !fs_has_identity(g->request.fs);
+            getattr_done(g, is_replaced ? ENOENT : 0, 0);
             return;
         }
         attr_update_directory(g->inode, node, g->asked_mono_ns);
@@ -199,19 +196,20 @@ static void on_getattr(void *arg, const struct client_reply *reply)
         return;
     }
     for (size_t i = 0; i < node->n_holds; i++) {
-        if (node->holds[i]->token == g->inode->id) {
+        if (g->inode->kind == INODE_HOLD && node->holds[i]->token == g->inode->id) {
             attr_update_hold(g->inode, node->holds[i]);
             attr_update_file(g->request.fs, g->inode, node);
             getattr_done(g, 0, g->inode->n_links);
             return;
         }
     }
-    if (is_file_of(g->inode, node) || g->inode->kind == INODE_FREE) {
-        attr_update_file(g->request.fs, g->inode, node);
+    if (is_file_of(g->inode, node) || (g->inode->kind == INODE_FREE && g->inode->file_id == 0)) {
+        if (reply->query->index >= g->inode->granted_index || g->inode->file_id != 0)
+            attr_update_file(g->request.fs, g->inode, node);
         getattr_done(g, 0, g->inode->n_links);
         return;
     }
-    if (g->inode->file_id != 0 && !g->by_id) {
+    if (g->inode->file_id != 0 && !g->by_id && !node->removed) {
         ask_by_id(g); /* It may have another name. */
         return;
     }
@@ -267,12 +265,13 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         return;
     }
     g->asked_mono_ns = clock_mono_ns(clock_system());
-    int r = cluster_show(&g->request, inode->path, on_getattr, g);
+    struct target target = target_of_inode(inode);
+    int r = cluster_show(&g->request, &target, on_getattr, g);
     if (r != 0)
         getattr_done(g, r, 0);
 }
 
-/* By the number of the file: a name that it has still, if any. */
+/* A cluster below level 4 finds a file only by this query: a name that it still has, if any. */
 static void ask_by_id(struct getattr *g)
 {
     struct fs *fs = g->request.fs;

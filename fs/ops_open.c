@@ -1,5 +1,7 @@
 /* CREATE, OPEN, FLUSH, RELEASE, FSYNC. */
+#include "fs/file_create.h"
 #include "fs/ops.h"
+#include "raftstore/base/lock_name.h"
 
 #include "fs/attr.h"
 #include "fs/file_change.h"
@@ -30,9 +32,9 @@ static bool reply_create(struct lease_acquire *a, struct inode *inode, struct le
         return false;
     struct fuse_file_info fi = a->fi;
     struct handle *handle = handle_new(fs, a->request.unique, inode, l);
-    /* Opening alone makes no file; emptying it (`: >FILE`) does.  `-o files`: both do. */
-    handle->is_new = l == NULL && (fs->options->files || (a->fi.flags & O_TRUNC) != 0) &&
-                     fs_has_files_at(fs, inode->path);
+    /* Opening alone makes no file; emptying it (`: >FILE`) does. */
+    handle->is_new = l == NULL && (a->fi.flags & O_TRUNC) != 0 && fs_has_files_at(fs, inode->path);
+    handle->is_of_file = fs->options->files;
     if (handle->is_new)
         handle->maker = fuse_request_process(&a->request).pid;
     handle_changed(handle);
@@ -53,7 +55,7 @@ static bool reply_create(struct lease_acquire *a, struct inode *inode, struct le
 static void create_free(struct lease_acquire *a)
 {
     struct fs *fs = a->request.fs;
-    struct inode *inode = inode_free_lock(&fs->inodes, a->path);
+    struct inode *inode = inode_name(&fs->inodes, inode_get(&fs->inodes, a->parent), a->path);
     if (inode->n_lookups == 0) {
         inode->uid = a->request.caller.uid;
         inode->gid = a->gid;
@@ -69,6 +71,14 @@ static void create_free(struct lease_acquire *a)
 void ops_create(
     fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi)
 {
+    const struct fs *fs = fuse_request_fs(req);
+    bool is_ordinary = (fi->flags & O_EXCL) != 0
+                           ? fs->options->persist
+                           : fs->options->files && (fs_has_files(fs) || fs->options->persist);
+    if (is_ordinary && strcmp(name, LOCK_COMPONENT_RESERVED) != 0) {
+        file_create(req, parent, name, mode, fi);
+        return;
+    }
     struct lease_acquire *a =
         lease_acquire_new(req, parent, name, WIRE_KIND_EXCL, mode, reply_create);
     if (a == NULL)
@@ -91,6 +101,9 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         return;
     }
     struct handle *handle = handle_new(fs, fs->unique, inode, NULL);
+    handle->is_of_file = fs->options->files || !inode->is_name_lock;
+    if (inode->file_id != 0 && inode->n_open == 1) /* See attr_timeout_s(). */
+        (void)fuse_lowlevel_notify_inval_inode(fs->session, inode->number, -1, 0);
     handle->seen = inode->state; /* The kernel has looked it up just now. */
     poll_on_open(handle, fi->flags);
     handle_changed(handle);

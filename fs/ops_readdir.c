@@ -1,5 +1,6 @@
 /* OPENDIR, READDIR, RELEASEDIR. */
 #include "fs/ops.h"
+#include "fs/target.h"
 
 #include "fs/attr.h"
 #include "fs/dir_handle.h"
@@ -81,7 +82,8 @@ static ino_t hold_number(const struct fs *fs, const Hf__Node *node, const Hf__Ho
     struct inode *i = NULL;
     if (hold->session_bound)
         HASH_FIND(hh_path, fs->inodes.free_by_path, node->path.data, node->path.len, i);
-    return i != NULL ? i->file : attr_file_number(hold);
+    return i != NULL && i->file_id == 0 ? inode_st_ino(i)
+                                        : inode_public_number(attr_file_number(hold));
 }
 
 static ino_t directory_number(const struct fs *fs, const Hf__Node *node)
@@ -89,8 +91,8 @@ static ino_t directory_number(const struct fs *fs, const Hf__Node *node)
     const struct inode *i = NULL;
     HASH_FIND(hh_path, fs->inodes.directory_by_path, node->path.data, node->path.len, i);
     return i != NULL && i->kind == INODE_DIRECTORY && i->id == node->directory_id
-               ? i->file
-               : inode_directory_number(node->directory_id);
+               ? inode_st_ino(i)
+               : inode_public_number(node->directory_id);
 }
 
 static void take_entries(struct fs *fs, struct dir_handle *d, const Hf__QueryReply *reply)
@@ -100,8 +102,9 @@ static void take_entries(struct fs *fs, struct dir_handle *d, const Hf__QueryRep
         const Hf__Node *node = reply->nodes[i];
         const Hf__Hold *hold = attr_hold(fs, node);
         struct dir_entry *e = &entries[i];
-        if (node->file != NULL && (hold == NULL || hold->session_bound))
-            *e = (struct dir_entry){inode_hold_number(node->file->id), S_IFREG, NULL};
+        if (node->file != NULL &&
+            (hold == NULL || hold->session_bound || attr_type_of_kind(hold->kind) == S_IFREG))
+            *e = (struct dir_entry){node->file->id, node->file->symlink ? S_IFLNK : S_IFREG, NULL};
         else if (node->type == WIRE_NODE_DIRECTORY && hold == NULL)
             *e = (struct dir_entry){directory_number(fs, node), S_IFDIR, NULL};
         else
@@ -143,7 +146,8 @@ static void load_page(struct readdir *r, size_t index)
     Hf__Query query = HF__QUERY__INIT;
     dir_handle_load(r->request.fs, d, index);
     query.what = HF__QUERY__WHAT__LIST;
-    query.path = pack_binary(bytes_str(d->inode->path));
+    struct target target = target_of_inode(d->inode);
+    target_query(r->request.fs, &target, &query);
     query.after = pack_binary(bytes_str(d->pages[index].after));
     query.limit = PAGE_ENTRIES;
     query.brief = true;
@@ -204,8 +208,10 @@ void ops_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct 
     fuse_request_init(&r->request, req, NULL);
     if (r->off == 0 || d->n_pages == 0) /* The first read may be behind a seekdir(3). */
         dir_handle_rewind(r->request.fs, d);
-    if ((r->off == 0 && !add_entry(r, ".", d->inode->file, S_IFDIR)) ||
-        (r->off == 1 && !add_entry(r, "..", ino, S_IFDIR)))
+    if ((r->off == 0 && !add_entry(r, ".", inode_st_ino(d->inode), S_IFDIR)) ||
+        (r->off == 1 &&
+         !add_entry(r, "..", d->inode->parent != NULL ? inode_st_ino(d->inode->parent) : ino,
+                    S_IFDIR)))
         readdir_done(r, 0);
     else
         readdir_continue(r);

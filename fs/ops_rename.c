@@ -1,9 +1,10 @@
-/* RENAME: hand a lock over to another name, if that is free; or give a file or a directory that nobody
- * holds another one.
+/* RENAME: move a lease to a free name, or give a file or a directory another name.
  *
- * What held the old name holds the new one, with its token.  A caller who is not told the outcome
- * (EINTR, ETIMEDOUT) can't know which name is his: the lock is given up then. */
+ * A caller that is not told the outcome (EINTR, ETIMEDOUT) cannot know which name its lease has, so
+ * the lease is released. */
+#include "fs/attr.h"
 #include "fs/ops.h"
+#include "fs/permission.h"
 
 #include "fs/cluster.h"
 #include "fs/file_change.h"
@@ -49,8 +50,16 @@ static void on_renamed(struct lease_change *a, int error)
 {
     struct fs *fs = a->request.fs;
     int done = outcome(a);
+    struct inode *inode = inode_get(&fs->inodes, inode_hold_number(a->token));
     if (done > 0)
         lease_renamed(fs, a->token, bytes_str(a->to), a->result->result->index, false);
+    if (done > 0 && inode != NULL)
+        inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->context), inode->path);
+    if (done > 0 && a->lease != NULL && fs->options->files && inode != NULL &&
+        inode->type == S_IFREG) {
+        a->lease->is_published = fs_has_files(fs);
+        lease_changed(a->lease);
+    }
     bool late = done > 0 && !is_held(a);
     if (done < 0 || late || (done > 0 && !fuse_request_waiting(&a->request)))
         cluster_release(fs, a->path, a->token); /* Wherever it stands now. */
@@ -61,109 +70,190 @@ static void on_renamed(struct lease_change *a, int error)
     fuse_request_reply_errno(&a->request, error);
 }
 
-static void rename_lock(fuse_req_t req, const char *path, const char *to)
+/* The two names of a rename. */
+struct names {
+    struct target from;
+    struct target to;
+    fuse_ino_t new_parent;
+    bool replaces; /* RENAME_NOREPLACE is not set. */
+};
+
+static void rename_lock(fuse_req_t req, const struct names *n)
 {
-    struct written_command command = {.verb = COMMAND_RENAME, .to = to};
-    lease_change_start(req, path, NULL, &command, 0, on_renamed);
+    struct written_command command = {
+        .verb = COMMAND_RENAME, .to = n->to.path, .to_parent_id = n->to.parent_id};
+    lease_change_start(req, &n->from, NULL, &command, n->new_parent, on_renamed);
 }
 
-static void file_renamed(struct file_change *c, int error)
+/* Update the inodes and leases that a successful rename has changed. */
+static void follow_rename(struct file_change *c)
 {
     struct fs *fs = c->request.fs;
-    struct lease *left = leases_find(&fs->leases, c->context);
-    const struct inode *directory = inode_directory_at(&fs->inodes, c->path);
-    if (c->code == WIRE_CODE_CONFLICT && directory != NULL && directory->kind == INODE_DIRECTORY)
-        fuse_request_reply_errno(&c->request, EBUSY); /* Something in it can't be moved. */
-    lock_file_moved(fs, c->path, error == 0 ? c->to : NULL);
-    /* Somebody holds it after all: perhaps the caller, by a lease that another daemon made. */
-    if ((c->code == WIRE_CODE_NOT_OWNER || c->code == WIRE_CODE_CONFLICT) && error != 0 &&
-        c->context == 0 && fuse_request_waiting(&c->request)) {
-        half_done_set(fs, c->request.unique, 1);
-        rename_lock(fuse_request_take(&c->request), c->path, c->to);
-        return;
+    struct inode *directory = inode_get(&fs->inodes, c->new_parent);
+    struct lease *replaced = leases_find(&fs->leases, c->replaced_token);
+    if (replaced != NULL) {
+        replaced->file_id = c->file_id;
+        lease_changed(replaced);
     }
-    if (left != NULL && error != 0)
-        leases_not_released(left);
-    else if (left != NULL)
-        leases_ended(left, false); /* It may be gone now. */
-    if (error != 0)
+    if (c->inode == NULL)
         return;
-    struct inode *i = left != NULL ? inode_get(&fs->inodes, inode_hold_number(c->context))
-                                   : inode_free_lock_at(&fs->inodes, c->path);
-    if (i != NULL && left != NULL) {
-        i->file_id = i->id;
-        inode_changed(i);
+    if (c->inode->type != S_IFDIR) {
+        attr_bind(fs, c->inode, c->file_id != 0 || c->context == 0 ? c->file_id : c->inode->id);
+        c->inode->is_leased = false;
     }
-    /* Whoever made it with O_EXCL has another inode open than who looked it up since. */
-    struct inode *made =
-        i != NULL && i->file_id != 0 ? inode_get(&fs->inodes, inode_hold_number(i->file_id)) : NULL;
-    if (made != NULL && made != i)
-        inode_moved(&fs->inodes, made, c->to);
-    if (i != NULL)
-        inode_moved(&fs->inodes, i, c->to);
-    if (inode_directory_at(&fs->inodes, c->path) != NULL)
-        inode_tree_moved(&fs->inodes, c->path, c->to);
+    /* The creator of a file may have another inode open than later lookups found. */
+    struct inode *made = c->inode->file_id != 0
+                             ? inode_get(&fs->inodes, inode_hold_number(c->inode->file_id))
+                             : NULL;
+    if (made != NULL)
+        inode_found(&fs->inodes, made, directory, c->to.path);
+    inode_found(&fs->inodes, c->inode, directory, c->to.path);
 }
 
 static void on_file_renamed(struct file_change *c, int error)
 {
-    file_renamed(c, error);
-    locking_go_on(c->request.fs, c->path);
-    locking_go_on(c->request.fs, c->to);
+    struct fs *fs = c->request.fs;
+    struct lease *left = leases_find(&fs->leases, c->context);
+    struct lock_file *name = lock_file_find(fs, &c->target);
+    if (name != NULL)
+        lock_file_ref(name);
+    if (left != NULL && error != 0)
+        leases_not_released(left);
+    else if (left != NULL)
+        leases_ended(left, false); /* It may be gone now. */
+    if (error == 0)
+        follow_rename(c);
+    if (name != NULL) {
+        name->is_moving = false;
+        locking_go_on(name);
+        lock_file_unref(name);
+    }
+    if (error == 0 && c->file_id != 0)
+        locking_go_on(lock_file_find(fs, &(struct target){.file_id = c->file_id}));
+    /* It is a lease after all: perhaps the caller's, taken through an earlier mount. */
+    if (c->code == WIRE_CODE_NOT_OWNER && c->context == 0 && fuse_request_waiting(&c->request)) {
+        half_done_set(fs, c->request.unique, 1);
+        rename_lock(fuse_request_take(&c->request),
+                    &(struct names){c->target, c->to, c->new_parent, false});
+    }
 }
 
-/* What is published under another name is a file, and no lock: nobody takes a lock by rename(2) over what
- * stands there.
+/* The caller's lease on a name, if `-o files` shows it as a file of this type. */
+static struct lease *own_lease(fuse_req_t req, const char *path, mode_t type)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct lease *lease = fs->options->files ? leases_find_live(&fs->leases, path) : NULL;
+    if (lease == NULL || lease->n_adopters > 0)
+        return NULL;
+    const struct inode *i = inode_get(&fs->inodes, inode_hold_number(lease->token));
+    return (i != NULL ? i->type : S_IFREG) == type && permission_for_lease(req, lease) ? lease
+                                                                                       : NULL;
+}
+
+/* The lease that a rename turns into an ordinary file or directory; or NULL.
  *
- * @old: another daemon had given this for the same request; what it depends on may have changed since.  Or NULL. */
-static void rename_file(fuse_req_t req,
-                        const char *path,
-                        const char *to,
-                        bool replaces,
-                        struct lease *lease,
-                        const Hf__Command *old)
+ * Programs publish data by renaming a temporary file, and take a lock by renaming one without
+ * replacement.  mv(1) tries that first in either case, so a private file, or one whose creator
+ * (cp, mktemp) has exited, counts as data. */
+static struct lease *lease_to_publish(fuse_req_t req, const struct names *n)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct lease *lease = own_lease(req, n->from.path, S_IFREG);
+    if (lease == NULL) {
+        lease = n->replaces && inode_directory_at(&fs->inodes, n->to.path) != NULL
+                    ? own_lease(req, n->from.path, S_IFDIR)
+                    : NULL;
+        return lease != NULL && lease->is_draft ? lease : NULL;
+    }
+    bool locks = !n->replaces && !lease->is_private && lease->n_heirs > 0 &&
+                 process_alive(fs->processes, lease->heirs[0]);
+    return locks ? NULL : lease;
+}
+
+/* The inode of the source, which the kernel has just looked up; NULL for another's lease. */
+static struct inode *source_inode(struct fs *fs, const struct names *n, const struct lease *lease)
+{
+    struct inode *directory = inode_directory_at(&fs->inodes, n->from.path);
+    struct inode *file = inode_free_lock_at(&fs->inodes, n->from.path);
+    struct inode *made =
+        lease != NULL ? inode_get(&fs->inodes, inode_hold_number(lease->token)) : NULL;
+    if (made != NULL && (made->file_id == 0 || made->file_id == lease->file_id))
+        return made;
+    return directory != NULL ? directory : file;
+}
+
+/* Return: 0, or the errno of a rename that would separate a file from this mount's locks on it. */
+static int refusal(struct fs *fs, const struct inode *source)
+{
+    if (source == NULL)
+        return 0;
+    if (source->type == S_IFDIR)
+        return source->kind != INODE_DIRECTORY || fs_may_have_identity(fs) ? 0 : EOPNOTSUPP;
+    struct target target = target_of_inode(source);
+    return lock_file_may_move(lock_file_find(fs, &target)) ? 0 : EBUSY;
+}
+
+/* @old: the command that an earlier daemon sent for the same request; or NULL. */
+static void
+rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf__Command *old)
 {
     Hf__Command command = HF__COMMAND__INIT;
     struct fs *fs = fuse_request_fs(req);
-    struct file_change *c = file_change_new(req, path, NULL, NULL, on_file_renamed);
-    const struct inode *i = inode_free_lock_at(&fs->inodes, path);
-    c->to = xstrdup(to);
+    struct inode *source = source_inode(fs, n, lease);
+    const struct lease *replaced =
+        n->replaces && fs_has_identity(fs) ? own_lease(req, n->to.path, S_IFREG) : NULL;
+    int error = old == NULL ? refusal(fs, source) : 0;
+    if (error != 0) {
+        (void)fuse_reply_err(req, error);
+        return;
+    }
+    struct file_change *c = file_change_new(req, &n->from, source, NULL, on_file_renamed);
+    c->to = target_copy(&n->to);
+    c->new_parent = n->new_parent;
     command.op = WIRE_OP_RENAME;
-    command.flags = WIRE_F_FILE | (replaces ? WIRE_F_REPLACE : 0);
+    command.flags = WIRE_F_FILE | (n->replaces ? WIRE_F_REPLACE : 0);
+    command.replaced_token = replaced != NULL ? replaced->token : 0;
     if (lease != NULL) {
-        c->context = command.token = lease->token;
+        command.token = lease->token;
         command.flags |= WIRE_F_LEAVE;
         leases_leaving(lease);
-    } else if (i != NULL && i->n_open > 0 &&
-               i->file_id == 0) { /* Opened with O_CREAT, and no more. */
-        command.flags |= WIRE_F_MAKE;
-        command.uid = i->uid;
-        command.gid = i->gid;
-        command.perm = i->perm;
+    } else if (source != NULL && source->n_open > 0 && source->file_id == 0) {
+        command.flags |= WIRE_F_MAKE; /* Opened with O_CREAT, and no more. */
+        command.uid = source->uid;
+        command.gid = source->gid;
+        command.perm = source->perm;
     }
-    if (old != NULL) {
+    if (old != NULL)
         command = *old;
-        c->context = old->token;
-    }
-    lock_file_moves(fs, path, to);
+    c->context = command.token;
+    c->replaced_token = command.replaced_token;
+    struct lock_file *name = lock_file_find(fs, &n->from);
+    if (name != NULL)
+        name->is_moving = true;
+    file_change_check_overwrite(inode_free_lock_at(&fs->inodes, n->to.path));
     file_change_send(c, &command);
 }
 
-/* The lease of the caller's that stands there, if it is to become a file. */
-static struct lease *lease_to_publish(fuse_req_t req, const char *path)
+static void rename_names(fuse_req_t req,
+                         const struct names *n,
+                         const struct inode *from,
+                         const struct inode *to)
 {
     struct fs *fs = fuse_request_fs(req);
-    struct lease *lease = leases_find_live(&fs->leases, path);
-    struct lineage caller;
-    if (!fs->options->files || lease == NULL)
-        return NULL;
-    struct process_id process = process_of_thread(fs->processes, (uint32_t)fuse_req_ctx(req)->pid);
-    (void)process_lineage(fs->processes, process, &caller); /* Unknown: n = 0. */
-    const struct inode *i = inode_get(&fs->inodes, inode_hold_number(lease->token));
-    bool is_plain = i == NULL || i->type == S_IFREG;
-    return is_plain && leases_authorised(&fs->leases, lease, fuse_req_ctx(req)->uid, &caller)
-               ? lease
-               : NULL;
+    struct lease *lease = lease_to_publish(req, n);
+    const struct inherited_command *old =
+        inherited_at(fs, WIRE_OP_RENAME, n->from.path, n->to.path);
+    bool is_lease = lease == NULL && leases_find_live(&fs->leases, n->from.path) != NULL;
+    if (half_done(fs) == 0 && old != NULL && (old->command->flags & WIRE_F_FILE) != 0)
+        rename_file(req, n, leases_find(&fs->leases, old->command->token), old->command);
+    else if (half_done(fs) != 0 || old != NULL || is_lease || !fs_has_files(fs))
+        rename_lock(req, n);
+    else if ((lease == NULL && !permission_to_remove_in(req, from)) ||
+             (n->replaces && inode_free_lock_at(&fs->inodes, n->to.path) != NULL &&
+              !permission_to_remove_in(req, to)))
+        (void)fuse_reply_err(req, EPERM);
+    else
+        rename_file(req, n, lease, NULL);
 }
 
 void ops_rename(fuse_req_t req,
@@ -180,7 +270,7 @@ void ops_rename(fuse_req_t req,
         notifier_answer_rename(req, parent, name, new_parent, new_name);
         return;
     }
-    /* Never over another lock, so NOREPLACE says nothing new; a lock has no content to exchange. */
+
     int r = (flags & ~(unsigned)RENAME_NOREPLACE) == 0 ? 0 : -EINVAL;
     if (r == 0)
         r = inode_child(&fs->inodes, parent, name, &from, &path);
@@ -188,19 +278,9 @@ void ops_rename(fuse_req_t req,
         r = inode_child(&fs->inodes, new_parent, new_name, &to, &new_path);
     if (r == 0) {
         from->asked_mono_ns = to->asked_mono_ns = 0; /* Their times change. */
-        struct lease *lease = lease_to_publish(req, path);
-        const struct inherited_command *old = inherited_at(fs, WIRE_OP_RENAME, path, new_path);
-        bool was_file = old != NULL && (old->command->flags & WIRE_F_FILE) != 0;
-        if (half_done(fs) != 0)
-            rename_lock(req, path, new_path); /* It had turned out to be one. */
-        else if (was_file)
-            rename_file(req, path, new_path, false, lease, old->command);
-        else if (!lock_file_may_move(fs, path, new_path))
-            (void)fuse_reply_err(req, EBUSY);
-        else if (fs_has_files(fs) && (lease != NULL || leases_find_live(&fs->leases, path) == NULL))
-            rename_file(req, path, new_path, (flags & RENAME_NOREPLACE) == 0, lease, NULL);
-        else
-            rename_lock(req, path, new_path);
+        struct names n = {target_of_name(from, path), target_of_name(to, new_path), new_parent,
+                          (flags & RENAME_NOREPLACE) == 0};
+        rename_names(req, &n, from, to);
     } else {
         (void)fuse_reply_err(req, -r);
     }

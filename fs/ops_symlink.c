@@ -1,5 +1,8 @@
 /* SYMLINK and READLINK: the Emacs idiom.  The text is the lock's note. */
+#include "fs/file_change.h"
+#include "fs/file_create.h"
 #include "fs/ops.h"
+#include "raftstore/base/lock_name.h"
 
 #include "fs/cluster.h"
 #include "fs/lease_acquire.h"
@@ -17,6 +20,10 @@ void ops_symlink(fuse_req_t req, const char *text, fuse_ino_t parent, const char
         notifier_answer_create(req, parent, name, S_IFLNK);
         return;
     }
+    if (fuse_request_fs(req)->options->persist && strcmp(name, LOCK_COMPONENT_RESERVED) != 0) {
+        file_create_symlink(req, parent, name, text);
+        return;
+    }
     if (note.size > WIRE_NOTE_BYTES_MAX) {
         (void)fuse_reply_err(req, ENAMETOOLONG);
         return;
@@ -31,7 +38,7 @@ void ops_symlink(fuse_req_t req, const char *text, fuse_ino_t parent, const char
 
 struct readlink {
     struct fuse_request request;
-    uint64_t token; /* Of the inode. */
+    uint64_t token; /* Of the lease, or the id of the file. */
 };
 
 static void on_readlink(void *arg, const struct client_reply *reply)
@@ -39,15 +46,15 @@ static void on_readlink(void *arg, const struct client_reply *reply)
     struct readlink *r = arg;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
-    const Hf__Hold *hold = NULL;
+    const ProtobufCBinaryData *found = NULL;
     for (size_t i = 0; node != NULL && i < node->n_holds; i++)
         if (node->holds[i]->token == r->token)
-            hold = node->holds[i];
+            found = &node->holds[i]->note;
+    if (node != NULL && node->file != NULL && node->file->symlink && node->file->id == r->token)
+        found = &node->file->text;
     fuse_req_t request = fuse_request_take(&r->request);
-    if (request != NULL && hold != NULL) {
-        char *text = xmalloc(hold->note.len + 1);
-        memcpy(text, hold->note.data, hold->note.len);
-        text[hold->note.len] = '\0';
+    if (request != NULL && found != NULL) {
+        char *text = pack_text(*found);
         (void)fuse_reply_readlink(request, text);
         free(text);
     } else if (request != NULL) {
@@ -60,14 +67,15 @@ void ops_readlink(fuse_req_t req, fuse_ino_t ino)
 {
     struct fs *fs = fuse_request_fs(req);
     const struct inode *inode = inode_get(&fs->inodes, ino);
-    if (inode == NULL || inode->kind != INODE_HOLD) {
+    if (inode == NULL || inode->kind == INODE_DIRECTORY) {
         (void)fuse_reply_err(req, inode == NULL ? ESTALE : EINVAL);
         return;
     }
     struct readlink *r = xcalloc(1, sizeof *r);
-    r->token = inode->id;
+    r->token = inode->kind == INODE_HOLD ? inode->id : inode->file_id;
+    struct target target = target_of_inode(inode);
     fuse_request_init(&r->request, req, NULL);
-    int error = cluster_show(&r->request, inode->path, on_readlink, r);
+    int error = cluster_show_text(&r->request, &target, on_readlink, r);
     if (error != 0) {
         fuse_request_reply_errno(&r->request, error);
         free(r);

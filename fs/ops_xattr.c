@@ -67,7 +67,7 @@ static void format_value(const Hf__Hold *h, enum xattr what, struct buf *out)
 {
     switch (what) {
     case XATTR_TOKEN:
-        buf_printf(out, "%" PRIu64, h->token);
+        buf_printf(out, "%" PRIu64, WIRE_SHOWN_TOKEN(h));
         break;
     case XATTR_OWNER:
         buf_add(out, h->owner.data, h->owner.len);
@@ -107,16 +107,18 @@ static const Hf__Hold *find_owner(const Hf__Node *node, const char *owner)
  * of several the caller wants its own, if it has one. */
 static const Hf__Hold *find_hold(struct getxattr *g, const Hf__Node *node)
 {
-    if (g->inode->kind == INODE_HOLD)
-        return find_token(node, g->inode->id);
     struct fs *fs = g->request.fs;
+    struct target target = target_of_inode(g->inode);
+    const Hf__Hold *lease = g->inode->kind == INODE_HOLD ? find_token(node, g->inode->id) : NULL;
+    if (lease != NULL ||
+        (g->inode->kind == INODE_HOLD && g->inode->file_id == 0 && !lockers_on_inode(fs, g->inode)))
+        return lease;
     const Hf__Hold *first = attr_hold(fs, node);
     if (first == NULL || node->n_holds == 1)
         return first;
     struct lineage caller;
     fuse_request_lineage(&g->request, &caller);
-    const struct locker *l =
-        locker_find_authorised(fs, g->inode->path, g->request.caller.uid, &caller);
+    const struct locker *l = locker_find_authorised(fs, &target, g->request.caller.uid, &caller);
     const Hf__Hold *own = l != NULL ? find_owner(node, l->text) : NULL;
     return own != NULL ? own : first;
 }
@@ -199,7 +201,8 @@ void ops_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
     g->what = what;
     g->size = size;
     fuse_request_init(&g->request, req, NULL);
-    int error = cluster_show(&g->request, inode->path, on_getxattr, g);
+    struct target target = target_of_inode(inode);
+    int error = cluster_show(&g->request, &target, on_getxattr, g);
     if (error != 0) {
         fuse_request_reply_errno(&g->request, error);
         getxattr_free(g);
@@ -253,7 +256,8 @@ void ops_setxattr(
     else {
         if (inode->type == S_IFDIR)
             renew.mtime_ns = inode->time_ns; /* Of a directory a new attribute is no change. */
-        lease_change_start(req, inode->path, NULL, &renew, 0, on_ttl_set);
+        struct target target = target_of_inode(inode);
+        lease_change_start(req, &target, NULL, &renew, 0, on_ttl_set);
     }
 }
 

@@ -42,6 +42,7 @@ struct options {
     bool allow_other;   /* Other users may use the mount. */
     bool dirwatch;      /* inotify on directories hears of other mounts. */
     bool files;         /* For programs that know only files. */
+    bool persist;       /* Names stay until they are removed; implies `files`. */
     bool release_async; /* unlink answers when the release is on its way. */
     bool take_over;     /* Go on with a living mount at `dir`, and let others do so. */
     bool keep;          /* Each lease is renewed as long as its maker or an heir lives. */

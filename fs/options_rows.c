@@ -15,6 +15,7 @@
 
 enum {
     OPT_FILES = 1,
+    OPT_PERSIST,
     OPT_KEEP,
     OPT_TTL,
     OPT_SESSION_TTL,
@@ -50,6 +51,7 @@ enum {
 /* Options of -o.  A name may be several, with ", " between. */
 static const struct option_row rows[] = {
     {OPT_FILES, "files", NULL, "for programs that know only files; turns keep on"},
+    {OPT_PERSIST, "persist", NULL, "keep every name until it is removed; turns files on"},
     {OPT_TTL, "ttl", "TIME", "how long a lease lasts, unless it is renewed (30s)"},
     {OPT_KEEP, "keep", NULL, "renew each lease as long as its holder lives"},
     {OPT_SESSION_TTL, "session_ttl", "TIME", "how long the cluster waits for a silent mount (10s)"},
@@ -150,6 +152,9 @@ static void set_flag(struct options *o, int id, const char *name)
         break;
     case OPT_NOALLOW_OTHER:
         o->allow_other = false;
+        break;
+    case OPT_PERSIST:
+        o->persist = o->files = o->keep = true;
         break;
     case OPT_FILES:
         o->files = o->keep = true;

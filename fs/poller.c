@@ -1,4 +1,5 @@
 #include "fs/poller.h"
+#include "fs/target.h"
 
 #include "fs/cluster.h"
 #include "fs/locker.h"
@@ -153,7 +154,9 @@ static void look(struct poller *p)
     if (p->asking || fs->failed || fs->closed)
         return;
     query.what = HF__QUERY__WHAT__SHOW;
-    query.path = pack_binary(bytes_str(h->inode->path));
+    struct target target = target_of_inode(h->inode);
+    target_query(fs, &target, &query);
+    query.or_name = !h->is_of_file;
     query.brief = h->lease == NULL && !holds_by_session(h);
     if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_look, h) < 0) {
         path_events_again(&fs->path_events, &p->follower);

@@ -74,7 +74,7 @@ static void ask(struct root_getattr *g)
     g->look_ms *= 2;
     if (g->request.until_mono_ns > g->end_mono_ns)
         g->request.until_mono_ns = g->end_mono_ns;
-    int error = cluster_show(&g->request, "", on_answer, g);
+    int error = cluster_show(&g->request, &(struct target){.path = ""}, on_answer, g);
     if (error != 0)
         fail(g, error);
 }
@@ -108,7 +108,7 @@ int root_confirm(const struct fuse_request *request,
         .gid = root->gid,
         .perm = root->perm,
     };
-    return cluster_show(request, "", cb, arg);
+    return cluster_show(request, &(struct target){.path = ""}, cb, arg);
 }
 
 int root_confirmed(struct fs *fs, const struct client_reply *r, const struct root_told *told)

@@ -1,4 +1,5 @@
 #include "fs/tree_lock.h"
+#include "fs/permission.h"
 
 #include "fs/path.h"
 #include "fs/relay_rules.h"
@@ -37,26 +38,12 @@ int tree_lock_child(struct fs *fs,
     return r == -EPERM ? -ENAMETOOLONG : r; /* It is reserved only where it can't be a lock. */
 }
 
-/* Return: how many there are. */
-static size_t groups_of(fuse_req_t req, gid_t **ret)
-{
-    int n = fuse_req_getgroups(req, 0, NULL);
-    gid_t *groups = n > 0 ? xcalloc((size_t)n, sizeof groups[0]) : NULL;
-    int n_now = n > 0 ? fuse_req_getgroups(req, n, groups) : 0;
-    *ret = groups;
-    return n_now <= 0 ? 0 : (size_t)(n_now < n ? n_now : n);
-}
-
 int tree_lock_refusal(fuse_req_t req, const struct inode *directory)
 {
-    const struct fuse_ctx *caller = fuse_req_ctx(req);
-    struct relay_user user = {.uid = caller->uid, .gid = caller->gid};
-    if (caller->uid == 0 || directory == NULL)
-        return caller->uid == 0 ? 0 : EACCES;
-    if ((directory->perm & S_ISVTX) != 0 && caller->uid != directory->uid)
+    uid_t uid = fuse_req_ctx(req)->uid;
+    if (uid == 0 || directory == NULL)
+        return uid == 0 ? 0 : EACCES;
+    if ((directory->perm & S_ISVTX) != 0 && uid != directory->uid)
         return EPERM;
-    user.n_groups = groups_of(req, &user.groups);
-    bool may = relay_user_may(&user, directory->uid, directory->gid, directory->perm, RELAY_WRITE);
-    free(user.groups);
-    return may ? 0 : EACCES;
+    return permission_by_mode(req, directory, RELAY_WRITE) ? 0 : EACCES;
 }

@@ -327,7 +327,7 @@ static void watch(struct fs *fs, const struct inode *i)
 static bool needs_news(struct fs *fs, const struct inode *i)
 {
     if (i->kind == INODE_FREE)
-        return !fs->options->dirwatch && lock_file_find(fs, i->path) == NULL;
+        return !fs->options->dirwatch && lock_file_at(fs, i->path) == NULL;
     const struct lease *own = leases_find(&fs->leases, i->id);
     return own == NULL || own->state == LEASE_ENDED;
 }

@@ -145,7 +145,7 @@ static void on_crowd(void *arg, const struct client_reply *reply)
 static bool stands_here(struct fs *fs, const char *path)
 {
     const struct inode *i = inode_free_lock_at(&fs->inodes, path);
-    const struct lock_file *f = lock_file_find(fs, path);
+    const struct lock_file *f = lock_file_at(fs, path);
     const struct locker *l;
     if (i != NULL && i->n_lookups > 0 && i->file_id != 0)
         return true;

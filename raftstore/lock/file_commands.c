@@ -32,7 +32,8 @@ static enum lock_code judge_write(const struct op *o, const struct target *at)
         return LOCK_EXISTS;
     if (target_is_directory(o, at))
         return LOCK_IS_DIR;
-    if (o->c->token == 0 && o->c->file_id == 0 && at->lock != NULL && node_is_leased(at->lock))
+    if (o->c->token == 0 && (o->c->file_id == 0 || (o->c->flags & LOCK_F_OR_NAME) != 0) &&
+        at->lock != NULL && node_is_leased(at->lock))
         return LOCK_CONFLICT;
     return target_may_make(o, at, 0, 0);
 }

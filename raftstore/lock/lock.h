@@ -170,7 +170,7 @@ enum lock_code {
 #define LOCK_F_MAKE    UINT32_C(512)
 #define LOCK_F_REPLACE UINT32_C(1024)
 /* With file_id: the lock belongs to the name.  It stays there when the file is removed, and the
- * name is locked if the file is already gone. */
+ * name is locked if the file is already gone.  WRITE: LOCK_CONFLICT while the name is leased. */
 #define LOCK_F_OR_NAME UINT32_C(2048)
 /* ACQUIRE with file_id: lock the file even if it has been removed (else LOCK_NOT_FOUND). */
 #define LOCK_F_REMOVED UINT32_C(4096)
