@@ -7,7 +7,7 @@
 
 #include <assert.h>
 
-static_assert(REQUEST_CODES == LOCK_RELEASED + 1, "each result has a column");
+static_assert(REQUEST_CODES == LOCK_TOO_BIG + 1, "each result has a column");
 static_assert(REQUEST_FAILURES == HF__FAILURE__CODE__DENIED + 1, "each failure, too");
 static_assert(REQUEST_WHAT_QUERY > LOCK_OP_REMOVE, "kinds must differ");
 

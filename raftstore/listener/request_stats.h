@@ -14,7 +14,7 @@
 #define REQUEST_WHAT_ADMIN     41u
 #define REQUEST_WHAT_SUBSCRIBE 42u
 #define REQUEST_WHATS          43u
-#define REQUEST_CODES          23u /* Results: enum lock_code. */
+#define REQUEST_CODES          24u /* Results: enum lock_code. */
 #define REQUEST_FAILURES       10u /* Behind them: Hf__Failure__Code. */
 
 enum request_class {
