@@ -26,15 +26,17 @@ class Difference(enum.Enum):
         A lock on a directory descriptor is not cluster-wide. The `st_nlink` and `st_size` of a directory have no
         meaning.""")
     LIMITS = ("Limits", """
-        A file holds at most 16 KiB: a write beyond that is short or fails with EFBIG. `RENAME_EXCHANGE` fails
-        with EINVAL.""")
+        A file holds at most 16 KiB: a write beyond that is short or fails with EFBIG. It has at most 256 names.
+        `RENAME_EXCHANGE` fails with EINVAL.""")
     LEASES = ("Leases, only without `persist`", """
-        A name created by `O_EXCL`, `symlink` or `mkdir` is a [lease of its creator](#programs-that-know-only-files).
-        Other processes cannot lock it (EAGAIN), nor remove, rename, link or replace it (EPERM, EEXIST or EBUSY). It
-        disappears when the creator and its heirs have exited. After its removal, the descriptor that created it fails
-        with ESTALE. A hard link to it is a second lease. It becomes an ordinary file when the creator locks it, sets
-        its mode, or renames it without `RENAME_NOREPLACE` to a name that is not another of its leases. A directory
-        also becomes ordinary when something is created in it.""")
+        A name created by `O_EXCL`, `symlink` or `mkdir` is a [lease of its
+        creator](#programs-that-know-only-files). Other processes cannot lock it (EAGAIN), nor remove, rename, link
+        or replace it (EPERM, EEXIST or EBUSY). It disappears when the creator and its heirs have exited. After its
+        removal, the descriptor that created it fails with ESTALE. A hard link to it is a second lease. It becomes
+        an ordinary file, together with its links, when the creator locks it, sets its mode, or renames it without
+        `RENAME_NOREPLACE` to a name that is not another of its leases. After a rename with `RENAME_NOREPLACE` it
+        becomes ordinary when the creator exits without being killed. A directory also becomes ordinary when
+        something is created in it.""")
 
     def __init__(self, title: str, text: str) -> None:
         self.title = title
