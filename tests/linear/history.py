@@ -14,7 +14,8 @@ may be written a little later.  An operation without an answer is indeterminate.
 KIND     acquire, renew, release, rename (key to=LOCK); read (what holds the lock); check (does my
          hold still stand: a read of its own descriptor, which answers ESTALE once it is lost);
          of small files write, remove, look, make (O_EXCL) and unmake: small_files.py
-keys     by=STYLE    oexcl, mkdir, link, rename, flock, fcntl, http, native; file: of small files, which are no locks
+keys     by=STYLE    oexcl, mkdir, link, rename, flock, fcntl, http, native; file: of small files, which are no locks;
+                     inode: flock of a file whose names change, with its inode number as LOCK
          mode=x|s    exclusive (also when not given) or shared;  lo=, hi=: range, hi not included
          ttl_ms=     a lease; without it a hold of a session
          wait=1      waits in the queue

@@ -15,9 +15,9 @@ from gateway import Gateway
 from history import Writer
 from network import Network
 
-STYLES = ("oexcl", "flock", "fcntl", "mkdir", "link", "rename", "file")
+STYLES = ("oexcl", "flock", "fcntl", "mkdir", "link", "rename", "file", "inode")
 N_LOCKS = {"oexcl": 6, "flock": 4, "fcntl": 3, "mkdir": 3, "link": 3, "rename": 2, "http": 4,
-           "native": 3, "keeper": 4, "file": 3}
+           "native": 3, "keeper": 4, "file": 3, "inode": 1}
 MOUNTS = ("a", "b", "c")
 FIRST_UID = 30000
 CLIENT_PORT, RAFT_PORT = 7100, 7000
@@ -360,7 +360,7 @@ class Rig:
         name = "final"
         g = self.gateways[0]
         for style, n in N_LOCKS.items():
-            if style in ("keeper", "file"):
+            if style in ("keeper", "file", "inode"):
                 continue
             for i in range(n):
                 lock = lock_name(style, i)

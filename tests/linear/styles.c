@@ -234,6 +234,13 @@ const struct style styles[] = {
      .token = token_by_text,
      .check = descriptor_check,
      .release = fcntl_release},
+    {.name = "inode", /* It records no tokens, because a rename or link changes them. */
+     .can_wait = true,
+     .open = changing_names_open,
+     .acquire = changing_names_acquire,
+     .while_held = changing_names_change,
+     .check = changing_names_check,
+     .release = flock_release},
     {.name = "file"}, /* No lock: small_files.c. */
     {0},
 };

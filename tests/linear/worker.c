@@ -295,7 +295,8 @@ static bool acquire(struct worker *w, struct hold *h)
         (void)answer_error(w, h->n, ns, error);
         return false;
     }
-    w->style->token(w, h);
+    if (w->style->token != NULL)
+        w->style->token(w, h);
     keys[0] = '\0';
     if (h->token != 0)
         (void)snprintf(keys, sizeof keys, " token=%" PRIu64, h->token);
@@ -404,15 +405,25 @@ static bool hold_on(struct worker *w, struct hold *h)
     return true;
 }
 
+/* Return: false when the hold is lost. */
+static bool work(struct worker *w, struct hold *h)
+{
+    if (w->style->while_held == NULL)
+        return true;
+    w->style->while_held(w);
+    worker_pause_ms(w, 0, 20);
+    return check(w, h);
+}
+
 static void cycle(struct worker *w)
 {
     struct hold h = {.fd = -1};
 
     choose(w, &h);
-    if (random_below(&w->random, 6) == 0)
+    if (w->style->open == NULL && random_below(&w->random, 6) == 0)
         look(w, &h);
-    if (acquire(w, &h)) {
-        if (hold_on(w, &h) && !w->dead && move(w, &h) && !w->dead)
+    if ((w->style->open == NULL || w->style->open(w, &h)) && acquire(w, &h)) {
+        if (hold_on(w, &h) && !w->dead && work(w, &h) && !w->dead && move(w, &h) && !w->dead)
             release(w, &h);
     } else {
         worker_pause_ms(w, 1, 30);

@@ -36,10 +36,13 @@ struct style {
     bool lease;    /* It has a ttl, and can be renewed. */
     bool can_wait; /* Its acquire can stand in the queue. */
     int (*acquire)(struct worker *w, struct hold *h, bool wait);
-    void (*token)(struct worker *w, struct hold *h); /* Find out h->token. */
+    void (*token)(struct worker *w, struct hold *h); /* Find out h->token; optional. */
     int (*renew)(struct worker *w, struct hold *h);  /* NULL: it needs none. */
     int (*check)(struct worker *w, struct hold *h);  /* Does it stand?  NULL: it can't be told. */
     int (*release)(struct worker *w, struct hold *h);
+    /* Optional: open a file before the acquire, and set h->path.  Return: false to skip a turn. */
+    bool (*open)(struct worker *w, struct hold *h);
+    void (*while_held)(struct worker *w); /* Optional: work that must not affect the hold. */
 };
 
 struct worker {
@@ -69,6 +72,12 @@ void worker_answer(struct worker *w, unsigned n, int error, const char *keys);
 
 /* small_files.c: one operation on a small file, or two. */
 void small_files_cycle(struct worker *w);
+
+/* changing_names.c: the style "inode". */
+bool changing_names_open(struct worker *w, struct hold *h);
+int changing_names_acquire(struct worker *w, struct hold *h, bool wait);
+int changing_names_check(struct worker *w, struct hold *h);
+void changing_names_change(struct worker *w);
 
 /* Read what stands at a lock, by its descriptor, and write that into the history.
  *
