@@ -6,6 +6,7 @@ import errno
 import fcntl
 import os
 import sys
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
@@ -74,6 +75,7 @@ def append_beyond_limit(a, _):
 def locking_keeps_mtime(a, _):
     a.create("write.lock")
     before = os.stat(a.path("write.lock")).st_mtime_ns
+    wait_for("the clock to pass the mtime", 60, lambda: time.time_ns() > before + 50_000_000)
     try_lock(a.open("write.lock", os.O_WRONLY), fcntl.lockf)
     equal(os.stat(a.path("write.lock")).st_mtime_ns, before, "the mtime after lockf")
 
