@@ -105,21 +105,11 @@ def implicit_directories_can_be_removed(a, _):
     equal((done.returncode, done.stderr, a.names()), (0, "", []), "status, errors and remaining names of rm -rf")
 
 
-def is_held(path):
-    try:
-        os.getxattr(path, "user.holdfast.token")
-    except OSError as e:
-        if e.errno != errno.ENODATA:
-            raise
-        return False
-    return True
-
-
 def lock_directory_ends_after_last_unlock(a, b):
     holder = a.start("os.mkdir('job.lock')")
     locker = a.start("fcntl.flock(os.open('job.lock/state', os.O_CREAT | os.O_RDWR), fcntl.LOCK_EX)")
     holder.kill()
-    wait_for("the lease to end", 60, lambda: not is_held(b.path("job.lock")))
+    wait_for("the lease to end", 60, lambda: not b.has_token("job.lock"))
     expect_errno(errno.ENOENT, lambda: b.write("job.lock/new", b"text"), "a new file after the lease has ended")
     finish(locker)
     wait_for("the lock directory to disappear", 60, lambda: b.names() == [])

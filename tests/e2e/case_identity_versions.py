@@ -2,6 +2,7 @@
 """Operations that need file identity are refused below level 4, and where a mount of 0.2.0 would make them unsafe."""
 # seconds: 5
 # released: yes
+import contextlib
 import errno
 import fcntl
 import os
@@ -73,7 +74,8 @@ def link_of_old_mount_survives_expiry(new, old):
     new.write("one", b"text")
     old.link("one", "two")
     old.unlink("one")
-    new.mount.cluster.cli("renew", new.lock_name("two"), "--token", old.token("two"), "--ttl", "100ms", ok=False)
+    with contextlib.suppress(OSError):  # ESTALE if the response arrives after the new TTL has elapsed.
+        os.setxattr(old.path("two"), "user.holdfast.ttl_ms", b"300")
     new.wait_free("two")
     equal(new.read("two"), b"text", "the contents after the lease has expired")
 

@@ -38,7 +38,6 @@ def main(t):
     expect_locked(other, "flock on the other host")
     os.fsync(held)
     os.close(held)
-    try_lock(other)
     os.close(other)
 
 

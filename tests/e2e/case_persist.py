@@ -22,7 +22,8 @@ def names_outlive_creator(a, b):
     creator.kill()
     b.wait_free("pid")
     equal(b.names(), NAMES, "the names after the creator was killed")
-    equal([name for name in NAMES if "token" in b.report(name)], [], "names that are leases")
+    equal([name for name in NAMES if name != "symlink" and b.has_token(name)], [], "names that are leases")
+    check("token" not in b.report("symlink"), "the symbolic link is a lease")
     equal((b.read("record"), os.readlink(b.path("symlink"))), (b"4242", "target"), "contents and link target")
     try_lock(fd)
 

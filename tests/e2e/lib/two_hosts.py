@@ -81,6 +81,15 @@ class Host:
     def token(self, name):
         return int(os.getxattr(self.path(name), "user.holdfast.token"))
 
+    def has_token(self, name):
+        try:
+            self.token(name)
+        except OSError as e:
+            if e.errno != errno.ENODATA:
+                raise
+            return False
+        return True
+
     def wait_free(self, name):
         wait_for(f"{name} to be unlocked", 60, lambda: "token" not in self.report(name))
 
