@@ -28,7 +28,8 @@ static void test_everything_has_a_level(void **state)
     }
     const uint32_t flags[] = {LOCK_F_PARENTS, LOCK_F_ANYWHERE, LOCK_F_UNTOUCHED, LOCK_F_OWNER,
                               LOCK_F_NO_LESS, LOCK_F_LEAVE,    LOCK_F_APPEND,    LOCK_F_CUT,
-                              LOCK_F_FILE,    LOCK_F_MAKE,     LOCK_F_REPLACE};
+                              LOCK_F_FILE,    LOCK_F_MAKE,     LOCK_F_REPLACE,   LOCK_F_OR_NAME,
+                              LOCK_F_REMOVED, LOCK_F_CREATE,   LOCK_F_SAME_TIME};
     for (unsigned i = 0; i < sizeof flags / sizeof flags[0]; i++)
         assert_int_not_equal(level_of_flag((unsigned)__builtin_ctz(flags[i])), LEVEL_UNKNOWN);
     for (uint32_t effect = LOCK_EFFECT_GRANTED; effect <= LOCK_EFFECT_REMOVED; effect++)
