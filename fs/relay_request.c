@@ -252,7 +252,10 @@ static void on_query(struct relay_link *l, Hf__ClientFrame *frame, struct bytes 
         break;
     case HF__QUERY__WHAT__SHOW:
     case HF__QUERY__WHAT__LIST:
-        put_off(l, body);
+        if (relay_offers_query(frame->query))
+            put_off(l, body);
+        else
+            relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);
         break;
     default:
         relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);

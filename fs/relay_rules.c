@@ -83,7 +83,7 @@ static bool next_directory(struct bytes path, size_t *size)
     }
     size_t from = *size == 0 ? 0 : *size + 1;
     const char *slash = memchr((const char *)path.data + from, '/', path.size - from);
-    if (slash == NULL)
+    if (slash == NULL || slash == path.data) /* A leading slash would never advance `size`. */
         return false;
     *size = (size_t)(slash - (const char *)path.data);
     return true;
@@ -247,11 +247,33 @@ static bool judge_hold(const struct relay_facts *facts, Hf__Command *c, const ch
     return true;
 }
 
+/* File modes are checked along the path, so an ordinary user must name every target by a path in
+ * the tree.  That excludes identities, and the locks of removed files ("/removed/ID"). */
+static bool is_outside_tree(ProtobufCBinaryData path)
+{
+    return path.len > 0 && path.data[0] == '/';
+}
+
+static bool names_only_paths(const Hf__Command *c)
+{
+    for (size_t i = 0; i < c->n_paths; i++) {
+        if (is_outside_tree(c->paths[i]))
+            return false;
+    }
+    return (c->parent_id | c->parent2_id | c->file_id | c->replaced_token) == 0;
+}
+
+bool relay_offers_query(const Hf__Query *q)
+{
+    return q->base.n_unknown_fields == 0 && q->parent_id == 0 && q->file_id == 0 && !q->or_name &&
+           !is_outside_tree(q->path);
+}
+
 bool relay_offers(const Hf__Command *c, const char **ret_why)
 {
     const uint32_t flags =
         WIRE_F_PARENTS | WIRE_F_ANYWHERE | WIRE_F_UNTOUCHED | WIRE_F_OWNER | WIRE_F_NO_LESS;
-    bool known = c->base.n_unknown_fields == 0 && (c->flags & ~flags) == 0;
+    bool known = c->base.n_unknown_fields == 0 && (c->flags & ~flags) == 0 && names_only_paths(c);
     *ret_why = "only root can do that through a mount";
     switch (c->op) {
     case WIRE_OP_SESSION_OPEN:

@@ -107,6 +107,9 @@ enum relay_verdict {
 /* Is it one of the commands that he may send at all? */
 bool relay_offers(const Hf__Command *c, const char **ret_why);
 
+/* May an ordinary user send a SHOW or LIST query of this form?  It must name its target by path. */
+bool relay_offers_query(const Hf__Query *q);
+
 /* With the answers to relay_ask_command().  What is unsure by then is made so that it can't touch
  * others' holds.
  *

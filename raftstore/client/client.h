@@ -71,6 +71,7 @@ struct client_config {
     const struct trace_context *trace; /* Of all requests that name none; copied; NULL = none. */
     bool pinned;         /* Talk to the first of the addresses that answers and never follow
                             the leader: for asking one node (STATUS). No commands. */
+    bool renewals_touch; /* Automatic lease renewals update the modification time. */
     bool events_session; /* Subscribe to what concerns our own session. */
     const char *const *event_prefixes; /* Also to these paths and below (NULL = none);
                                           NULL-terminated. client_watch() replaces them. */

@@ -200,7 +200,7 @@ static void on_renew(struct boot_timer *t)
     ProtobufCBinaryData path = {l->path_bytes, l->path};
     command.op = WIRE_OP_RENEW;
     command.flags = WIRE_F_ANYWHERE; /* It may be renamed just now. */
-    if (client_level(l->client) >= WIRE_LEVEL_IDENTITY)
+    if (!l->client->config.renewals_touch && client_level(l->client) >= WIRE_LEVEL_IDENTITY)
         command.flags |= WIRE_F_SAME_TIME;
     command.paths = &path;
     command.n_paths = 1;

@@ -189,10 +189,54 @@ static void nothing_else_is_offered(void **state)
     assert_false(relay_offers(&c, &why));
 }
 
+static void identities_are_refused(void **state)
+{
+    const uint32_t flags[] = {WIRE_F_OR_NAME, WIRE_F_REMOVED, WIRE_F_CREATE, WIRE_F_SAME_TIME};
+    const char *why;
+    ProtobufCBinaryData path;
+    Hf__Command c = acquire(&path, "x", "me");
+    uint64_t *ids[] = {&c.parent_id, &c.parent2_id, &c.file_id, &c.replaced_token};
+    (void)state;
+    for (size_t i = 0; i < 4; i++) {
+        *ids[i] = 1;
+        assert_false(relay_offers(&c, &why));
+        *ids[i] = 0;
+        c.flags = flags[i];
+        assert_false(relay_offers(&c, &why));
+        c.flags = 0;
+        assert_true(relay_offers(&c, &why));
+    }
+    c = acquire(&path, "/removed/5", "me");
+    assert_false(relay_offers(&c, &why));
+
+    Hf__Query plain = HF__QUERY__INIT;
+    Hf__Query refused[] = {plain, plain, plain, plain};
+    refused[0].parent_id = 2;
+    refused[1].file_id = 5;
+    refused[2].or_name = true;
+    refused[3].path = path;
+    assert_true(relay_offers_query(&plain));
+    for (size_t i = 0; i < 4; i++)
+        assert_false(relay_offers_query(&refused[i]));
+}
+
+static void a_leading_slash_ends_the_walk(void **state)
+{
+    static struct relay_questions questions;
+    Hf__Query q = HF__QUERY__INIT;
+    (void)state;
+    q.what = HF__QUERY__WHAT__SHOW;
+    q.path = pack_binary(bytes_str("/removed/5"));
+    relay_ask_query(&q, &questions);
+    assert_int_equal(questions.n, 1); /* The root. */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(modes_are_the_kernels),
+        cmocka_unit_test(identities_are_refused),
+        cmocka_unit_test(a_leading_slash_ends_the_walk),
         cmocka_unit_test(who_can_make_the_file_can_lock_it),
         cmocka_unit_test(who_rules_a_directory_can_lock_its_tree),
         cmocka_unit_test(an_owners_name_is_his),

@@ -186,6 +186,8 @@ int cli_connect(struct cli *cli, bool with_session)
     if (with_session)
         config.session_ttl_ms = cli->session_ttl_ms != 0 ? cli->session_ttl_ms : CLI_SESSION_TTL_MS;
     config.events_session = with_session && cli->on_event != NULL;
+    /* A mount's socket refuses WIRE_F_SAME_TIME from ordinary users. */
+    config.renewals_touch = true;
     config.on_session = cli->on_session;
     config.on_event = cli->on_event;
     config.on_gap = cli->on_gap;
