@@ -91,6 +91,8 @@ void commands_undo_grant(struct client *c, const struct command *k, uint64_t tok
         command.n_paths = 1;
         command.token = token + i - first;
         command.flags = (lease ? WIRE_F_UNTOUCHED : 0) | (is_directory ? 0 : WIRE_F_ANYWHERE);
+        if (is_directory) /* The path may be stale, and only the path finds this hold. */
+            command.parent_id = first == 1 ? was->parent2_id : was->parent_id;
         struct command *release = commands_new_internal(c, &command);
         release->undo = true;
         release->owner_key = k->owner_key;
