@@ -42,12 +42,17 @@ bool event_has_hold(const Hf__Event *e)
     return e->type >= WIRE_EFFECT_GRANTED && e->type <= WIRE_EFFECT_WANTED;
 }
 
+bool event_path_is_removed(struct bytes path)
+{
+    return path.size > 0 && *(const char *)path.data == '/'; /* No lock name starts with a slash. */
+}
+
 static void add_hold(const Hf__Event *e, struct buf *out)
 {
     uint64_t end = UINT64_MAX - e->end_inverted;
     field_bytes(out, "owner", pack_bytes(e->owner));
     if (e->token != 0)
-        field_u64(out, "token", e->token);
+        field_u64(out, "token", WIRE_SHOWN_TOKEN(e));
     field_text(out, "mode", wire_mode_name(e->mode));
     field_text(out, "kind", wire_kind_name(e->kind));
     if (e->limit != 0)

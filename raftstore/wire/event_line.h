@@ -20,4 +20,7 @@ const char *event_word(const Hf__Event *event);
 /* Does it concern a hold, or the wish for one? */
 bool event_has_hold(const Hf__Event *event);
 
+/* Is this path of an event "/removed/ID", the lock of a file that has no name any more? */
+bool event_path_is_removed(struct bytes path);
+
 #endif

@@ -130,6 +130,36 @@ static void events_keep_it_up(void **state)
     board_deinit(&b);
 }
 
+static void removed_files_are_not_shown(void **state)
+{
+    struct board b;
+    (void)state;
+    board_init(&b, bytes_str(""));
+    happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
+    Hf__Event moved = event(WIRE_EFFECT_RENAMED, "job", "a", 1);
+    moved.path2 = pack_binary(bytes_str("/removed/7"));
+    board_event(&b, &moved, NOW_MS, false);
+    happen(&b, WIRE_EFFECT_GRANTED, "/removed/7", "b", 2);
+    assert_board(&b, "job:");
+    board_deinit(&b);
+}
+
+static void a_rename_with_waiters_needs_a_query(void **state)
+{
+    struct board b;
+    (void)state;
+    board_init(&b, bytes_str(""));
+    happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
+    wait_for(&b, WIRE_EFFECT_QUEUED, "job", "b", 0);
+    Hf__Event moved = event(WIRE_EFFECT_RENAMED, "job", "a", 1);
+    moved.path2 = pack_binary(bytes_str("work"));
+    board_event(&b, &moved, NOW_MS, false);
+    assert_board(&b, "job: | b; work: a");
+    assert_true(b.by_name[0]->is_unsure);
+    assert_true(b.by_name[1]->is_unsure);
+    board_deinit(&b);
+}
+
 static void only_the_prefix_is_shown(void **state)
 {
     struct board b;
@@ -517,6 +547,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(keys_are_read),
         cmocka_unit_test(events_keep_it_up),
+        cmocka_unit_test(removed_files_are_not_shown),
+        cmocka_unit_test(a_rename_with_waiters_needs_a_query),
         cmocka_unit_test(only_the_prefix_is_shown),
         cmocka_unit_test(an_old_list_does_no_harm),
         cmocka_unit_test(a_list_ends_what_it_lacks),

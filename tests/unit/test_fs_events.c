@@ -71,6 +71,20 @@ static void assert_line(const Hf__Event *e, const char *expected)
     buf_deinit(&out);
 }
 
+static void test_newest_token_is_shown(void **state)
+{
+    Hf__Event e = HF__EVENT__INIT;
+    struct buf out = BUF_INIT;
+    (void)state;
+    e.type = WIRE_EFFECT_RENAMED;
+    e.token = 17;
+    e.fencing_token = 23;
+    event_line(&e, &out);
+    buf_add(&out, "", 1);
+    assert_non_null(strstr((const char *)out.data, " token=23 "));
+    buf_deinit(&out);
+}
+
 static void test_lines(void **state)
 {
     Hf__Event e = HF__EVENT__INIT;
@@ -332,9 +346,13 @@ static void test_log_goes_on(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_fields),      cmocka_unit_test(test_lines),
-        cmocka_unit_test(test_log_grows),   cmocka_unit_test(test_gap),
-        cmocka_unit_test(test_backwards),   cmocka_unit_test(test_gap_after_gap),
+        cmocka_unit_test(test_fields),
+        cmocka_unit_test(test_lines),
+        cmocka_unit_test(test_newest_token_is_shown),
+        cmocka_unit_test(test_log_grows),
+        cmocka_unit_test(test_gap),
+        cmocka_unit_test(test_backwards),
+        cmocka_unit_test(test_gap_after_gap),
         cmocka_unit_test(test_log_goes_on),
     };
     return cmocka_run_group_tests_name("fs_events", tests, NULL, NULL);

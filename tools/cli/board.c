@@ -2,6 +2,7 @@
 
 #include "raftstore/base/buf.h"
 #include "raftstore/wire/codes.h"
+#include "raftstore/wire/event_line.h"
 #include "raftstore/wire/pack.h"
 
 #include <assert.h>
@@ -180,11 +181,12 @@ static void on_renewed(struct board_lock *l, const Hf__Event *e, uint64_t now_ms
 
 static bool is_shown(const struct board *b, struct bytes path)
 {
-    return path.size > 0 && path.size >= b->prefix.size &&
+    return path.size > 0 && !event_path_is_removed(path) && path.size >= b->prefix.size &&
            memcmp(path.data, b->prefix.data, b->prefix.size) == 0;
 }
 
-/* One hold has gone to another name; who waits stays where he is. */
+/* A hold has moved to another name.  Waiters may have followed it without an event of their own, so
+ * both locks are queried again if there were any. */
 static void on_renamed(struct board *b, const Hf__Event *e, uint64_t now_ms)
 {
     struct board_lock *from = lock_find(b, pack_bytes(e->path));
@@ -192,8 +194,15 @@ static void on_renamed(struct board *b, const Hf__Event *e, uint64_t now_ms)
     uint64_t since_wall_ms = old != NULL ? old->since_wall_ms : e->wall_ms;
     if (from != NULL)
         party_drop(&from->holds, &from->n_holds, old);
-    if (is_shown(b, pack_bytes(e->path2)))
-        on_granted(b, lock_at(b, pack_bytes(e->path2)), e, now_ms)->since_wall_ms = since_wall_ms;
+    bool had_waiters = from != NULL && from->n_waiters + from->more_waiters > 0;
+    if (had_waiters)
+        set_unsure(b, from, true);
+    if (!is_shown(b, pack_bytes(e->path2)))
+        return;
+    struct board_lock *to = lock_at(b, pack_bytes(e->path2));
+    on_granted(b, to, e, now_ms)->since_wall_ms = since_wall_ms;
+    if (had_waiters || from == NULL) /* The waiters of a lock outside the prefix are unknown. */
+        set_unsure(b, to, true);
 }
 
 /* The note of a hold, or the file whose last line stands for one, was written. */

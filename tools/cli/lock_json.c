@@ -53,7 +53,7 @@ static void set_text(json_t *o, const char *key, ProtobufCBinaryData value)
 static json_t *hold_json(const Hf__Hold *h)
 {
     json_t *o = json_object();
-    set_number(o, "token", h->token);
+    set_number(o, "token", WIRE_SHOWN_TOKEN(h));
     set_text(o, "owner", h->owner);
     (void)json_object_set_new(o, "mode", json_string(wire_hold_mode_name(h->mode, h->limit)));
     if (h->limit != 0)
@@ -121,7 +121,7 @@ static void set_event_hold(json_t *o, const Hf__Event *e)
 {
     set_text(o, "owner", e->owner);
     if (e->token != 0)
-        set_number(o, "token", e->token);
+        set_number(o, "token", WIRE_SHOWN_TOKEN(e));
     (void)json_object_set_new(o, "mode", json_string(wire_hold_mode_name(e->mode, e->limit)));
     (void)json_object_set_new(o, "kind", json_string(wire_kind_name(e->kind)));
     if (e->limit != 0)

@@ -186,6 +186,9 @@ int cli_renew(struct cli *cli, int n, char **words)
     command.op = WIRE_OP_RENEW;
     command.ttl_ms = cli->ttl_ms;
     code = run_command(cli, "renew", words[0], &command, &r, &path);
+    /* A result carries the first token of a renamed hold; the caller may know a newer one. */
+    if (code == EXIT_DONE && cli->token > r.token)
+        r.token = cli->token;
     if (code == EXIT_DONE)
         code = too_late(&r) ? fail_too_late("renew", path) : print_hold(cli, path, &r, cli->owner);
     free(path);
@@ -249,7 +252,7 @@ static void print_one_hold(const Hf__Hold *h)
                  h->limit != 0                 ? slot
                  : h->mode == WIRE_MODE_SHARED ? "shared"
                                                : "exclusively",
-                 wire_kind_name(h->kind), (unsigned long long)h->token);
+                 wire_kind_name(h->kind), (unsigned long long)WIRE_SHOWN_TOKEN(h));
     print_field("owner", pack_bytes(h->owner));
     (void)printf("  %-10s pid %u, uid %u\n", "process", h->pid, h->uid);
     if (h->host.len > 0)
@@ -394,7 +397,7 @@ static void list_lock(struct listing *l, const Hf__Node *node)
         table_add(&l->table, pack_bytes(node->path));
         table_add(&l->table, bytes_str(wire_hold_mode_name(h->mode, h->limit)));
         table_add(&l->table, bytes_str(wire_kind_name(h->kind)));
-        table_addf(&l->table, "%llu", (unsigned long long)h->token);
+        table_addf(&l->table, "%llu", (unsigned long long)WIRE_SHOWN_TOKEN(h));
         table_add(&l->table,
                   bytes_str(h->lapsed          ? "lapsed"
                             : h->session_bound ? "session"

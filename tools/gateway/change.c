@@ -137,7 +137,8 @@ static const Hf__Hold *own_hold(const struct change *x, const Hf__Node *n)
 {
     for (size_t i = 0; n != NULL && i < n->n_holds; i++)
         if (bytes_equal(pack_bytes(n->holds[i]->owner), buf_bytes(&x->owner)) &&
-            (x->token == 0 || n->holds[i]->token == x->token))
+            (x->token == 0 || n->holds[i]->token == x->token ||
+             n->holds[i]->fencing_token == x->token))
             return n->holds[i];
     return NULL;
 }
@@ -204,7 +205,8 @@ static void answer_done(struct change *x, const struct client_result *r)
     struct buf o = json_begin();
     json_add_bool(&o, x->renew ? "renewed" : "released", true);
     if (x->renew) {
-        json_add_u64(&o, "token", r->result->token);
+        /* A result carries the first token of a renamed hold; the caller may know a newer one. */
+        json_add_u64(&o, "token", x->token > r->result->token ? x->token : r->result->token);
         if (!add_validity(&o, x->call, r->deadline_boot_ns)) {
             buf_deinit(&o);
             answer_too_late(x->call); /* What an earlier answer promised holds good. */

@@ -43,7 +43,7 @@ static void add_hold(struct buf *o, const struct gateway *gw, const Hf__Event *e
     if (e->waited && e->type == WIRE_EFFECT_GRANTED)
         json_add_bool(o, "waited", true);
     if (e->token != 0)
-        json_add_u64(o, "version", e->token);
+        json_add_u64(o, "version", WIRE_SHOWN_TOKEN(e));
     if (e->mode != 0)
         json_add_text(o, "mode", wire_mode_name(e->mode));
     if (e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_QUEUED)

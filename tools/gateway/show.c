@@ -19,7 +19,7 @@ void show_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h)
 {
     add_owner(o, pack_bytes(h->owner));
     add_expiry(o, gw, hold_deadline_ns(h));
-    json_add_u64(o, "version", h->token);
+    json_add_u64(o, "version", WIRE_SHOWN_TOKEN(h));
     json_add_text(o, "mode", wire_mode_name(h->mode));
     json_add_text(o, "kind", wire_kind_name(h->kind));
     if (h->session_bound)

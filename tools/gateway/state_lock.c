@@ -88,7 +88,8 @@ answer_unlocked(struct call *call, const struct problem *p, const Hf__Hold *hold
 {
     struct bytes lock_id = buf_bytes(&call->lock_id);
     if (p == &PROBLEM_OTHER_SUBJECT && access_could(call, POLICY_BREAK, lock_id)) {
-        break_begin(call, lock_id, holder->token, bytes_str("unlocked by Terraform's protocol"));
+        break_begin(call, lock_id, WIRE_SHOWN_TOKEN(holder),
+                    bytes_str("unlocked by Terraform's protocol"));
     } else if (p == &PROBLEM_OTHER_SUBJECT) {
         access_audit(call, "release", lock_id, why);
         call_problem(call, p, "%s: to end that, the policy must allow you to break locks", why);

@@ -3,6 +3,7 @@
 #include "raftstore/base/log.h"
 #include "raftstore/base/version.h"
 #include "raftstore/wire/codes.h"
+#include "raftstore/wire/event_line.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/access.h"
 #include "tools/gateway/cluster_watch.h"
@@ -445,9 +446,12 @@ static void on_event(void *arg, const Hf__Event *e)
     const char *name = event_name(e);
     struct news n = {
         pack_bytes(e->path), pack_bytes(e->path2), e->index, BUF_INIT, BUF_INIT, BUF_INIT};
-    if (name == NULL)
+    /* A removed file has no lock id, so the last event of its hold is a rename without a new one. */
+    if (name == NULL || event_path_is_removed(n.path))
         return;
-    format_event(&n.text, name, e->index, event_json(ss->gw, e, true, true));
+    if (event_path_is_removed(n.path2))
+        n.path2 = bytes_of(NULL, 0);
+    format_event(&n.text, name, e->index, event_json(ss->gw, e, true, n.path2.size > 0));
     if (n.path2.size > 0) {
         format_event(&n.of_old, name, e->index, event_json(ss->gw, e, true, false));
         format_event(&n.of_new, name, e->index, event_json(ss->gw, e, false, true));
