@@ -1,6 +1,7 @@
 #include "raftstore/listener/access.h"
 
 #include "raftstore/base/log.h"
+#include "raftstore/lock/resolve.h"
 
 void access_update(struct access *a, const struct identity *identity, struct access_policy *policy)
 {
@@ -150,12 +151,12 @@ static bool own_visit(void *arg, const struct lock_hold_view *h)
     return !s->foreign;
 }
 
-/* Does a RELEASE name only what came from sessions of its own?  That can be given back whatever the
- * policy says by now: it would lie there for nobody. */
-static bool releases_own(struct access *a,
-                         const struct access_state *state,
-                         const struct lock_command *c,
-                         const struct lock_hold_view *hold)
+/* Does a command name only holds of the client's own sessions?  A client may release those even if
+ * the policy has changed, because they would otherwise block other clients. */
+static bool names_own_hold(struct access *a,
+                           const struct access_state *state,
+                           const struct lock_command *c,
+                           const struct lock_hold_view *hold)
 {
     struct lock_hold_view found;
     struct bytes path;
@@ -174,6 +175,7 @@ static bool releases_own(struct access *a,
 static enum access_answer judge_hold(struct access *a,
                                      const struct access_state *state,
                                      const struct lock_command *c,
+                                     struct bytes hint,
                                      struct access_denial *ret_denial)
 {
     enum policy_verb verb = c->op == LOCK_OP_BREAK ? POLICY_BREAK : POLICY_ACQUIRE;
@@ -189,8 +191,12 @@ static enum access_answer judge_hold(struct access *a,
             return ACCESS_LATER;
         yes = ACCESS_YES_BOUND;
     }
+    path = access_rule_path(state->table, path, hint);
+    /* No rule can name a removed file whose last path is unknown, so its holder keeps control. */
+    bool own_suffices =
+        c->op == LOCK_OP_RELEASE || (c->op != LOCK_OP_BREAK && lock_path_is_removed(path));
     if (!allows(a, verb, path) &&
-        !(c->op == LOCK_OP_RELEASE && releases_own(a, state, c, found ? &hold : NULL))) {
+        !(own_suffices && names_own_hold(a, state, c, found ? &hold : NULL))) {
         (void)no(ret_denial, verb, path);
         ret_denial->is_secret = found;
         return ACCESS_NO;
@@ -204,6 +210,7 @@ static enum access_answer judge_hold(struct access *a,
 static enum access_answer judge_file(struct access *a,
                                      const struct access_state *state,
                                      const struct lock_command *c,
+                                     struct bytes hint,
                                      struct access_denial *ret_denial)
 {
     struct lock_hold_view hold;
@@ -211,13 +218,114 @@ static enum access_answer judge_file(struct access *a,
     if (c->n_paths == 0 || c->token == 0 || (c->flags & LOCK_F_ANYWHERE) == 0 ||
         lock_find_token(state->table, c->token, &hold, &path) ||
         !lock_find_file(state->table, c->token, &path))
-        return judge_hold(a, state, c, ret_denial);
+        return judge_hold(a, state, c, hint, ret_denial);
     if (!allows(a, POLICY_ACQUIRE, path)) {
         (void)no(ret_denial, POLICY_ACQUIRE, path);
         ret_denial->is_secret = true;
         return ACCESS_NO;
     }
     return judge_paths(a, c, 1, POLICY_ACQUIRE, ret_denial);
+}
+
+static enum access_answer judge_acquire(struct access *a,
+                                        const struct access_state *state,
+                                        const struct lock_command *c,
+                                        struct bytes hint,
+                                        struct access_denial *ret_denial)
+{
+    if (c->n_paths != 1 || !lock_path_is_removed(c->paths[0]))
+        return judge_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
+    struct lock_command by_owner = *c;
+    by_owner.token = 0; /* The token of an ACQUIRE names a hold on another lock. */
+    return judge_hold(a, state, &by_owner, hint, ret_denial);
+}
+
+/* @c: a resolved command.
+ * @hint: its first path as the client sent it. */
+static enum access_answer judge_resolved(struct access *a,
+                                         const struct access_state *state,
+                                         const struct lock_command *c,
+                                         struct bytes hint,
+                                         struct access_denial *ret_denial)
+{
+    switch (c->op) {
+    case LOCK_OP_ACQUIRE:
+        return judge_acquire(a, state, c, hint, ret_denial);
+    case LOCK_OP_MKDIR:
+    case LOCK_OP_RMDIR:
+    case LOCK_OP_SETATTR:
+        return judge_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
+    case LOCK_OP_WRITE:
+    case LOCK_OP_REMOVE:
+        return judge_file(a, state, c, hint, ret_denial);
+    case LOCK_OP_RENEW:
+    case LOCK_OP_RELEASE:
+    case LOCK_OP_CONVERT:
+    case LOCK_OP_NOTE:
+    case LOCK_OP_BREAK:
+        return judge_hold(a, state, c, hint, ret_denial);
+    case LOCK_OP_LINK:
+    case LOCK_OP_RENAME:
+        return (c->flags & LOCK_F_FILE) != 0 ? judge_file(a, state, c, hint, ret_denial)
+                                             : judge_hold(a, state, c, hint, ret_denial);
+    default: /* The nodes' own. */
+        return never(ret_denial, "it is no command of clients");
+    }
+}
+
+/* Resolution sends an acquire of a hard link to the name at which the file is locked now.  That
+ * name can change before the command is applied, so the requested name must be allowed too.
+ *
+ * @buffer: LOCK_PATH_BYTES_MAX bytes, into which the denial may point. */
+static enum access_answer judge_requested_names(const struct access *a,
+                                                const struct lock_table *table,
+                                                const struct lock_command *c,
+                                                char *buffer,
+                                                struct access_denial *ret_denial)
+{
+    if (c->parent_id == 0)
+        return judge_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
+    struct lock_target target = {c->paths[0], c->parent_id, c->file_id, c->owner,
+                                 (c->flags & LOCK_F_OR_NAME) != 0};
+    struct bytes path;
+    if (lock_locate(table, &target, buffer, &path) != LOCK_OK || lock_path_is_removed(path) ||
+        allows(a, POLICY_ACQUIRE, path))
+        return ACCESS_YES;
+    return no(ret_denial, POLICY_ACQUIRE, path);
+}
+
+/* A command whose identities do not resolve must not enter the log.  Ids can be guessed, and an
+ * entry ahead of the command could create the target in a place that was never judged. */
+static enum access_answer unresolved(enum lock_code code, struct access_denial *ret_denial)
+{
+    *ret_denial = (struct access_denial){.code = code};
+    return ACCESS_UNRESOLVED;
+}
+
+static enum access_answer resolve_and_judge(struct access *a,
+                                            const struct access_state *state,
+                                            const struct lock_command *c,
+                                            struct access_denial *ret_denial)
+{
+    struct lock_resolved storage;
+    const struct lock_command *resolved;
+    if (c->parent_id != 0 && !state->ready)
+        return ACCESS_LATER;
+    enum lock_code code = lock_resolve(state->table, c, &storage, &resolved);
+    if (code != LOCK_OK && c->parent_id != 0)
+        return unresolved(code, ret_denial);
+    struct bytes hint = c->n_paths > 0 ? c->paths[0] : bytes_of(NULL, 0);
+    enum access_answer answer = judge_resolved(a, state, resolved, hint, ret_denial);
+    if (answer == ACCESS_YES && c->op == LOCK_OP_ACQUIRE && resolved != c)
+        answer = judge_requested_names(a, state->table, c, storage.paths[0], ret_denial);
+    if (answer == ACCESS_NO && ret_denial->why == NULL && !ret_denial->is_secret)
+        access_denial_resolved(ret_denial, c->paths, c->n_paths);
+    if (answer != ACCESS_YES_BOUND || c->parent_id == 0)
+        return answer;
+    struct lock_command bound = *c; /* Without the flag, the parent must exist. */
+    bound.flags &= ~LOCK_F_ANYWHERE;
+    code = lock_resolve(state->table, &bound, &storage, &resolved);
+    return code == LOCK_OK ? answer : unresolved(code, ret_denial);
 }
 
 static enum access_answer by_policy(struct access *a,
@@ -234,32 +342,10 @@ static enum access_answer by_policy(struct access *a,
      * would be granted a lock that it was told it can't have. */
     if (lock_is_repeated(state->table, c->session_id, c->seq))
         return ACCESS_YES;
-    switch (c->op) {
-    case LOCK_OP_SESSION_KEEPALIVE:
-    case LOCK_OP_SESSION_CLOSE:
-    case LOCK_OP_CANCEL:
+    if (c->op == LOCK_OP_SESSION_KEEPALIVE || c->op == LOCK_OP_SESSION_CLOSE ||
+        c->op == LOCK_OP_CANCEL)
         return ACCESS_YES;
-    case LOCK_OP_ACQUIRE:
-    case LOCK_OP_MKDIR:
-    case LOCK_OP_RMDIR:
-    case LOCK_OP_SETATTR:
-        return judge_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
-    case LOCK_OP_WRITE:
-    case LOCK_OP_REMOVE:
-        return judge_file(a, state, c, ret_denial);
-    case LOCK_OP_RENEW:
-    case LOCK_OP_RELEASE:
-    case LOCK_OP_CONVERT:
-    case LOCK_OP_NOTE:
-    case LOCK_OP_BREAK:
-        return judge_hold(a, state, c, ret_denial);
-    case LOCK_OP_LINK:
-    case LOCK_OP_RENAME:
-        return (c->flags & LOCK_F_FILE) != 0 ? judge_file(a, state, c, ret_denial)
-                                             : judge_hold(a, state, c, ret_denial);
-    default: /* The nodes' own. */
-        return never(ret_denial, "it is no command of clients");
-    }
+    return resolve_and_judge(a, state, c, ret_denial);
 }
 
 enum access_answer access_command(struct access *a,
@@ -304,6 +390,8 @@ static void add_sentence(const struct access *a, const struct access_denial *d, 
         buf_printf(out, "run the cluster (admin on '/')");
     else if (d->is_secret)
         buf_printf(out, "%s where the hold with this token stands", policy_verb_name(d->verb));
+    else if (d->is_resolved)
+        buf_printf(out, "%s the target at its current path", policy_verb_name(d->verb));
     else if (d->path.size == 0)
         buf_printf(out, "%s the root", policy_verb_name(d->verb));
     else

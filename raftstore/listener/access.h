@@ -38,6 +38,11 @@
  * somebody with the right to move it.  A token that no hold has yet acts at that path only: the
  * next tokens can be guessed.
  *
+ * A request that carries identities (lock/resolve.h) is judged by the paths that they resolve to,
+ * because its own paths are only hints.  An acquire through a hard link needs the right both for
+ * that name and for the name at which the file is currently locked.  A removed file is judged by
+ * its last path (access_rule_path()).
+ *
  * A session is its opener's by its host text, which is replicated: a mount's is the host that its
  * certificate names (also without a policy), that of others is set to "KIND/NAME" by the node.  So
  * nobody can end, keep or speak in the name of another one's session, on whatever node; one that
@@ -86,6 +91,9 @@ struct access_denial {
     enum policy_verb verb; /* What it does not allow, */
     struct bytes path;     /* and where; borrowed as the request's paths, or the table's. */
     bool is_secret;        /* The path did not come from the client, who must not be told it. */
+    bool is_resolved;      /* Likewise, but the path was resolved from an identity or a link. */
+    enum lock_code code;   /* With ACCESS_UNRESOLVED: the result to send. */
+    char path_storage[LOCK_PATH_BYTES_MAX]; /* Holds `path` if is_resolved. */
 };
 
 enum access_answer {
@@ -96,7 +104,17 @@ enum access_answer {
     ACCESS_NO_SESSION, /* To be answered LOCK_NO_SESSION; if it is another's, ret_denial->why is
                           set. */
     ACCESS_LATER,      /* This leader does not know yet. */
+    ACCESS_UNRESOLVED, /* The target does not exist: respond with ret_denial->code. */
 };
+
+/* The path that the rules apply to.  This is `path` itself, except for the lock of a removed file:
+ * then it is the file's last path if this node remembers it, or else `hint` unless that is empty.
+ * The result is valid until the table changes. */
+struct bytes access_rule_path(const struct lock_table *table, struct bytes path, struct bytes hint);
+
+/* Complete a denial whose path may be a temporary result of resolution.  Unless it is one of the
+ * `n` paths that the client gave, copy it into the denial and hide it from the client. */
+void access_denial_resolved(struct access_denial *denial, const struct bytes *given, unsigned n);
 
 /* May it send this command?  On a node that does not lead: yes, since it won't be taken. */
 enum access_answer access_command(struct access *a,

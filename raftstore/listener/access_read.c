@@ -1,6 +1,7 @@
 /* What may be seen: queries, entries, sessions, events. */
 #include "raftstore/listener/access.h"
 
+#include "raftstore/lock/resolve.h"
 #include "raftstore/wire/pack.h"
 
 bool access_reads(const struct access *a, struct bytes path)
@@ -55,6 +56,7 @@ static enum access_answer judge_token(const struct access *a,
     bool is_hold = table != NULL && lock_find_token(table, token, &hold, &path);
     if (!is_hold && (table == NULL || !lock_find_file(table, token, &path)))
         return ACCESS_YES; /* There is nothing to tell. */
+    path = access_rule_path(table, path, bytes_of(NULL, 0));
     if (access_reads(a, path) || policy_rights_allow(a->rights->rules, POLICY_ACQUIRE, path))
         return ACCESS_YES;
     if (is_hold && lock_find_session(table, hold.session_id, &session) &&
@@ -78,6 +80,28 @@ static enum access_answer judge_session(const struct access *a,
     return ACCESS_NO;
 }
 
+/* SHOW and LIST. */
+static enum access_answer judge_target(const struct access *a,
+                                       const struct lock_table *table,
+                                       const Hf__Query *q,
+                                       struct access_denial *ret_denial)
+{
+    struct bytes hint = pack_bytes(q->path), path = hint;
+    struct lock_target target = {hint, q->parent_id, q->file_id, pack_bytes(q->owner), q->or_name};
+    char buffer[LOCK_PATH_BYTES_MAX];
+    if (q->parent_id != 0 || q->file_id != 0 || lock_path_is_removed(hint)) {
+        /* Without a table the query is judged again later; without a target it reveals nothing. */
+        if (table == NULL || lock_locate(table, &target, buffer, &path) != LOCK_OK)
+            return ACCESS_YES;
+        path = access_rule_path(table, path, hint);
+    }
+    if (access_sees(a, path, true))
+        return ACCESS_YES;
+    (void)no(ret_denial, path);
+    access_denial_resolved(ret_denial, &hint, 1);
+    return ACCESS_NO;
+}
+
 enum access_answer access_query(struct access *a,
                                 const struct lock_table *table,
                                 const Hf__Query *q,
@@ -95,7 +119,7 @@ enum access_answer access_query(struct access *a,
         return ACCESS_YES; /* One by one. */
     case HF__QUERY__WHAT__SHOW:
     case HF__QUERY__WHAT__LIST:
-        return access_sees(a, path, true) ? ACCESS_YES : no(ret_denial, path);
+        return judge_target(a, table, q, ret_denial);
     case HF__QUERY__WHAT__LIST_PREFIX:
         return reads_under(a, path) ? ACCESS_YES : no(ret_denial, path);
     case HF__QUERY__WHAT__SESSION:
@@ -139,10 +163,10 @@ const struct lock_effect *access_effect(struct access *a,
         return e;
     bool is_directory = e->type == LOCK_EFFECT_MKDIR || e->type == LOCK_EFFECT_RMDIR ||
                         e->type == LOCK_EFFECT_SETATTR;
-    bool sees = access_sees(a, e->path, is_directory);
+    bool sees = access_sees(a, access_rule_path(table, e->path, bytes_of(NULL, 0)), is_directory);
     if (e->path2.size == 0)
         return sees ? e : NULL;
-    bool sees_new = access_reads(a, e->path2);
+    bool sees_new = access_reads(a, access_rule_path(table, e->path2, e->path));
     if (sees == sees_new)
         return sees ? e : NULL;
     return half_of_rename(e, sees, room);

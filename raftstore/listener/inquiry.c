@@ -1,7 +1,7 @@
 #include "raftstore/listener/inquiry.h"
-#include "raftstore/lock/resolve.h"
 
 #include "raftstore/listener/listener_internal.h"
+#include "raftstore/lock/resolve.h"
 #include "raftstore/replica/translate.h"
 
 #include <stdlib.h>
@@ -227,7 +227,11 @@ static void submit_all(struct listener *l, struct try_list *tries)
 static struct inquiry *inquiry_answered(struct conn *c, const struct lock_command *command)
 {
     struct inquiry *q;
-    if (command->token != 0 || command->n_paths != 1)
+    if (command->token != 0 || command->n_paths != 1 || LIST_EMPTY(&c->inquiries))
+        return NULL;
+    const struct listener_config *config = &c->listener->config;
+    struct lock_resolved storage;
+    if (lock_resolve(config->state(config->arg).table, command, &storage, &command) != LOCK_OK)
         return NULL;
     LIST_FOREACH(q, &c->inquiries, of_holder)
     {

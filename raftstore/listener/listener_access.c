@@ -63,6 +63,7 @@ static struct bytes with_host(struct listener *l, struct bytes command, const ch
 enum access_answer conn_may_command(struct conn *c,
                                     const struct lock_command *command,
                                     struct bytes *bytes,
+                                    enum lock_code *ret_code,
                                     struct buf *ret_sentence)
 {
     struct listener *l = c->listener;
@@ -79,6 +80,9 @@ enum access_answer conn_may_command(struct conn *c,
     case ACCESS_YES_HOST:
         *bytes = with_host(l, *bytes, a->rights->host);
         return ACCESS_YES;
+    case ACCESS_UNRESOLVED:
+        *ret_code = denial.code;
+        break;
     case ACCESS_NO_SESSION:
         if (denial.why != NULL)
             denied(c, &denial, ret_sentence);

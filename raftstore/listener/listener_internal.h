@@ -32,6 +32,8 @@ struct conn {
     struct buf events;             /* Fields of the Events frame that is being gathered. */
     uint64_t chunk_request;        /* Whose chunk is on its way; 0 = none. */
     size_t counted;                /* What of the listener's output_bytes is this one's. */
+    bool is_old_mount;             /* A mount that does not know LOCK_LEVEL_IDENTITY. */
+    char old_mount_host[LOCK_HOST_BYTES_MAX + 1]; /* From its hello. */
 };
 
 TAILQ_HEAD(conn_list, conn);
@@ -57,7 +59,8 @@ struct listener {
     unsigned n_conns;
     size_t output_bytes; /* Waiting for all clients, as of when each was last looked at. */
     bool draining;
-    uint64_t told_full_ms; /* When "too many connections" was logged last. */
+    uint64_t told_full_ms;         /* When "too many connections" was logged last. */
+    uint64_t old_mount_log_due_ms; /* No refused directory rename is logged before this time. */
     struct histogram command_us;
     unsigned what; /* Kind of the request at hand, for what is counted. */
     struct request_stats counts;
@@ -79,10 +82,12 @@ struct access *conn_access(struct conn *c);
  * @bytes:    the packed command; set to another one (that lasts until the next call) if it may do
  * it with a field changed.
  * @answered: the answer is about to be made; else it is to be asked for.
- * Return: ACCESS_YES, _NO, _NO_SESSION or _LATER. */
+ * @ret_code: the result to send for ACCESS_UNRESOLVED.
+ * Return: ACCESS_YES, _NO, _NO_SESSION, _LATER or _UNRESOLVED. */
 enum access_answer conn_may_command(struct conn *c,
                                     const struct lock_command *command,
                                     struct bytes *bytes,
+                                    enum lock_code *ret_code,
                                     struct buf *ret_sentence);
 bool conn_may_query(struct conn *c, const Hf__Query *q, bool answered, struct buf *ret_sentence);
 bool conn_may_admin(struct conn *c, struct buf *ret_sentence);
@@ -90,6 +95,16 @@ bool conn_may_admin(struct conn *c, struct buf *ret_sentence);
 /* struct events_sub.filter */
 const struct lock_effect *
 conn_filter(void *arg, const struct lock_effect *effect, struct lock_effect *room);
+
+/* old_mounts.c ----------------------------------------------------------------------------- */
+
+enum old_mount_verdict { OLD_MOUNT_ALLOW, OLD_MOUNT_REFUSE, OLD_MOUNT_RETRY };
+
+void old_mount_note_hello(struct conn *c, const Hf__ClientHello *hello);
+
+/* Check whether a command would rename a directory that an older mount may be using.  The caller's
+ * session_id must be that of the command.  A refusal is logged. */
+enum old_mount_verdict old_mount_check(struct conn *caller, const struct lock_command *command);
 
 /* listener_trace.c ------------------------------------------------------------------------- */
 

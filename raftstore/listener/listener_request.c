@@ -5,6 +5,7 @@
 #include "raftstore/base/log.h"
 #include "raftstore/base/version.h"
 #include "raftstore/listener/access.h"
+#include "raftstore/lock/resolve.h"
 #include "raftstore/replica/translate.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/frame.h"
@@ -102,6 +103,7 @@ static int on_hello(struct conn *c, const Hf__ClientHello *h)
         return 0;
     }
     c->access.level = h->level;
+    old_mount_note_hello(c, h);
     struct listener_leader leader = l->config.leader(l->config.arg);
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     Hf__NodeHello hello = HF__NODE_HELLO__INIT;
@@ -200,15 +202,44 @@ static bool
 may_command(struct conn *c, uint64_t frame_id, const struct lock_command *k, struct bytes *bytes)
 {
     struct buf sentence = BUF_INIT;
-    enum access_answer answer = conn_may_command(c, k, bytes, &sentence);
+    enum lock_code code = LOCK_INVALID;
+    enum access_answer answer = conn_may_command(c, k, bytes, &code, &sentence);
     if (answer == ACCESS_NO)
         deny(c, frame_id, &sentence);
     else if (answer == ACCESS_NO_SESSION) /* Or it is another's: which is nothing to tell. */
         answer_code(c, frame_id, LOCK_NO_SESSION);
+    else if (answer == ACCESS_UNRESOLVED)
+        answer_code(c, frame_id, code);
     else if (answer == ACCESS_LATER)
         fail_status(c, frame_id, REPLICA_BUSY, NULL);
     buf_deinit(&sentence);
     return answer == ACCESS_YES;
+}
+
+/* Return: false if the command was refused and the client has its response. */
+static bool is_safe_for_old_mounts(struct conn *c, uint64_t frame_id, const struct lock_command *k)
+{
+    enum old_mount_verdict verdict = old_mount_check(c, k);
+    if (verdict == OLD_MOUNT_RETRY)
+        fail_status(c, frame_id, REPLICA_BUSY, NULL);
+    else if (verdict == OLD_MOUNT_REFUSE) /* Clients of all releases since 0.2.0 give EOPNOTSUPP. */
+        fail(c, frame_id, HF__FAILURE__CODE__VERSION,
+             "cannot rename a directory while a mount older than Holdfast 0.3.0 is connected: "
+             "upgrade the host that the leader's log names");
+    return verdict == OLD_MOUNT_ALLOW;
+}
+
+/* Trace a request under the current path of its target. */
+static void
+trace_target(struct conn *c, struct request *r, const char *name, const struct lock_target *target)
+{
+    const struct listener_config *config = &c->listener->config;
+    char buffer[LOCK_PATH_BYTES_MAX];
+    struct bytes path;
+    if (target->parent_id == 0 ||
+        lock_locate(config->state(config->arg).table, target, buffer, &path) != LOCK_OK)
+        path = target->path;
+    conn_trace_request(c, r, name, path);
 }
 
 /* Of these every client sends many, and nobody asks where they went. */
@@ -273,6 +304,8 @@ static void on_command(struct conn *c, uint64_t frame_id, struct bytes bytes)
     if (!may_command(c, frame_id, &checked, &bytes))
         return;
     c->session_id = checked.session_id;
+    if (!is_safe_for_old_mounts(c, frame_id, &checked))
+        return;
     if (inquiry_confirmed(c, &checked)) {
         answer_code(c, frame_id, LOCK_OK);
         return;
@@ -280,9 +313,12 @@ static void on_command(struct conn *c, uint64_t frame_id, struct bytes bytes)
     struct request *r = begin(c, frame_id, clock_mono_ns(l->config.clock), REQUEST_COMMAND);
     if (r == NULL)
         return;
-    if (l->has_trace || (l->config.spans != NULL && !is_session_op(checked.op)))
-        conn_trace_request(c, r, wire_op_name(checked.op),
-                           checked.n_paths > 0 ? checked.paths[0] : bytes_of(NULL, 0));
+    if (l->has_trace || (l->config.spans != NULL && !is_session_op(checked.op))) {
+        struct lock_target target = {checked.n_paths > 0 ? checked.paths[0] : bytes_of(NULL, 0),
+                                     checked.parent_id, checked.file_id, checked.owner,
+                                     (checked.flags & LOCK_F_OR_NAME) != 0};
+        trace_target(c, r, wire_op_name(checked.op), &target);
+    }
     if (inquiry_put_off(l, r, &checked, bytes) || !request_submit(l, r, bytes))
         return;
     l->stats.keepalives += checked.op == LOCK_OP_SESSION_KEEPALIVE;
@@ -360,9 +396,11 @@ static void on_query(struct conn *c, uint64_t frame_id, const Hf__Query *q)
     if (r == NULL)
         return;
     r->body = query_copy(q);
-    if (l->has_trace || l->config.spans != NULL)
-        conn_trace_request(c, r, enum_name(&hf__query__what__descriptor, (int)q->what),
-                           pack_bytes(q->path));
+    if (l->has_trace || l->config.spans != NULL) {
+        struct lock_target target = {pack_bytes(q->path), q->parent_id, q->file_id,
+                                     pack_bytes(q->owner), q->or_name};
+        trace_target(c, r, enum_name(&hf__query__what__descriptor, (int)q->what), &target);
+    }
     enum replica_status status = l->config.read(l->config.arg, now_ns, request_id(r));
     if (status != REPLICA_OK) {
         fail_request(c, r, status, NULL);

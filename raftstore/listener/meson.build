@@ -3,6 +3,7 @@ listener_sources = files(
   'access.c',
   'access_policy.c',
   'access_read.c',
+  'access_target.c',
   'events.c',
   'histogram.c',
   'inquiry.c',
@@ -10,6 +11,7 @@ listener_sources = files(
   'listener_access.c',
   'listener_request.c',
   'listener_trace.c',
+  'old_mounts.c',
   'request_stats.c',
   'requests.c',
 )

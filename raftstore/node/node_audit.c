@@ -1,5 +1,6 @@
 #include "raftstore/node/node_audit.h"
 
+#include "raftstore/lock/resolve.h"
 #include "raftstore/wire/codes.h"
 
 #include <stdlib.h>
@@ -133,7 +134,7 @@ static void add_hold(struct buf *line, const struct lock_effect *f)
     audit_bytes(line, "path", f->path);
     audit_bytes(line, "path2", f->path2);
     audit_bytes(line, "owner", f->owner);
-    audit_u64(line, "token", f->token);
+    audit_u64(line, "token", WIRE_SHOWN_TOKEN(f));
     audit_text(line, "mode", mode_name(f));
     audit_u64(line, "limit", f->limit);
 }
@@ -209,15 +210,21 @@ on_effect(struct node_audit *na, const struct lock_command *command, const struc
 
 /* Somebody named a hold that is not his, by its owner or its token.  What a client library undoes
  * is no attempt of anybody's: it asks for it only as long as nobody touched the hold. */
-static void on_refused(struct node_audit *na, const struct lock_command *command)
+static void on_refused(struct node_audit *na,
+                       const struct lock_table *table,
+                       const struct lock_command *command)
 {
     if ((command->flags & LOCK_F_UNTOUCHED) != 0)
         return;
     struct buf *line = begin(na, "denied");
     if (line == NULL)
         return;
+    /* The refused command changed nothing, so it resolves as it did when it was applied. */
+    struct lock_resolved storage;
+    const struct lock_command *resolved;
+    (void)lock_resolve(table, command, &storage, &resolved);
     audit_text(line, "what", wire_op_name(command->op));
-    audit_bytes(line, "path", command->n_paths > 0 ? command->paths[0] : bytes_of(NULL, 0));
+    audit_bytes(line, "path", resolved->n_paths > 0 ? resolved->paths[0] : bytes_of(NULL, 0));
     if (command->op != LOCK_OP_BREAK) /* There it is who asks. */
         audit_bytes(line, "owner", command->owner);
     audit_u64(line, "token", command->token);
@@ -228,7 +235,7 @@ static void on_refused(struct node_audit *na, const struct lock_command *command
 
 void node_audit_effects(struct node_audit *na,
                         uint64_t index,
-                        uint64_t term,
+                        const struct lock_table *table,
                         const struct lock_command *command,
                         const struct lock_effects *effects)
 {
@@ -236,7 +243,7 @@ void node_audit_effects(struct node_audit *na,
         return;
     if (command->op == LOCK_OP_TERM_START)
         na->author_id = command->node_id;
-    na->term = term;
+    na->term = lock_counts(table).term;
     if (index != na->index) {
         na->index = index;
         na->n = 0;
@@ -244,7 +251,7 @@ void node_audit_effects(struct node_audit *na,
     for (size_t i = 0; i < effects->n; i++)
         on_effect(na, command, &effects->list[i]);
     if (effects->result.code == LOCK_NOT_OWNER && !effects->result.repeated)
-        on_refused(na, command);
+        on_refused(na, table, command);
     na->has_asker = false;
 }
 

@@ -63,10 +63,10 @@ void node_audit_deinit(struct node_audit *na);
 /* A command of a client of ours was applied; its effects come next. */
 void node_audit_asked(struct node_audit *na, const struct listener *l, uint64_t request_id);
 
-/* A command was applied. @term: of its entry. */
+/* A command was applied to `table`. */
 void node_audit_effects(struct node_audit *na,
                         uint64_t index,
-                        uint64_t term,
+                        const struct lock_table *table,
                         const struct lock_command *command,
                         const struct lock_effects *effects);
 

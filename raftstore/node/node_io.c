@@ -440,8 +440,7 @@ static void io_effects(void *arg,
 {
     struct node *n = arg;
     if (n->audit.audit != NULL)
-        node_audit_effects(&n->audit, index, lock_counts(replica_table(n->replica)).term, command,
-                           effects);
+        node_audit_effects(&n->audit, index, replica_table(n->replica), command, effects);
     events_add(n->events, index, command->stamp_ns, command->session_id, effects,
                n->wall_offset_ns);
     if (command->op == LOCK_OP_LEVEL && n->listener != NULL)

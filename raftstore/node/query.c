@@ -295,7 +295,8 @@ static bool session_hold_visit(void *arg, struct bytes path, const struct lock_h
     const Hf__Query *q = g->behind;
     if (q != NULL && (h->token < q->token || (h->token == q->token && h->start <= q->start)))
         return true;
-    if (!g->own_session && !access_reads(g->access, path))
+    if (!g->own_session &&
+        !access_reads(g->access, access_rule_path(g->table, path, bytes_of(NULL, 0))))
         return true;
     if (full(g, g->n_nodes))
         return false;
@@ -357,7 +358,8 @@ static void answer_show(struct gather *g, const Hf__Query *q, Hf__QueryReply *re
         return;
     }
     struct lock_node_view view = lock_lookup(g->table, path);
-    if (!found || !access_sees(g->access, path, view.type == LOCK_NODE_DIRECTORY)) {
+    if (!found || !access_sees(g->access, access_rule_path(g->table, path, path),
+                               view.type == LOCK_NODE_DIRECTORY)) {
         path = pack_bytes(q->path);
         view = (struct lock_node_view){0};
     }

@@ -244,12 +244,14 @@ node_test_support = static_library(
 )
 foreach name : [
   'access',
+  'access_identity',
   'access_reads',
   'events',
   'inquiry',
   'listener',
   'listener_request',
   'node',
+  'old_mounts',
   'peers',
   'stream_tls',
 ]
