@@ -199,11 +199,18 @@ rename_name(const struct op *o, struct target *at, struct session **ret_lapsed)
         code = judge_new_name(o, &to);
     if (code != LOCK_OK)
         return code;
+    struct hold *kept = replaced_lease(o, to.node);
+    if (kept != NULL && at->lease != NULL && file_token(kept) == file_token(at->lease)) {
+        /* Linked leases are names of one file even before that file has been stored. */
+        code = target_may_make(o, at, 0, 0);
+        if (code != LOCK_OK)
+            return code;
+        target_make(o, at, hold_note(at->lease));
+    }
     struct file_name *other = to.node != NULL ? node_name_of_file(to.node) : NULL;
     if (other != NULL && at->name != NULL && other->file == at->name->file)
         return rename_to_itself(o, at, &to, ret_lapsed);
     struct path_node *locked = at->lock;
-    struct hold *kept = replaced_lease(o, to.node);
     bool is_locked = brings_lock(o, at, to.node);
     bool is_new = at->name == NULL && at->lease == NULL;
     if (is_new)
