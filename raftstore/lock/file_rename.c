@@ -125,6 +125,15 @@ static bool brings_lock(const struct op *o, const struct target *at, const struc
            (node_has_moving_waiters(n) && replaced_lease(o, to) == NULL);
 }
 
+/* Would the users that stay at the new name come to lock the file under its other names too?  Their
+ * tokens and the tree locks above those names do not allow that. */
+static bool extends_lock(const struct op *o, const struct target *at, const struct path_node *to)
+{
+    bool has_links =
+        node_linked_file(o->t, at->node) != NULL || (at->lease != NULL && hold_twin(at->lease) != 0);
+    return table_has_identity(o->t) && has_links && to != NULL && node_keeps_users(to);
+}
+
 /* Move the session's holds to the new name, with new tokens. */
 static void move_holds(const struct op *o, struct path_node *from, struct path_node *to)
 {
@@ -211,7 +220,7 @@ rename_name(const struct op *o, struct target *at, struct session **ret_lapsed)
     if (other != NULL && at->name != NULL && other->file == at->name->file)
         return rename_to_itself(o, at, &to, ret_lapsed);
     struct path_node *locked = at->lock;
-    bool is_locked = brings_lock(o, at, to.node);
+    bool is_locked = brings_lock(o, at, to.node) || extends_lock(o, at, to.node);
     bool is_new = at->name == NULL && at->lease == NULL;
     if (is_new)
         *at = (struct target){.node = to.node, .place = to};
