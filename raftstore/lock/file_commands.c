@@ -158,6 +158,17 @@ static enum lock_code link_ordinary(struct op *o)
     return LOCK_OK;
 }
 
+/* Would a lease on a new name be a second holder of the file?  Only a lease that created the file's
+ * name can be linked. */
+static bool lease_would_conflict(const struct op *o, const struct target *at)
+{
+    struct claim claim = {o->c->owner, 0, LOCK_RANGE_END, true, 0};
+    struct around x = at->node != NULL ? node_around(at->node) : place_around(&at->place);
+    bool links_lease = at->lease != NULL && kind_makes((enum lock_kind)at->lease->kind);
+    return (at->node != NULL && !links_lease && file_is_in_use(o->t, at->node)) ||
+           around_holds_conflict(&x, &claim);
+}
+
 /* A command without identities also gets a lease on the new name, which older mounts expect. */
 enum lock_code link_file(struct op *o)
 {
@@ -178,8 +189,8 @@ enum lock_code link_file(struct op *o)
         return LOCK_IS_DIR;
     if (c->token == 0 && target_is_leased(&at))
         return LOCK_NOT_OWNER;
-    if (table_has_identity(t) && at.node != NULL && at.lease == NULL && file_is_in_use(t, at.node))
-        return LOCK_CONFLICT; /* The lease would be a second holder of the file. */
+    if (table_has_identity(t) && lease_would_conflict(o, &at))
+        return LOCK_CONFLICT;
     code = target_may_make(o, &at, 1, to.n_missing);
     if (code == LOCK_OK && !room_for_holds(t, o->s, 1, false))
         code = LOCK_LIMIT;

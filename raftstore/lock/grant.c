@@ -69,13 +69,25 @@ static bool is_last_piece(const struct hold *h)
            (is_first || h->prev->token != h->token);
 }
 
+/* Another lease on the same file: one in the ring, or one that an older mount got by a link. */
+static struct hold *linked_lease(const struct lock_table *t, const struct hold *h)
+{
+    if (hold_twin(h) != 0)
+        return tokens_find(&t->tokens, hold_twin(h));
+    struct small_file *f = node_linked_file(t, h->node);
+    struct file_name *name = f != NULL ? RB_MIN(file_name_tree, &f->names) : NULL;
+    while (name != NULL && (name->node == h->node || !node_is_created_lease(name->node)))
+        name = RB_NEXT(file_name_tree, &f->names, name);
+    return name != NULL ? name->node->holds : NULL;
+}
+
 /* A file is ordinary under all of its names or under none: a second lease would be a second lock. */
 static void linked_leases_leave(struct lock_table *t, const struct hold *h)
 {
-    while (table_has_identity(t) && hold_twin(h) != 0) {
-        struct hold *twin = tokens_find(&t->tokens, hold_twin(h));
-        size_t first = t->n_effects;
+    struct hold *twin;
+    while (table_has_identity(t) && (twin = linked_lease(t, h)) != NULL) {
         (void)file_left_behind(t, twin);
+        size_t first = t->n_effects;
         hold_end_now(t, twin, LOCK_RELEASED);
         if (t->n_effects > first)
             t->effects[first].left = true;
