@@ -433,7 +433,7 @@ enum lock_code op_acquire(struct op *o)
     if (code != LOCK_OK || !command_has_identity(o->c))
         return code;
     const struct hold *h = tokens_find(&o->t->tokens, o->r->token);
-    if (creates_file(o->c) && h->ttl_ms != 0)
+    if (creates_file(o->c) && h->ttl_ms != 0 && lease_file_names(o->t, h) > 0)
         lease_file_make(o->t, h, bytes_of(NULL, 0));
     o->r->file_id = node_file_id(h->node);
     return LOCK_OK;

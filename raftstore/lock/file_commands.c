@@ -90,7 +90,9 @@ enum lock_code op_remove(struct op *o)
         return LOCK_NOT_OWNER; /* It goes with its lease. */
     if (file_name_is_pinned(o->t, at.node))
         return LOCK_CONFLICT;
+    uint64_t id = at.name->file->id;
     file_name_drop(o->t, at.name);
+    file_id_retire(o->t, at.node, id);
     return LOCK_OK;
 }
 

@@ -53,6 +53,22 @@ void lease_file_make(struct lock_table *t, const struct hold *h, struct bytes te
     } while (at != h);
 }
 
+void file_id_retire(struct lock_table *t, struct path_node *n, uint64_t id)
+{
+    uint64_t next_id = 0;
+    for (struct hold *h = n->holds; h != NULL && table_has_identity(t); h = h->next) {
+        if (h->ttl_ms == 0 || file_token(h) != id)
+            continue;
+        if (next_id == 0)
+            next_id = t->next_token++;
+        file_leave(t, h);
+        struct hold *d = hold_dup(h, false, true, hold_note(h));
+        hold_file(d)->file_token = next_id;
+        hold_replace(t, h, d);
+        h = d;
+    }
+}
+
 void file_hold_ended(struct lock_table *t, const struct path_node *n, uint64_t token)
 {
     struct file_name *name = node_name_of_file(n);

@@ -106,6 +106,10 @@ unsigned lease_file_names(const struct lock_table *t, const struct hold *h);
  * @text: of a new one; left out if there is no room. */
 void lease_file_make(struct lock_table *t, const struct hold *h, struct bytes text);
 
+/* The file with this id was removed from a node whose leases stay.  A file that they write later
+ * needs a new id, because descriptors may still refer to the removed one. */
+void file_id_retire(struct lock_table *t, struct path_node *n, uint64_t id);
+
 /* A hold ended, has another token now, or stands at another node. */
 void file_hold_ended(struct lock_table *t, const struct path_node *n, uint64_t token);
 void file_hold_renumbered(struct lock_table *t, const struct hold *h, uint64_t token);
