@@ -60,6 +60,18 @@ bool linked_holds_conflict(const struct around *x, const struct claim *c)
     return false;
 }
 
+static bool holds_link_below(const struct lock_table *t,
+                             const struct session *s,
+                             const struct path_node *directory)
+{
+    for (const struct hold *h = s->holds; h != NULL; h = hold_extra(h)->session_next) {
+        struct small_file *f = node_linked_file(t, h->node);
+        if (f != NULL && has_name_below(f, directory))
+            return true;
+    }
+    return false;
+}
+
 bool linked_evict(struct lock_table *t, const struct around *x, const struct claim *c)
 {
     struct small_file *f = node_linked_file(t, x->linked);
@@ -69,13 +81,17 @@ bool linked_evict(struct lock_table *t, const struct around *x, const struct cla
         RB_FOREACH(name, file_name_tree, &f->names)
         any |= around_evict(t, &(struct around){.above = name->node->parent}, c);
     }
-    if (x->below == NULL || !table_has_identity(t))
+    if (x->below == NULL || LIST_EMPTY(&t->linked))
         return any;
-    LIST_FOREACH(f, &t->linked, linked_entry)
+    /* The order of t->linked differs between replicas, so it must not decide which session ends
+     * first. */
+    struct session *s, *next;
+    RB_FOREACH_SAFE(s, lapsed_tree, &t->lapsed, next)
     {
-        /* Ending a session removes no name, so the list stays intact. */
-        if (has_name_below(f, x->below))
-            any |= file_evict_lapsed(t, RB_MIN(file_name_tree, &f->names)->node);
+        if (holds_link_below(t, s, x->below)) {
+            session_end(t, s);
+            any = true;
+        }
     }
     return any;
 }
