@@ -89,7 +89,7 @@ enum lock_code op_remove(struct op *o)
     if (at.name->hold_token != 0)
         return LOCK_NOT_OWNER; /* It goes with its lease. */
     if (file_name_is_pinned(o->t, at.node))
-        return LOCK_CONFLICT;
+        return file_evict_lapsed(o->t, at.node) ? op_remove(o) : LOCK_CONFLICT;
     uint64_t id = at.name->file->id;
     file_name_drop(o->t, at.name);
     file_id_retire(o->t, at.node, id);
@@ -192,7 +192,7 @@ enum lock_code link_file(struct op *o)
     if (c->token == 0 && target_is_leased(&at))
         return LOCK_NOT_OWNER;
     if (table_has_identity(t) && lease_would_conflict(o, &at))
-        return LOCK_CONFLICT;
+        return file_evict_lapsed(t, at.node) ? link_file(o) : LOCK_CONFLICT;
     code = target_may_make(o, &at, 1, to.n_missing);
     if (code == LOCK_OK && !room_for_holds(t, o->s, 1, false))
         code = LOCK_LIMIT;

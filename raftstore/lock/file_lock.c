@@ -206,5 +206,8 @@ void file_lock_vacate(struct lock_table *t, const struct file_name *name)
 bool file_evict_lapsed(struct lock_table *t, const struct path_node *n)
 {
     struct claim all = {bytes_of(NULL, 0), 0, LOCK_RANGE_END, true, 0};
-    return n != NULL && !n->is_directory && evict_lapsed(t, node_home(t, n), &all);
+    if (n == NULL || n->is_directory || !evict_lapsed(t, node_home(t, n), &all))
+        return false;
+    settle(t);
+    return true;
 }

@@ -266,6 +266,13 @@ rename_directory(const struct op *o, const struct target *at, struct session **r
     return LOCK_OK;
 }
 
+/* A lapsed session must not pin a name, because nothing else would ever end it. */
+static bool unpin(struct lock_table *t, struct bytes path)
+{
+    const struct path_node *n = node_find(t, path);
+    return file_name_is_pinned(t, n) && file_evict_lapsed(t, n);
+}
+
 enum lock_code rename_file(struct op *o)
 {
     if (!file_names_valid(o->c))
@@ -279,6 +286,8 @@ enum lock_code rename_file(struct op *o)
         if (code == LOCK_OK && lapsed == NULL)
             code = target_is_directory(o, &at) ? rename_directory(o, &at, &lapsed)
                                                : rename_name(o, &at, &lapsed);
+        if (code == LOCK_CONFLICT && (unpin(o->t, o->c->paths[0]) || unpin(o->t, o->c->paths[1])))
+            continue;
         if (code != LOCK_OK || lapsed == NULL)
             return code;
         session_end(o->t, lapsed);

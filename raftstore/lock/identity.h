@@ -89,7 +89,8 @@ void file_waiters_move(struct lock_table *t, struct path_node *from, struct path
  * the hidden directory. */
 void file_lock_vacate(struct lock_table *t, const struct file_name *name);
 
-/* End the absent sessions that hold the file at `n`.  Return: were there any? */
+/* End the lapsed sessions that hold the file at `n`.  Return: true if there were any; the table has
+ * then been settled, so the caller must look its nodes up again. */
 bool file_evict_lapsed(struct lock_table *t, const struct path_node *n);
 
 /* ---- linked_trees.c: a tree lock covers a file if it covers any of the file's names ---- */
