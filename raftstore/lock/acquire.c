@@ -174,7 +174,8 @@ judge(const struct lock_table *t, const struct acquisition *r, const struct plac
             return LOCK_CONFLICT;
         if (n != NULL && n->crowd != NULL && n->crowd->delay_until_ns != 0)
             code = LOCK_DELAYED;
-        if (t->n_subtrees == 0 && !lock_name_is_tree(places[i].rest))
+        if (t->n_subtrees == 0 && !lock_name_is_tree(places[i].rest) &&
+            (LIST_EMPTY(&t->linked) || node_linked_file(t, n) == NULL))
             continue;
         /* Last: it may look at all who wait in a tree. */
         struct around x = place_around(&places[i]);
@@ -363,6 +364,7 @@ static enum lock_code lock_made_file(struct op *o,
                                      struct path_node **nodes)
 {
     struct around x = node_around(lease->node);
+    x.skips_leases = true;
     if (around_holds_conflict(&x, &r->claim)) {
         conflict_show(o);
         return LOCK_CONFLICT; /* The lease's owner had the tree, or something in it. */

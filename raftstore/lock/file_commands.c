@@ -167,6 +167,7 @@ static bool lease_would_conflict(const struct op *o, const struct target *at)
     struct claim claim = {o->c->owner, 0, LOCK_RANGE_END, true, 0};
     struct around x = at->node != NULL ? node_around(at->node) : place_around(&at->place);
     bool links_lease = at->lease != NULL && kind_makes((enum lock_kind)at->lease->kind);
+    x.skips_leases = links_lease;
     return (at->node != NULL && !links_lease && file_is_in_use(o->t, at->node)) ||
            around_holds_conflict(&x, &claim);
 }

@@ -23,7 +23,7 @@ bool waiter_grantable(const struct lock_table *t, const struct waiter *w)
         if (n->crowd->delay_until_ns != 0 || node_holds_conflict(n, &c) ||
             node_waiters_conflict(n, &c, w->flags, &w->links[i]))
             return false;
-        if (t->n_subtrees > 0) {
+        if (t->n_subtrees > 0 || node_linked_file(t, n) != NULL) {
             struct around x = node_around(n);
             if (around_judge(&x, &c, w->flags, w->queue_number) != LOCK_OK)
                 return false;

@@ -93,7 +93,7 @@ void file_lock_vacate(struct lock_table *t, const struct file_name *name);
  * then been settled, so the caller must look its nodes up again. */
 bool file_evict_lapsed(struct lock_table *t, const struct path_node *n);
 
-/* ---- linked_trees.c: a tree lock covers a file if it covers any of the file's names ---- */
+/* ---- linked_trees.c: holds at, and tree locks above, the other names of a file ---- */
 
 bool linked_holds_conflict(const struct around *x, const struct claim *c);
 bool linked_evict(struct lock_table *t, const struct around *x, const struct claim *c);

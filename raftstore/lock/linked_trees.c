@@ -1,9 +1,12 @@
-/* Tree locks and hard links.
+/* Conflicts across hard links.
  *
  * A file with several names has one lock, which stands at one of them, but a tree lock above any
  * of the names covers it.  The per-directory counters of subtree.c see only the name at which the
- * lock stands; this file checks the other names.  Only holds exclude across a link: a waiter has a
- * place in line only under the name at which it stands. */
+ * lock stands; this file checks the other names.
+ *
+ * Several names can have holds and waiters of their own: if the names were linked leases, or were
+ * locked at an older level.  A request is therefore also checked against the holds at every other
+ * name.  Only holds exclude across a link: a waiter is queued only under its own name. */
 #include "raftstore/lock/identity.h"
 
 #include "raftstore/lock/subtree.h"
@@ -46,7 +49,10 @@ bool linked_holds_conflict(const struct around *x, const struct claim *c)
     if (f != NULL) {
         RB_FOREACH(name, file_name_tree, &f->names)
         {
-            if (around_holds_conflict(&(struct around){.above = name->node->parent}, c))
+            const struct path_node *n = name->node;
+            bool counts = n != x->linked && !(x->skips_leases && node_is_created_lease(n));
+            if ((counts && node_holds_conflict(n, c)) ||
+                around_holds_conflict(&(struct around){.above = n->parent}, c))
                 return true;
         }
     }
@@ -79,7 +85,10 @@ bool linked_evict(struct lock_table *t, const struct around *x, const struct cla
     bool any = false;
     if (f != NULL) {
         RB_FOREACH(name, file_name_tree, &f->names)
-        any |= around_evict(t, &(struct around){.above = name->node->parent}, c);
+        {
+            any |= evict_lapsed(t, name->node, c);
+            any |= around_evict(t, &(struct around){.above = name->node->parent}, c);
+        }
     }
     if (x->below == NULL || LIST_EMPTY(&t->linked))
         return any;
@@ -121,11 +130,22 @@ void linked_stir(struct lock_table *t, const struct path_node *lock)
     }
 }
 
+static bool is_awaited_elsewhere(struct small_file *f, const struct path_node *lock)
+{
+    struct file_name *name;
+    RB_FOREACH(name, file_name_tree, &f->names)
+    {
+        if (name->node != lock && name->node->crowd->n_links > 0)
+            return true;
+    }
+    return false;
+}
+
 bool linked_may_await(const struct lock_table *t, const struct hold *h)
 {
-    struct small_file *f;
-    if (node_linked_file(t, h->node) != NULL)
-        return t->n_subtrees > 0;
+    struct small_file *f = node_linked_file(t, h->node);
+    if (f != NULL)
+        return t->n_subtrees > 0 || is_awaited_elsewhere(f, h->node);
     if (!table_has_identity(t) || !node_is_subtree(h->node))
         return false;
     LIST_FOREACH(f, &t->linked, linked_entry)

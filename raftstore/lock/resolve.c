@@ -163,6 +163,12 @@ static const struct path_node *lock_of_link(const struct resolver *r, const stru
         return c->op == LOCK_OP_ACQUIRE || !node_is_created_lease(h->node) ? h->node : n;
     if (owner_is_at(n, c->owner) || (c->op == LOCK_OP_ACQUIRE && kind_makes(c->kind)))
         return n;
+    struct file_name *name;
+    RB_FOREACH(name, file_name_tree, &node_name_of_file(n)->file->names)
+    {
+        if (kind_is_advisory(c->kind) && owner_is_at(name->node, c->owner))
+            return name->node;
+    }
     return node_home(r->t, n);
 }
 

@@ -73,8 +73,7 @@ static void put_on(struct lock_table *t, struct file_name *name, struct path_nod
 /* Out of them; the file may have no name then. */
 static void take_off(struct lock_table *t, struct file_name *name)
 {
-    if (t->n_subtrees > 0)
-        linked_stir(t, name->node);
+    linked_stir(t, name->node);
     digest_file_name(t, name, false);
     RB_REMOVE(file_name_tree, &name->file->names, name);
     if (name->file->n_names-- == 2)

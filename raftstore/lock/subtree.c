@@ -60,6 +60,8 @@ void covered_hold(struct lock_table *t, const struct hold *h, bool add)
     }
     if (t->n_subtrees > 0)
         subtree_stir(t, h->node);
+    else if (!LIST_EMPTY(&t->linked))
+        linked_stir(t, h->node);
 }
 
 void covered_delay(struct lock_table *t, const struct path_node *lock, bool add)
