@@ -22,7 +22,7 @@ struct survey {
 static void look_at_lock(struct survey *s, const struct path_node *n)
 {
     const struct lock_table *t = node_table(n);
-    s->is_busy |= node_home(t, n) != n; /* Locked through a hard link elsewhere. */
+    s->is_busy |= node_home(t, n) != n || file_is_held_elsewhere(t, n);
     s->is_busy |= node_is_subtree(n) ||
                   (n->crowd != NULL && (n->crowd->n_links > 0 || n->crowd->delay_until_ns != 0));
     for (const struct hold *h = n->holds; h != NULL && !s->is_busy; h = h->next) {

@@ -142,6 +142,8 @@ static enum lock_code link_ordinary(struct op *o)
     if (at.name != NULL && at.name->file->n_names >= LOCK_FILE_LINKS_MAX)
         return LOCK_LIMIT;
     struct path_node *home = at.node != NULL ? node_home(t, at.node) : NULL;
+    if (file_is_held_elsewhere(t, home))
+        return LOCK_CONFLICT; /* Only the holders at one name get new tokens. */
     if (home != NULL && node_is_in_use(home) && place_admits(&to, home, &all, &lapsed) != LOCK_OK)
         return LOCK_CONFLICT;
     if (lapsed != NULL) {

@@ -50,6 +50,16 @@ bool file_is_in_use(const struct lock_table *t, const struct path_node *n)
     return node_is_in_use(node_home(t, n));
 }
 
+bool file_is_held_elsewhere(const struct lock_table *t, const struct path_node *n)
+{
+    struct small_file *f = node_linked_file(t, n);
+    struct file_name *name = f != NULL ? RB_MIN(file_name_tree, &f->names) : NULL;
+    while (name != NULL &&
+           (name->node == n || name->node->holds == NULL || node_is_created_lease(name->node)))
+        name = RB_NEXT(file_name_tree, &f->names, name);
+    return name != NULL;
+}
+
 /* ---- Which holds and waiters follow the file ---- */
 
 static const struct link *first_link(const struct path_node *n)

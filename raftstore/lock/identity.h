@@ -66,6 +66,9 @@ uint64_t node_file_id(const struct path_node *n);
 /* Is the file at `n` locked or awaited under any of its names? */
 bool file_is_in_use(const struct lock_table *t, const struct path_node *n);
 
+/* Is the file at `n` held under another name, other than by a linked lease? */
+bool file_is_held_elsewhere(const struct lock_table *t, const struct path_node *n);
+
 /* Must the file at `n` keep this name?  A holder by name may have asked for any of a file's names,
  * so none of them may go while it holds or waits. */
 bool file_name_is_pinned(const struct lock_table *t, const struct path_node *n);

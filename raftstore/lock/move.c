@@ -29,6 +29,8 @@ static enum lock_code find_new_place(struct op *o, struct hold **io_hold, struct
             code = find_own(o, io_hold); /* Its session may have been among those evicted. */
         if (code != LOCK_OK)
             return code;
+        if (file_is_held_elsewhere(o->t, (*io_hold)->node))
+            return LOCK_CONFLICT; /* That holder would get the name with its old token. */
         struct claim c = hold_claim(*io_hold);
         code = place_admits(ret_place, (*io_hold)->node, &c, &lapsed);
         if (code != LOCK_OK || lapsed == NULL)
