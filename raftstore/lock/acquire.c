@@ -1,5 +1,6 @@
 /* ACQUIRE and CANCEL: asking for holds, and waiting for them. */
 #include "raftstore/lock/identity.h"
+#include "raftstore/lock/resolve.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/subtree.h"
 
@@ -380,6 +381,18 @@ static enum lock_code lock_made_file(struct op *o,
     return LOCK_OK;
 }
 
+static enum lock_code acquire(struct op *o);
+
+/* Ending a lapsed session can remove names from an abandoned lock directory, so the paths that
+ * were resolved before it may no longer lead to the file. */
+static enum lock_code resolve_and_acquire(const struct op *o)
+{
+    struct lock_resolved storage;
+    struct op again = *o;
+    enum lock_code code = lock_resolve(o->t, o->unresolved, &storage, &again.c);
+    return code == LOCK_OK ? acquire(&again) : code;
+}
+
 static enum lock_code acquire(struct op *o)
 {
     struct place places[LOCK_PATHS_MAX];
@@ -390,8 +403,11 @@ static enum lock_code acquire(struct op *o)
     enum lock_code code = find_places(o, places, nodes);
     if (code == LOCK_OK && is_in_the_way(&r, nodes))
         return LOCK_EXISTS;
-    if (code == LOCK_OK && evict_all(o, &r, places))
+    if (code == LOCK_OK && evict_all(o, &r, places)) {
+        if (table_has_identity(o->t))
+            return resolve_and_acquire(o);
         code = find_places(o, places, nodes);
+    }
     if (code != LOCK_OK)
         return code;
     struct hold *lease = lease_that_leaves(o, nodes[0]);

@@ -277,7 +277,7 @@ void lock_step(struct lock_table *t,
     t->stamp_ns = stamp_ns > t->stamp_ns ? stamp_ns : t->stamp_ns;
     expire_until(t, t->stamp_ns);
     struct lock_result result = {.stamp_ns = t->stamp_ns};
-    struct op o = {.t = t, .c = command, .r = &result};
+    struct op o = {.t = t, .c = command, .r = &result, .unresolved = command};
     struct lock_resolved storage;
     dispatch(&o, lock_resolve(t, command, &storage, &o.c));
     settle(t);

@@ -896,6 +896,7 @@ struct op {
     const struct lock_command *c;
     struct session *s; /* Of the command, or NULL. */
     struct lock_result *r;
+    const struct lock_command *unresolved; /* As the client sent it. */
 };
 enum lock_code op_session_open(struct op *o);
 enum lock_code op_session_keepalive(struct op *o);
