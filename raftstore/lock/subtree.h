@@ -75,6 +75,7 @@ bool around_holds_conflict(const struct around *x, const struct claim *c);
 static inline bool subtree_conflicts(const struct path_node *lock, const struct claim *c)
 {
     struct around x = node_around(lock);
+    x.linked = NULL; /* Holds from an older level may conflict across a link. */
     return around_holds_conflict(&x, c);
 }
 
