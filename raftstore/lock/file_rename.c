@@ -129,8 +129,8 @@ static bool brings_lock(const struct op *o, const struct target *at, const struc
  * tokens and the tree locks above those names do not allow that. */
 static bool extends_lock(const struct op *o, const struct target *at, const struct path_node *to)
 {
-    bool has_links =
-        node_linked_file(o->t, at->node) != NULL || (at->lease != NULL && hold_twin(at->lease) != 0);
+    bool has_links = node_linked_file(o->t, at->node) != NULL ||
+                     (at->lease != NULL && hold_twin(at->lease) != 0);
     return table_has_identity(o->t) && has_links && to != NULL && node_keeps_users(to);
 }
 

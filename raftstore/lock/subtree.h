@@ -38,7 +38,7 @@ struct around {
     const struct path_node *above;  /* node_covering() */
     const struct path_node *below;  /* Of a tree lock: its directory.  NULL: nothing is below it. */
     const struct path_node *linked; /* The lock, if its file has other names; else NULL. */
-    bool skips_leases; /* The request ends or joins the leases on those names. */
+    bool skips_leases;              /* The request ends or joins the leases on those names. */
 };
 struct around node_around(const struct path_node *lock);
 struct around place_around(const struct place *p);
