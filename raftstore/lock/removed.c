@@ -13,8 +13,6 @@
 #include "raftstore/lock/view.h"
 
 #include <assert.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -45,8 +43,14 @@ void removed_deinit(struct lock_table *t)
 
 struct bytes removed_path(uint64_t file_id, char *to)
 {
-    int size = snprintf(to, LOCK_PATH_BYTES_MAX, DIRECTORY_PATH "/%" PRIu64, file_id);
-    return bytes_of(to, (size_t)size);
+    const size_t prefix = sizeof DIRECTORY_PATH; /* With the slash. */
+    size_t size = prefix + 1;
+    for (uint64_t rest = file_id; rest >= 10; rest /= 10)
+        size++;
+    memcpy(to, DIRECTORY_PATH "/", prefix);
+    for (size_t i = size; i > prefix; file_id /= 10)
+        to[--i] = (char)('0' + file_id % 10);
+    return bytes_of(to, size);
 }
 
 uint64_t removed_name_id(struct bytes name)

@@ -10,6 +10,15 @@ static struct bytes path_of(const struct path_node *n, char *buffer)
     return bytes_of(buffer, node_path_size(n));
 }
 
+static const char *last_slash(struct bytes path)
+{
+    const char *text = path.data;
+    size_t size = path.size;
+    while (size > 0 && text[size - 1] != '/')
+        size--;
+    return size > 0 ? text + size - 1 : NULL;
+}
+
 /* The last component of `path` in the directory with this id.  An empty path names the directory
  * itself. */
 static enum lock_code locate_name(const struct lock_table *t,
@@ -19,7 +28,6 @@ static enum lock_code locate_name(const struct lock_table *t,
                                   struct bytes *ret_path)
 {
     const char *begin = path.data;
-    const char *slash = path.size > 0 ? memrchr(begin, '/', path.size) : NULL;
     const struct path_node *parent = parent_id != 0 ? directory_find(t, parent_id) : NULL;
     *ret_path = path;
     if (parent == NULL)
@@ -28,6 +36,7 @@ static enum lock_code locate_name(const struct lock_table *t,
         *ret_path = path_of(parent, buffer);
         return LOCK_OK;
     }
+    const char *slash = last_slash(path);
     if (node_has_path(parent, bytes_of(begin, slash != NULL ? (size_t)(slash - begin) : 0)))
         return LOCK_OK;
     const char *name = slash != NULL ? slash + 1 : begin;
