@@ -25,3 +25,16 @@ test(
   priority: 15,
   timeout: 300,
 )
+
+test(
+  'model_identity',
+  executable(
+    'model_identity',
+    files('identity/clients.c', 'identity/main.c', 'identity/oracle.c', 'identity/state.c'),
+    include_directories: root_inc,
+    dependencies: [base_dep, lock_dep],
+  ),
+  args: ['1', '300', '1000'],
+  suite: 'model',
+  timeout: 300,
+)
