@@ -41,12 +41,14 @@ static const struct {
     const char *word;
     uint32_t flag;
 } flags[] = {
-    {"parents", LOCK_F_PARENTS},   {"untouched", LOCK_F_UNTOUCHED},
-    {"no_less", LOCK_F_NO_LESS},   {"his", LOCK_F_OWNER},
-    {"anywhere", LOCK_F_ANYWHERE}, {"leave", LOCK_F_LEAVE},
-    {"append", LOCK_F_APPEND},     {"cut", LOCK_F_CUT},
-    {"file", LOCK_F_FILE},         {"make", LOCK_F_MAKE},
-    {"replace", LOCK_F_REPLACE},
+    {"parents", LOCK_F_PARENTS},     {"untouched", LOCK_F_UNTOUCHED},
+    {"no_less", LOCK_F_NO_LESS},     {"his", LOCK_F_OWNER},
+    {"anywhere", LOCK_F_ANYWHERE},   {"leave", LOCK_F_LEAVE},
+    {"append", LOCK_F_APPEND},       {"cut", LOCK_F_CUT},
+    {"file", LOCK_F_FILE},           {"make", LOCK_F_MAKE},
+    {"replace", LOCK_F_REPLACE},     {"or_name", LOCK_F_OR_NAME},
+    {"removed", LOCK_F_REMOVED},     {"create", LOCK_F_CREATE},
+    {"same_time", LOCK_F_SAME_TIME},
 };
 
 static const char *const kinds[] = {"api",   "excl",  "mkdir", "symlink",
@@ -109,6 +111,10 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
         {"mtime", &c->mtime_ns},
         {"at", &c->start},
         {"id", &c->node_id},
+        {"in", &c->parent_id},
+        {"into", &c->parent2_id},
+        {"fd", &c->file_id},
+        {"replaced", &c->replaced_token},
         {"holds", &c->limits.holds_max},
         {"waiters", &c->limits.waiters_max},
         {"sessions", &c->limits.sessions_max},
@@ -250,8 +256,12 @@ static void put_effect(struct buf *b, const struct lock_effect *e)
         buf_printf(b, " %s", e->mode == LOCK_EXCLUSIVE ? "X" : "S");
     if (e->token != 0)
         buf_printf(b, "#%" PRIu64, e->token);
+    if (e->fencing_token != 0)
+        buf_printf(b, "^%" PRIu64, e->fencing_token);
     if (e->mode != 0)
         put_range(b, e->start, e->end);
+    if (e->left)
+        buf_printf(b, " left");
     if (e->code != LOCK_OK)
         buf_printf(b, " %s", lock_code_name(e->code));
     if (e->waited && e->code == LOCK_OK)
@@ -293,6 +303,8 @@ static bool see_hold(void *arg, const struct lock_hold_view *h)
     struct buf *b = arg;
     put_bytes(b, " ", h->owner);
     buf_printf(b, " %s#%" PRIu64, h->mode == LOCK_EXCLUSIVE ? "X" : "S", h->token);
+    if (h->fencing_token != 0)
+        buf_printf(b, "^%" PRIu64, h->fencing_token);
     return true;
 }
 

@@ -10,6 +10,9 @@
  * cut | file | make | replace | text= (of a write: its note) | at= (where the text begins)}. Without
  * seq= the session's next number is taken, and a write keeps the attributes that it does not name.
  *
+ * File identity: in= (parent_id) | into= (parent2_id) | fd= (file_id) | replaced= | or_name |
+ * removed | create | same_time.  The output shows a reissued token as "#first^newest".
+ *
  * "see PATH" is no command: it tells what stands there, "ls PATH" the names in a directory.
  *
  * Each script runs twice: straight, and with the table exported and imported before each line;

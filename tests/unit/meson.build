@@ -275,6 +275,8 @@ foreach name : [
   'directories',
   'file',
   'files',
+  'identity',
+  'links',
   'modes',
   'paths',
   'semaphore',

@@ -438,6 +438,86 @@ static void test_columns_kept(void **state)
     lock_table_free(back);
 }
 
+/* Give every column that format 6 added a value other than its default. */
+static struct lock_table *table_with_identity(void)
+{
+    const uint64_t root = 1, file_id = 1, lock_directory = LOCK_LEASE_DIRECTORY | 5;
+    const uint32_t create = LOCK_F_MAKE | LOCK_F_CREATE;
+    const struct {
+        const char *path, *path2;
+        struct lock_command command;
+    } steps[] = {
+        {"", NULL, {.op = LOCK_OP_LEVEL, .level = LOCK_LEVEL_IDENTITY}},
+        {"", NULL, {.op = LOCK_OP_SESSION_OPEN, .ttl_ms = LOCK_TTL_MS_MAX}},
+        {"a", NULL, {.op = LOCK_OP_WRITE, .flags = create}},
+        {"a", NULL, {.op = LOCK_OP_ACQUIRE, .kind = LOCK_KIND_FLOCK, .file_id = file_id}},
+        {"a", "b", {.op = LOCK_OP_RENAME, .flags = LOCK_F_FILE, .parent2_id = root}},
+        {"s", NULL, {.op = LOCK_OP_WRITE, .flags = create, .kind = LOCK_KIND_SYMLINK}},
+        {"m", NULL, {.op = LOCK_OP_ACQUIRE, .kind = LOCK_KIND_MKDIR, .ttl_ms = 1000}},
+        {"m/x", NULL, {.op = LOCK_OP_ACQUIRE, .parent_id = lock_directory}},
+        {"m", NULL, {.op = LOCK_OP_BREAK, .token = 5}},
+        {"b", NULL, {.op = LOCK_OP_REMOVE}},
+        {"", NULL, {.op = LOCK_OP_SETATTR, .mtime_ns = 77}},
+    };
+    struct lock_table *t = lock_table_new();
+    for (unsigned i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        struct lock_command k = steps[i].command;
+        struct lock_effects e;
+        k.session_id = 1;
+        k.seq = 1 + i;
+        k.paths[k.n_paths++] = bytes_str(steps[i].path);
+        if (steps[i].path2 != NULL)
+            k.paths[k.n_paths++] = bytes_str(steps[i].path2);
+        k.parent_id = k.parent_id != 0 ? k.parent_id : root;
+        k.owner = bytes_str("o1");
+        k.mode = LOCK_EXCLUSIVE;
+        k.end = LOCK_RANGE_END;
+        lock_step(t, 1 + i, &k, &e);
+        assert_int_equal(e.result.code, LOCK_OK);
+    }
+    return t;
+}
+
+static int64_t query_number(const char *sql)
+{
+    sqlite3 *db;
+    sqlite3_stmt *stmt;
+    assert_int_equal(sqlite3_open(path, &db), SQLITE_OK);
+    assert_int_equal(sqlite3_prepare_v2(db, sql, -1, &stmt, NULL), SQLITE_OK);
+    assert_int_equal(sqlite3_step(stmt), SQLITE_ROW);
+    int64_t number = sqlite3_column_int64(stmt, 0);
+    sqlite3_finalize(stmt);
+    sqlite3_close(db);
+    return number;
+}
+
+static void test_identity_format(void **state)
+{
+    (void)state;
+    write_and_compare(table_with_identity());
+    assert_int_equal(query_number("PRAGMA user_version"), 6);
+    assert_int_equal(query_number("SELECT token FROM token_alias WHERE hold_token = 2"), 3);
+    assert_int_equal(query_number("SELECT version FROM lock WHERE follows_file"), 2);
+    assert_int_equal(query_number("SELECT file_id FROM file WHERE symlink"), 4);
+    assert_int_equal(query_number("SELECT file_id FROM result WHERE seq = 4"), 1);
+    assert_int_equal(query_number("SELECT max(mtime_ns) FROM directory"), 77);
+    assert_int_equal(query_number("SELECT directory_id FROM directory WHERE abandoned"),
+                     LOCK_LEASE_DIRECTORY | 5);
+}
+
+/* Nodes of the previous release must be able to read snapshots until the level rises. */
+static void test_format_below_identity(void **state)
+{
+    (void)state;
+    struct lock_table *t = table_of_commands(5, 100);
+    add_tree(t);
+    write_and_compare(t);
+    assert_int_equal(query_number("PRAGMA user_version"), 5);
+    assert_int_equal(query_number("SELECT count(*) FROM sqlite_master WHERE name = 'token_alias'"
+                                  " OR sql LIKE '%follows_file%'"),
+                     0);
+}
+
 static void test_unwritable(void **state)
 {
     (void)state;
@@ -462,6 +542,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_first_format, setup, teardown),
         cmocka_unit_test_setup_teardown(test_second_format, setup, teardown),
         cmocka_unit_test_setup_teardown(test_columns_kept, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_identity_format, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_format_below_identity, setup, teardown),
         cmocka_unit_test_setup_teardown(test_unwritable, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -72,6 +72,24 @@ static void test_commands(void **state)
     assert_int_equal(level_of(&c), LEVEL_UNKNOWN);
 }
 
+static void test_identity_needs_its_level(void **state)
+{
+    const uint32_t flags[] = {LOCK_F_OR_NAME, LOCK_F_REMOVED, LOCK_F_CREATE, LOCK_F_SAME_TIME};
+    Hf__Command c = HF__COMMAND__INIT;
+    uint64_t *const ids[] = {&c.parent_id, &c.parent2_id, &c.file_id, &c.replaced_token};
+    (void)state;
+    c.op = WIRE_OP_ACQUIRE;
+    for (unsigned i = 0; i < sizeof ids / sizeof ids[0]; i++) {
+        *ids[i] = 1;
+        assert_int_equal(level_of(&c), LOCK_LEVEL_IDENTITY);
+        *ids[i] = 0;
+    }
+    for (unsigned i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+        c.flags = flags[i];
+        assert_int_equal(level_of(&c), LOCK_LEVEL_IDENTITY);
+    }
+}
+
 static void test_odd_bytes(void **state)
 {
     static const uint8_t newer[] = {0x08, WIRE_OP_RENEW, 0xfa, 0x07,
@@ -91,6 +109,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_everything_has_a_level),
         cmocka_unit_test(test_commands),
+        cmocka_unit_test(test_identity_needs_its_level),
         cmocka_unit_test(test_odd_bytes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -164,7 +164,7 @@ static void test_directories(void **state)
     FLIP(a->touched, "node|settled");
     SPOIL(a->directory->n_entries, 0, "implicit");
     SPOIL(a->directory->n_entries, 2, "count|entries");
-    SPOIL(a->directory->id, t->next_directory_id, " id ");
+    SPOIL(a->directory->id, t->next_directory_id, "directory|id");
     SPOIL(a->entries->parent, root, "parent");
     SPOIL(root->entries->height, 1, "balance");
     SPOIL(root->entries->name[0], '~', "directory|order");

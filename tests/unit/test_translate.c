@@ -95,6 +95,10 @@ static Hf__Command command(struct rig *rig)
     c.limit = (uint32_t)number(rig);
     c.mtime_ns = number(rig);
     c.level = (uint32_t)number(rig);
+    c.parent_id = number(rig);
+    c.parent2_id = number(rig);
+    c.file_id = number(rig);
+    c.replaced_token = number(rig);
     return c;
 }
 
@@ -143,6 +147,10 @@ static void assert_same(const struct lock_command *a, const struct lock_command 
     assert_int_equal(x.limit, y.limit);
     assert_int_equal(x.mtime_ns, y.mtime_ns);
     assert_int_equal(x.level, y.level);
+    assert_int_equal(x.parent_id, y.parent_id);
+    assert_int_equal(x.parent2_id, y.parent2_id);
+    assert_int_equal(x.file_id, y.file_id);
+    assert_int_equal(x.replaced_token, y.replaced_token);
 }
 
 /* What the bytes say, both ways. Return: is it a command? */
