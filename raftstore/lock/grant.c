@@ -86,7 +86,10 @@ static void linked_leases_leave(struct lock_table *t, const struct hold *h)
 {
     struct hold *twin;
     while (table_has_identity(t) && (twin = linked_lease(t, h)) != NULL) {
-        (void)file_left_behind(t, twin);
+        if (kind_is_directory((enum lock_kind)twin->kind))
+            lock_directory_left_behind(t, twin);
+        else
+            (void)file_left_behind(t, twin);
         size_t first = t->n_effects;
         hold_end_now(t, twin, LOCK_RELEASED);
         if (t->n_effects > first)
