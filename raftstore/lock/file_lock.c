@@ -190,6 +190,14 @@ static bool accepts_removed_file(const struct link *l)
     return (l->waiter->flags & WAITER_F_REMOVED) != 0 || owner_next(&own) != NULL;
 }
 
+/* The waiter stays with its owner's hold on the name, even if it asked for the file. */
+static void waiter_keep_at_name(struct lock_table *t, struct waiter *w)
+{
+    digest_waiter(t, w, false);
+    w->flags &= ~WAITER_F_FOLLOWS;
+    digest_waiter(t, w, true);
+}
+
 void file_lock_vacate(struct lock_table *t, const struct file_name *name)
 {
     struct path_node *from = name->node;
@@ -200,8 +208,8 @@ void file_lock_vacate(struct lock_table *t, const struct file_name *name)
     for (const struct link *l = first_link(from), *next; l != NULL; l = next) {
         next = next_link(l);
         if (!follows_removal(l))
-            continue;
-        if (node_is_removed(to) && !accepts_removed_file(l))
+            waiter_keep_at_name(t, l->waiter);
+        else if (node_is_removed(to) && !accepts_removed_file(l))
             waiter_refuse(t, l->waiter, LOCK_NOT_FOUND);
         else
             waiter_move(t, l->waiter, to);

@@ -60,7 +60,7 @@ static bool owner_is_at(const struct path_node *n, struct bytes owner)
 }
 
 /* Where a target was found. */
-enum location { AT_NAME, AT_OTHER_NAME, AT_REMOVED };
+enum location { AT_NAME, AT_FORMER_NAME, AT_OTHER_NAME, AT_REMOVED };
 
 static enum lock_code locate(const struct lock_table *t,
                              const struct lock_target *target,
@@ -74,11 +74,14 @@ static enum lock_code locate(const struct lock_table *t,
         return code;
     if (target->file_id >= t->next_token)
         return LOCK_NOT_FOUND;
-    /* Holds that belong to the name stay there when the file goes, and their owner with them. */
     const struct path_node *named = code == LOCK_OK ? node_find(t, *ret_path) : NULL;
-    if (named != NULL && !named->is_directory &&
-        (node_file_id(named) == target->file_id || owner_is_at(named, target->owner)))
+    if (named != NULL && !named->is_directory && node_file_id(named) == target->file_id)
         return LOCK_OK;
+    /* Holds that belong to the name stay there when the file goes, and their owner with them. */
+    if (owner_is_at(named, target->owner)) {
+        *ret_location = AT_FORMER_NAME;
+        return LOCK_OK;
+    }
     struct small_file *f = small_file_find(t, target->file_id);
     if (f != NULL) {
         *ret_path = path_of(RB_MIN(file_name_tree, &f->names)->node, buffer);
@@ -151,7 +154,9 @@ static enum lock_code resolve_first_path(struct resolver *r)
         return c->token != 0 && (c->flags & LOCK_F_ANYWHERE) != 0 && c->file_id == 0 ? LOCK_OK
                                                                                      : code;
     set_path(r, 0, path);
-    if (location != AT_NAME)
+    if (location == AT_FORMER_NAME)
+        writable(r)->flags |= LOCK_F_OR_NAME;
+    else if (location != AT_NAME)
         writable(r)->flags &= ~LOCK_F_OR_NAME;
     if (location != AT_REMOVED)
         return LOCK_OK;
