@@ -78,7 +78,7 @@ struct command *commands_find(struct client *c, uint64_t id)
 /* The next instant that matters: a repeat at `again_ns`, or the deadline if that is earlier. */
 static void set_timer(struct client *c, struct command *k, uint64_t again_ns)
 {
-    uint64_t due = again_ns;
+    uint64_t due = k->too_new ? 0 : again_ns; /* Its refusal must not wait for a retry. */
     /* Once queued, the command's own wait_ms bounds it. */
     if (k->state != COMMAND_QUEUED && !k->orphan && k->deadline_ns < due)
         due = k->deadline_ns;
