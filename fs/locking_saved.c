@@ -133,6 +133,23 @@ static void ask_again(struct lock_request *r)
         lock_request_cancel_orphan(r);
 }
 
+/* A lock of a name may have moved with a rename whose result the last daemon did not see.  The owner
+ * is unique, so a release by the new name finds this lock or nothing. */
+static void release_renamed(const struct lock_request *r)
+{
+    struct fs *fs = lock_request_fs(r);
+    const struct inherited_command *renamed =
+        inherited_at(fs, WIRE_OP_RENAME, r->locker->path, NULL);
+    Hf__Command command;
+    ProtobufCBinaryData path;
+    if (renamed == NULL || renamed->command->n_paths < 2 || r->locker->file->file_id != 0)
+        return;
+    lock_command_fill(&command, &path, r->locker, WIRE_OP_RELEASE, r->want.start, r->want.end);
+    path = renamed->command->paths[1];
+    command.parent_id = renamed->command->parent2_id;
+    (void)lock_command_give_back(fs, &command, NULL, NULL); /* It ends with the session anyway. */
+}
+
 void locking_orphan_restore(struct locker *l, const Saved__Orphan *m)
 {
     struct fs *fs = l->file->fs;
@@ -157,7 +174,7 @@ void locking_orphan_restore(struct locker *l, const Saved__Orphan *m)
         lease_ref(r->lease);
     if (m->step == SAVED_STEP_GIVES) {
         r->want.mode = RANGE_NONE;
-
+        release_renamed(r);
         lock_request_ask(r, STEP_UNLOCK);
     } else if (m->step == SAVED_STEP_ASKS) {
         ask_again(r);
