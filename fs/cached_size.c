@@ -2,9 +2,13 @@
 
 #include "fs/fs.h"
 
+#include <linux/close_range.h>
 #include <linux/fuse.h>
+#include <pthread.h>
 #include <stdlib.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
+#include <unistd.h>
 
 struct size_notification {
     uv_work_t work;
@@ -15,15 +19,28 @@ struct size_notification {
     void *arg;
 };
 
-/* Runs in the thread pool, and therefore bypasses libfuse's session. */
-static void send_notification(uv_work_t *work)
+/* The write cannot be killed while it waits for a page.  The supervisor notices a killed daemon when
+ * its descriptors close, and only the next daemon can release the page, so this thread first drops
+ * every descriptor but the device. */
+static void *write_alone(void *arg)
 {
-    struct size_notification *n = work->data;
+    struct size_notification *n = arg;
+    if (syscall(SYS_close_range, (unsigned)n->fd + 1, ~0u, CLOSE_RANGE_UNSHARE) == 0 && n->fd > 0)
+        (void)syscall(SYS_close_range, 0u, (unsigned)n->fd - 1, 0u);
     struct fuse_out_header head = {.len = sizeof head + sizeof n->store + 1,
                                    .error = FUSE_NOTIFY_STORE};
     struct iovec parts[] = {{&head, sizeof head}, {&n->store, sizeof n->store}, {&n->last_byte, 1}};
     ssize_t written = writev(n->fd, parts, 3);
     (void)written; /* If the inode or the mount is gone, there is no size to raise. */
+    return NULL;
+}
+
+/* Runs in the thread pool, and therefore bypasses libfuse's session. */
+static void send_notification(uv_work_t *work)
+{
+    pthread_t thread;
+    if (pthread_create(&thread, NULL, write_alone, work->data) == 0)
+        (void)pthread_join(thread, NULL);
 }
 
 static void on_sent(uv_work_t *work, int status)
