@@ -125,8 +125,8 @@ def test_attributes(m):
     os.chown(d, 12, 34)
     os.chown(d, -1, 35)
     assert (os.stat(d).st_uid, os.stat(d).st_gid) == (12, 35)
-    with fails("EPERM"):
-        os.utime(d)
+    os.utime(d, (5, 7))
+    assert os.stat(d).st_mtime == 7
 
     def other():
         with fails("EPERM"):

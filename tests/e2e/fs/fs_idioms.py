@@ -341,7 +341,8 @@ def test_rename(m):
     os.rename(a, b)
     with fails("ENOENT"):
         os.stat(a)
-    assert (token(b), os.stat(b).st_ino, os.fstat(fd).st_ino, os.fstat(fd).st_nlink) == (t, ino, ino, 1)
+    assert int(token(b)) > int(t)
+    assert (os.stat(b).st_ino, os.fstat(fd).st_ino, os.fstat(fd).st_nlink) == (ino, ino, 1)
     assert show(b)["note"] == "a note"
     os.write(fd, b"renew 500s\n")
     assert show(b)["ttl_ms"] == "500000"
@@ -417,11 +418,10 @@ def test_rename_kept(m):
     p, q = m.path("kept"), m.path("kept2")
     with Helper() as h:
         h.ok("set -C; exec 9>%s; echo renew %dms >&9; echo keep >&9" % (p, RENEWED_TTL_S * 1000))
-        held = show(p)["token"]
         h.ok("mv %s %s" % (p, q))
-        wait_renewed(q, held)
+        wait_renewed(q, show(q)["token"])
         h.ok("mv %s %s; mv %s %s" % (q, p, p, q))
-        wait_renewed(q, held)
+        wait_renewed(q, show(q)["token"])
         h.ok("echo renew 10m >&9")
     wait_until(lambda: not os.path.exists(q))
 
@@ -459,8 +459,8 @@ def test_flock_and_rename(m):
 
 
 def test_waiter_and_rename(m):
-    """Another process waits by fcntl through the inherited descriptor: it gets the name that it asked for, and gives
-    it back by its close though the file has got another name."""
+    """Another process waits by fcntl through the inherited descriptor: it stays with the file when that is renamed,
+    and the old name is free."""
     p, q = m.path("w1"), m.path("w2")
     fd = acquire(p)
     fcntl.lockf(fd, fcntl.LOCK_EX)  # Relies on the lease.
@@ -481,8 +481,10 @@ def test_waiter_and_rename(m):
             os._exit(status)
     wait_until(lambda: show(m.path(".holdfast", "status"))["waiters"] == "1")
     os.rename(p, q)
+    assert show(q)["waiters"] == "1" and not os.path.exists(p)
+    fcntl.lockf(fd, fcntl.LOCK_UN)
     os.read(is_told, 1)
-    other = os.open(p, os.O_CREAT | os.O_RDWR)
+    other = os.open(q, os.O_RDWR)
     with fails("EAGAIN", "EACCES"):
         fcntl.lockf(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
     os.write(go, b"x")

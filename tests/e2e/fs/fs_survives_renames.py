@@ -169,8 +169,8 @@ def test_closed_meanwhile():
 def test_linked_too_late():
     """A lease that has ended before link(2) could return is not told to be there."""
     with mounted("ttl=1s") as (m, other, answers):
-        make(m, "file")
-        answers.keep_behind("file", "lock", "lock")
+        os.close(os.open(m.path("file"), os.O_CREAT | os.O_EXCL))
+        answers.keep_behind("file", "lock")
         call = Call(os.link, m.path("file"), m.path("lock"))
         wait_until(lambda: answers.held)
         wait_until(lambda: not os.path.exists(other.path("lock")) or is_free(other, "lock"))
