@@ -24,7 +24,8 @@ class Difference(enum.Enum):
         `F_GETLK` reports process ID 0 for a lock on another host, and never -1 for an open file description lock.""")
     DIRECTORIES = ("Directories", """
         A lock on a directory descriptor is not cluster-wide. The `st_nlink` and `st_size` of a directory have no
-        meaning.""")
+        meaning. After another mount has moved a directory, `rename` of it or onto it can fail with ESTALE until its new
+        path has been looked up, for example by `stat`.""")
     LIMITS = ("Limits", """
         A file holds at most 16 KiB: a write beyond that is short or fails with EFBIG. It has at most 256 names.
         `RENAME_EXCHANGE` fails with EINVAL.""")

@@ -29,6 +29,9 @@ def refusals(state: State, call: Call) -> Iterator[Refusal]:
         yield Refusal(Difference.LIMITS, (EFBIG,), required=True)
     if call.op == "rename" and is_busy(state, call, file):
         yield Refusal(Difference.BUSY, (EBUSY,))
+    if call.op == "rename" and any(f and f.is_directory and f.moved_by - {call.process.mount}
+                                   for f in (file, call.target)):
+        yield Refusal(Difference.DIRECTORIES, (ESTALE,))
     if call.op in LOCKING and call.lock:
         yield from lock_refusals(call, file)
     yield from lease_refusals(state, call, file)

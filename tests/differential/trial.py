@@ -216,6 +216,8 @@ class Trial:
         if file and (call.modifies_contents or call.op == "fchmod"):
             state.refresh_attributes(file)
             files.add(file)
+        if file and call.op == "rename":
+            file.moved_by.add(process.mount)
         if self.setup.leases:
             leases.update(state, call)
         if files:
