@@ -128,6 +128,25 @@ static void test_holder_by_name(void **state)
            {"s1 release a by=o1 in=1 fd=1 or_name", "ok | ended a o1 X#2 released"});
 }
 
+/* The waiters of a holder by name stay at the name, even if that hold ends first. */
+static void test_waiter_by_name(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
+           {"open ttl=9000", "ok s2 d9000"},
+           {"s1 acquire a by=o1 kind=flock S in=1", "ok #1 | granted a o1 S#1"},
+           {"s2 acquire a by=o2 kind=flock S", "ok #2 | granted a o2 S#2"},
+           {"s2 write a make", "ok #3 | file a#3"},
+           {"s1 acquire a by=o1 kind=ofd X in=1 fd=3 wait=inf",
+            "queued | queued a o1 X; wanted a o2 S#2"},
+           {"s2 remove a in=1", "ok | removed a#3"},
+           {"s1 acquire a by=o1 kind=ofd X in=1 fd=3 wait=inf range=0-9",
+            "queued | queued a o1 X[0-9]"},
+           {"s1 release a token=1", "ok | ended a o1 S#1 released"},
+           {"s2 release a by=o2", "ok | ended a o2 S#2 released; granted a o1 X#4 s1/2; ended a o1 "
+                                  "X#4 released; granted a o1 X#5 s1/3"});
+}
+
 /* The text outlives the lease, and the id of a removed file is not used again. */
 static void test_text_of_api_lease(void **state)
 {
@@ -197,6 +216,7 @@ int main(void)
         cmocka_unit_test(test_directory_rename),
         cmocka_unit_test(test_removed_file),
         cmocka_unit_test(test_holder_by_name),
+        cmocka_unit_test(test_waiter_by_name),
         cmocka_unit_test(test_text_of_api_lease),
         cmocka_unit_test(test_abandoned_directory),
         cmocka_unit_test(test_eviction_removes_file),

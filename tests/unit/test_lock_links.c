@@ -86,6 +86,19 @@ static void test_rename_onto_linked_lease(void **state)
            {"ls /", " a b"});
 }
 
+/* A linked lease of the directory kind stays as a directory. */
+static void test_linked_directory_lease(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
+           {"open ttl=9000", "ok s2 d9000"},
+           {"s1 acquire a by=o1 X kind=excl ttl=100", "ok #1 d100 | granted a o1 X#1"},
+           {"s1 link a,b token=1 kind=directory", "ok #2 d100 | granted b o1 X#2"},
+           {"s1 release a token=1 leave",
+            "ok | mkdir b; ended b o1 X#2 left released; ended a o1 X#1 released; file a#1"},
+           {"see b", "dir"});
+}
+
 /* The link is a lease on the file, but its name stays when the lease expires. */
 static void test_link_of_older_mount(void **state)
 {
@@ -126,6 +139,7 @@ int main(void)
         cmocka_unit_test(test_rename_onto_locked_name),
         cmocka_unit_test(test_linked_leases),
         cmocka_unit_test(test_rename_onto_linked_lease),
+        cmocka_unit_test(test_linked_directory_lease),
         cmocka_unit_test(test_link_of_older_mount),
         cmocka_unit_test(test_level_rise),
     };
