@@ -36,8 +36,9 @@ class Difference(enum.Enum):
         removal, the descriptor that created it fails with ESTALE. A hard link to it is a second lease. It becomes
         an ordinary file, together with its links, when the creator locks it, sets its mode, or renames it without
         `RENAME_NOREPLACE` to a name that is not another of its leases. After a rename with `RENAME_NOREPLACE` it
-        becomes ordinary when the creator exits without being killed. A directory also becomes ordinary when
-        something is created in it.""")
+        becomes ordinary when the creator exits without being killed. A symbolic link or a directory stays a lease
+        when it is renamed, and only an unlocked regular file can replace a lease (else EEXIST or EBUSY). A
+        directory becomes ordinary when something is created in it or when it replaces another.""")
 
     def __init__(self, title: str, text: str) -> None:
         self.title = title

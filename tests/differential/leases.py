@@ -27,13 +27,16 @@ def update(state: State, call: Call) -> None:
     elif call.creates_exclusively:
         description = call.process.descriptors[call.args[0]].description
         description.file.lease = Lease(call.process, description)
+    elif call.op == "rename" and file and target and target is not file and target.is_regular and target.lease:
+        # The caller has replaced the contents of its own lock file.  Any other rename onto a lease is refused.
+        file.lease = Lease(target.lease.creator, None)
     elif file and (lease := file.active_lease):
         if call.op == "link":
             lease.linked = True
         elif call.op == "fchmod" or (call.op in LOCKING and call.lock):
             file.lease = None
         elif call.op == "rename" and not call.rename_flag and file is not target:
-            if not (target and target.lease and target.lease.creator is lease.creator):
+            if file.is_regular or (file.is_directory and target):
                 file.lease = None
     for directory in state.names.values():
         if directory.lease and directory.is_directory and state.below(directory):

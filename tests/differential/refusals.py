@@ -89,6 +89,11 @@ def lease_refusals(state: State, call: Call, file: File) -> Iterator[Refusal]:
         creator_has_it_open = lease.description and state.users(lease.description)
         if description is not lease.description and (creator_has_it_open or call.process is not lease.creator):
             yield Refusal(Difference.LEASES, (EAGAIN,), required=not call.process.descends_from(lease.creator))
+    if call.op == "rename" and call.target and file is not call.target:
+        # Only an unlocked regular file can replace a lease, and only a lease that is a regular file.
+        is_plain = file.is_regular and call.target.is_regular and not file.locks and not file.waiters
+        if (call.target.active_lease and not is_plain) or (file.active_lease and not file.is_regular and not file.is_directory):
+            yield Refusal(Difference.LEASES, (EEXIST, EBUSY))
     if call.op in ("unlink", "rmdir", "rename", "link") and file is not call.target:
         for affected in (file, call.target if call.op == "rename" else None):
             if affected and (lease := affected.active_lease) and call.process is not lease.creator:

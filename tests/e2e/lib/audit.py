@@ -69,7 +69,7 @@ def told_once(c, audit, what, seconds=60, all_held=False):
 
     def missing():
         return untold(c, {int(a["token"]): int(a["term"]) for a in audit.nodes()
-                          if a["event"] == b"grant" or "converted" in a}, all_held)
+                          if a["event"] in (b"grant", b"rename") or "converted" in a}, all_held)
     try:
         wait_for(f"{what}: all grants to be told", seconds, lambda: missing() is None)
     except Failed as e:
