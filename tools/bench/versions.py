@@ -1,12 +1,12 @@
 #!/usr/bin/python3
 """What a change of the mount's program costs: mounts of several builds at one node, in turn.
 
-    tools/bench/versions.py BUILDDIR BUILDDIR... [--seconds N] [--dir DIR] [--options LIST]
+    tools/bench/versions.py BUILDDIR BUILDDIR... [--seconds N] [--dir DIR] [--options LIST] [--own-nodes]
 
 Prints a Markdown table: the median time of a lock's cycle, how much longer it takes than with the first build (median
 of the pairs that were measured one after the other), and the CPU time that the daemon needs for one.  The node is of
-the last build.  DIR is where it keeps its data: the disk to be measured (the present directory), or /dev/shm.  Needs
-root (mounts).
+the last build, unless --own-nodes gives each mount a node of its own build.  DIR is where a node keeps its data: the
+disk to be measured (the present directory), or /dev/shm.  Needs root (mounts).
 """
 import argparse
 import fcntl
@@ -108,13 +108,14 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=20, help="for each row")
     parser.add_argument("--dir", default=".")
     parser.add_argument("--options", help="of the mounts")
+    parser.add_argument("--own-nodes", action="store_true", help="compare the nodes of the builds, too")
     options = parser.parse_args()
     directory = tempfile.mkdtemp(prefix="holdfast-versions-", dir=os.path.abspath(options.dir))
-    tests = [lib.Test(build, directory, []) for build in options.builds]
+    tests = [lib.Test(build, tempfile.mkdtemp(dir=directory), []) for build in options.builds]
     status = 0
     try:
-        nodes = list(tests[-1].cluster(1).start().nodes.values())
-        mounts = [lib.Mount(types.SimpleNamespace(test=t), str(i), nodes, options.options)
+        nodes = [list(t.cluster(1).start().nodes.values()) for t in (tests if options.own_nodes else tests[-1:])]
+        mounts = [lib.Mount(types.SimpleNamespace(test=t), str(i), nodes[i % len(nodes)], options.options)
                   for i, t in enumerate(tests)]
         print("| cycle | build | n | us | more | % | the daemon's CPU, us |\n|---|---|--:|--:|--:|--:|--:|")
         for what, make in (("`flock`, unlock", flock), ("`O_EXCL`, `unlink`", excl)):
