@@ -69,7 +69,7 @@ static void all_that_the_kernel_knows_is_found(void **state)
     uint64_t free_lock = look_up(fs, inode_free_lock(t, "d/free"))->number;
     (void)look_up(fs, inode_free_lock(t, "d/free"));
     uint64_t moved = look_up(fs, inode_free_lock(t, "other"))->number;
-    inode_moved(t, inode_get(t, moved), "d/free"); /* Two at one path: the first is meant by it. */
+    inode_moved(t, inode_get(t, moved), "d/free"); /* The path now refers to this inode. */
     inode_get(t, INODE_ROOT)->perm = 01777;
     inode_changed(inode_get(t, INODE_ROOT));
     inode_forget(t, directory, 1); /* What was found in it keeps it. */
@@ -88,7 +88,7 @@ static void all_that_the_kernel_knows_is_found(void **state)
     assert_ptr_equal(lease->parent, inode_get(t, directory));
     assert_ptr_equal(inode_directory_at(t, "d"), lease->parent);
     assert_int_equal(inode_get(t, free_lock)->n_lookups, 2);
-    assert_ptr_equal(inode_free_lock_at(t, "d/free"), inode_get(t, free_lock));
+    assert_ptr_equal(inode_free_lock_at(t, "d/free"), inode_get(t, moved));
     inode_forget(t, lease->number, 1);
     inode_forget(t, free_lock, 2);
     inode_forget(t, moved, 1);
