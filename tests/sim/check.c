@@ -175,6 +175,30 @@ void world_believed(struct world *w, unsigned number, unsigned path)
     check_belief(w, &w->clients[number], path);
 }
 
+static struct app_belief
+file_belief(const struct world *w, const struct client *c, uint64_t *ret_file_id)
+{
+    struct app_belief b = {0};
+    *ret_file_id = 0;
+    if (c->mount != NULL)
+        b = mount_believes_of_file(c->mount, c->process, ret_file_id);
+    return world_taken(w, b.token) == 0 ? b : (struct app_belief){0};
+}
+
+/* This check uses no path, so it also covers files that have been removed. */
+void world_believed_of_file(struct world *w, unsigned number)
+{
+    uint64_t file_id, other_id;
+    const struct app_belief mine = file_belief(w, &w->clients[number], &file_id);
+    for (unsigned i = 0; i < w->n_clients && mine.token != 0; i++) {
+        const struct app_belief theirs = file_belief(w, &w->clients[i], &other_id);
+        if (i != number && other_id == file_id && beliefs_meet(&mine, &theirs))
+            world_fail(w, "clients %u (token %llu) and %u (token %llu) both hold file %llu", number,
+                       (unsigned long long)mine.token, i, (unsigned long long)theirs.token,
+                       (unsigned long long)file_id);
+    }
+}
+
 /* Nobody else may hold a lock in the tree that somebody has, unless both share. */
 static void check_tree(struct world *w, const struct client *c, unsigned path)
 {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raftstore/lock/resolve.h"
 #include "raftstore/lock/view.h"
 
 /* An owner of flock or fcntl locks, whose texts are used once. */
@@ -89,7 +90,13 @@ void closed_blame(struct world *w,
     if (!w->healed || c->op != LOCK_OP_ACQUIRE || c->wait_ms != 0 || c->n_paths != 1 ||
         r->code != LOCK_CONFLICT)
         return;
-    struct lock_node_view node = lock_lookup(t, c->paths[0]);
+    struct lock_target target = {c->paths[0], c->parent_id, c->file_id, c->owner,
+                                 (c->flags & LOCK_F_OR_NAME) != 0};
+    char buffer[LOCK_PATH_BYTES_MAX];
+    struct bytes path;
+    if (lock_locate(t, &target, buffer, &path) != LOCK_OK)
+        return;
+    struct lock_node_view node = lock_lookup(t, path);
     lock_node_holds(t, &node, visit_hold, &b);
     struct closed_owner *o = find_or_add(w, c->owner);
     if (o != NULL)

@@ -313,6 +313,9 @@ static void rot_row(struct world *w, struct lock_row *r)
     case LOCK_ROW_NODE:
         rot_bytes(w, &r->node.node_id, sizeof r->node.node_id);
         break;
+    case LOCK_ROW_ALIAS:
+        rot_bytes(w, &r->alias.token, sizeof r->alias.token);
+        break;
     case LOCK_ROW_FILE:
         if (r->file.text.size > 0)
             rot_bytes(w, (void *)(uintptr_t)r->file.text.data, r->file.text.size);

@@ -345,6 +345,26 @@ void world_was_read(struct world *w, const char *path, struct bytes text, uint64
                    (unsigned long long)since_index);
 }
 
+bool world_file_had_text(const struct world *w,
+                         uint64_t id,
+                         struct bytes text,
+                         uint64_t since_index)
+{
+    uint64_t sum = text.size > 0 ? check_hash(text) : 0;
+    const struct version *before = NULL; /* The newest one up to the index. */
+    for (size_t i = 0; i < w->files->n_places; i++) {
+        const struct place *p = &w->files->places[i];
+        for (const struct version *v = p->versions; v < p->versions + p->n; v++) {
+            if (v->id == id && v->index > since_index && says(v, sum))
+                return true;
+            if (v->id == id && v->index <= since_index &&
+                (before == NULL || v->index > before->index))
+                before = v;
+        }
+    }
+    return before != NULL ? says(before, sum) : text.size == 0;
+}
+
 void world_was_missing(struct world *w, const char *path, uint64_t since_index)
 {
     if (!stood(w, path, since_index, is_free, 0))
@@ -356,6 +376,12 @@ bool world_has_file(const struct world *w, const char *path)
 {
     const struct place *p = find_place(w->files, bytes_str(path));
     return p != NULL && !is_free(&p->versions[p->n - 1], 0);
+}
+
+uint64_t world_file_at(const struct world *w, const char *path)
+{
+    const struct place *p = find_place(w->files, bytes_str(path));
+    return p != NULL ? p->versions[p->n - 1].id : 0;
 }
 
 bool world_has_file_number(const struct world *w, uint64_t id)

@@ -49,6 +49,7 @@ static int image_visit(void *arg, const struct lock_row *row)
         r->file.path = keep(i, r->file.path);
         r->file.text = keep(i, r->file.text);
         break;
+    case LOCK_ROW_ALIAS:
     case LOCK_ROW_META:
     case LOCK_ROW_RESULT:
         break;

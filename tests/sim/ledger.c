@@ -35,6 +35,8 @@ struct token_record {
     uint64_t acked_ns;    /* Highest one acknowledged to a client; 0 = none. */
     uint64_t ended_ns;    /* Stamp at which it ended; 0 = not. */
     uint64_t taken_index; /* Where others took it away: a break, or a release by its token. */
+    uint64_t owner_sum;   /* check_hash() of its owner. */
+    uint64_t path_sum;    /* check_hash() of the path at which its lock stands now. */
     bool expired;
     bool has_parts; /* Of fcntl: a part of it may end, and the rest goes on. */
 };
@@ -96,8 +98,28 @@ static void token_granted(struct world *w, const struct lock_effect *e)
     l->tokens[l->n_tokens++] = (struct token_record){
         .token = e->token,
         .promised_ns = e->deadline_ns,
+        .owner_sum = check_hash(e->owner),
+        .path_sum = check_hash(e->path),
         .has_parts = e->kind == LOCK_KIND_POSIX || e->kind == LOCK_KIND_OFD,
     };
+}
+
+/* A process remembers only its newest token, whose range it may have unlocked, so all tokens of the
+ * owner at the old path move. */
+static void token_moved(struct world *w, const struct lock_effect *e)
+{
+    struct ledger *l = w->ledger;
+    uint64_t owner_sum = check_hash(e->owner), from_sum = check_hash(e->path);
+    for (size_t i = 0; i < l->n_tokens; i++) {
+        if (l->tokens[i].owner_sum == owner_sum && l->tokens[i].path_sum == from_sum)
+            l->tokens[i].path_sum = check_hash(e->path2);
+    }
+}
+
+bool world_token_is_elsewhere(const struct world *w, uint64_t token, const char *path)
+{
+    const struct token_record *t = token_find(w->ledger, token);
+    return t != NULL && t->path_sum != check_hash(bytes_str(path));
 }
 
 static void token_judge(struct world *w, const struct token_record *t)
@@ -403,6 +425,9 @@ static void effect_check(struct world *w,
         if (token_find(l, e->token) == NULL)
             token_granted(w, e);
         prolonged(l, e);
+        break;
+    case LOCK_EFFECT_RENAMED:
+        token_moved(w, e);
         break;
     case LOCK_EFFECT_RENEWED:
         prolonged(l, e);

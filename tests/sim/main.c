@@ -280,20 +280,20 @@ static void totals_print(const struct totals *t)
            (unsigned long long)t->apps.canceled, (unsigned long long)t->apps.timeouts,
            (unsigned long long)t->apps.lost, (unsigned long long)t->apps.sessions_lost,
            (unsigned long long)t->apps.resumed, (unsigned long long)t->apps.crashes);
-    printf(
-        "the mounts: %llu calls, %llu leases, %llu renamed, %llu flocks, %llu ranges, %llu "
-        "refused in peace, %llu waited, %llu EDEADLK, "
-        "%llu renewals, %llu interrupts, %llu killed, %llu mounts ended, %llu ESTALE, %llu "
-        "ETIMEDOUT, %llu texts written, %llu files removed or renamed, %llu leases became locks\n",
-        (unsigned long long)t->mounts.calls, (unsigned long long)t->mounts.leases,
-        (unsigned long long)t->mounts.renamed, (unsigned long long)t->mounts.flocks,
-        (unsigned long long)t->mounts.ranges, (unsigned long long)t->mounts.refused,
-        (unsigned long long)t->mounts.waits, (unsigned long long)t->mounts.deadlocks,
-        (unsigned long long)t->mounts.renewals, (unsigned long long)t->mounts.interrupts,
-        (unsigned long long)t->mounts.kills, (unsigned long long)t->mounts.daemon_kills,
-        (unsigned long long)t->mounts.stale, (unsigned long long)t->mounts.timeouts,
-        (unsigned long long)t->mounts.written, (unsigned long long)t->mounts.removed,
-        (unsigned long long)t->mounts.taken_over);
+    printf("the mounts: %llu calls, %llu leases, %llu renamed, %llu flocks, %llu ranges, %llu "
+           "refused in peace, %llu waited, %llu EDEADLK, "
+           "%llu renewals, %llu interrupts, %llu killed, %llu mounts ended, %llu ESTALE, %llu "
+           "ETIMEDOUT, %llu texts written, %llu files removed, renamed or linked, %llu leases "
+           "became locks\n",
+           (unsigned long long)t->mounts.calls, (unsigned long long)t->mounts.leases,
+           (unsigned long long)t->mounts.renamed, (unsigned long long)t->mounts.flocks,
+           (unsigned long long)t->mounts.ranges, (unsigned long long)t->mounts.refused,
+           (unsigned long long)t->mounts.waits, (unsigned long long)t->mounts.deadlocks,
+           (unsigned long long)t->mounts.renewals, (unsigned long long)t->mounts.interrupts,
+           (unsigned long long)t->mounts.kills, (unsigned long long)t->mounts.daemon_kills,
+           (unsigned long long)t->mounts.stale, (unsigned long long)t->mounts.timeouts,
+           (unsigned long long)t->mounts.written, (unsigned long long)t->mounts.removed,
+           (unsigned long long)t->mounts.taken_over);
     printf("their daemons: %llu killed, %llu times another one went on, %llu locks kept, %llu "
            "times the mount ended\n",
            (unsigned long long)t->mounts.killed_daemons, (unsigned long long)t->mounts.gone_on,

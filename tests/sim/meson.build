@@ -38,6 +38,7 @@ sim_exe = executable(
     'mount_keeper.c',
     'mount_lease.c',
     'mount_lock.c',
+    'mount_name.c',
     'mount_process.c',
     'node.c',
     'operator.c',

@@ -26,6 +26,9 @@ void mount_think(struct mount *m, unsigned process);
  * Return: it tries to lock that path at once, without waiting. */
 bool mount_try(struct mount *m, unsigned process, unsigned path);
 struct app_belief mount_believes(const struct mount *m, unsigned process, unsigned path);
+/* The flock and fcntl locks that a process relies on, if they are locks of a file and not a name. */
+struct app_belief
+mount_believes_of_file(const struct mount *m, unsigned process, uint64_t *ret_file_id);
 uint64_t mount_asleep_ns(const struct mount *m);
 void mount_check_end(struct mount *m, const struct lock_table *t);
 

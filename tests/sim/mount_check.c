@@ -2,6 +2,7 @@
 #include "tests/sim/mount_internal.h"
 
 #include "raftstore/client/internal.h"
+#include "raftstore/lock/resolve.h"
 
 /* ---- The kernel's inodes ----------------------------------------------------------------- */
 
@@ -137,10 +138,18 @@ static bool visit_own(void *arg, const struct lock_hold_view *h)
     return s->next != 0;
 }
 
-static void check_locker(struct hold_check *s, const struct lock_file *f, const struct locker *l)
+/* The locker's holds must be where its next command would look for them. */
+static void check_locker(struct hold_check *s, const struct locker *l)
 {
     struct mount *m = s->mount;
-    struct lock_node_view node = lock_lookup(s->table, bytes_str(f->path));
+    struct lock_target target = {bytes_str(l->path), l->parent_id, l->file->file_id,
+                                 bytes_str(l->text), !l->is_of_file};
+    char buffer[LOCK_PATH_BYTES_MAX];
+    struct bytes path = target.path;
+    if (fs_has_identity(&m->fs) && lock_locate(s->table, &target, buffer, &path) != LOCK_OK)
+        world_fail(m->site.world, "mount %u: the cluster cannot locate the lock of %s",
+                   m->site.number, l->text);
+    struct lock_node_view node = lock_lookup(s->table, path);
     s->locker = l;
     for (size_t i = 0; i < l->ranges.n; i++) {
         s->next = l->ranges.list[i].start;
@@ -168,9 +177,9 @@ void mount_check_lockers(struct mount *m)
     for (f = m->fs.lock_files; f != NULL; f = f->hh.next) {
         LIST_FOREACH(l, &f->lockers, in_file)
         {
-            if (locker_holds(l) && !l->lost && f->moves_to == NULL &&
+            if (locker_holds(l) && !l->lost && !f->is_moving &&
                 !has_command(m, 0, bytes_str(l->text)) && !world_robbed(m->site.world, l->text))
-                check_locker(&s, f, l);
+                check_locker(&s, l);
         }
     }
 }

@@ -8,6 +8,7 @@
  *     mount_habit.c    and with those that are not made by O_EXCL
  *     mount_lock.c     and with flock and fcntl locks
  *     mount_file.c     and with small files
+ *     mount_name.c     renames, links and unlinks of files that may be locked
  *     mount_check.c    what the mount believes, compared with what the kernel and the cluster have */
 #ifndef HOLDFAST_SIM_MOUNT_INTERNAL_H
 #define HOLDFAST_SIM_MOUNT_INTERNAL_H
@@ -46,6 +47,7 @@ struct frozen {
     uint64_t token; /* 0: it relies on nothing. */
     uint64_t until_boot_ns;
     uint64_t latest_boot_ns; /* The latest of these that a daemon has told of that token. */
+    uint64_t file_id;        /* process_file_id() */
     bool is_moved;
     bool is_unsaid; /* The session goes on for longer, of which the next daemon may not know. */
 };
@@ -84,13 +86,14 @@ struct process {
     char *flushed;   /* Owned: by whose text it had ranges in what it closes; NULL: it had none. */
     uint64_t naming; /* The kernel's name of what it opens. */
     bool closes_all;
-    char looked_at[16];   /* The name that it looks up or reads; "" = none. */
-    bool reads;           /* It reads it. */
-    uint64_t since_index; /* What had been acknowledged when it asked. */
-    unsigned n_deaths;    /* Of daemons since then. */
-    uint32_t level;       /* Of the cluster, as the mount knew it then. */
-    char text[48];        /* That it writes. */
-    struct frozen frozen; /* What it relied on when the daemon was killed. */
+    char looked_at[16];    /* The name that it looks up or reads; "" = none. */
+    bool reads;            /* It reads it. */
+    uint64_t read_file_id; /* The file that it reads; 0 if it reads a name. */
+    uint64_t since_index;  /* What had been acknowledged when it asked. */
+    unsigned n_deaths;     /* Of daemons since then. */
+    uint32_t level;        /* Of the cluster, as the mount knew it then. */
+    char text[48];         /* That it writes. */
+    struct frozen frozen;  /* What it relied on when the daemon was killed. */
 };
 
 struct mount {
@@ -227,8 +230,12 @@ void process_act_locks(struct process *p, bool quiet);
 /* Return: false: it is busy with something else. */
 bool process_try(struct process *p);
 bool process_has_locks(const struct process *p);
-/* Has a file that it has open got another name, or is it getting one?  Then its locks are there. */
+/* The file that its descriptors lock; 0 if they lock a name. */
+uint64_t process_file_id(const struct process *p);
+/* Has its file left the path at which it was opened, or is the mount renaming it? */
 bool process_is_moved(const struct process *p);
+/* Do its descriptors refer to different files?  A process models the locks of one file only. */
+bool process_has_two_files(const struct process *p);
 /* It relies on nothing any more that goes with this open file; NULL: on nothing at all. */
 void process_unlocked(struct process *p, const struct file *f);
 /* Does the mount keep the same account of its ranges?  Not to be asked in a call, nor once they are
@@ -236,6 +243,11 @@ void process_unlocked(struct process *p, const struct file *f);
 void process_check_ranges(struct process *p);
 /* One or the other on the descriptor of its lease, or the unlock. */
 void process_lock_lease(struct process *p);
+
+/* ---- mount_name.c ---- */
+
+/* Rename, link or unlink the file at the process's path, which any process may hold or await. */
+void process_change_name(struct process *p);
 
 /* ---- mount_file.c ---- */
 

@@ -80,26 +80,45 @@ void process_check_ranges(struct process *p)
 
 /* ---- Renamed files --------------------------------------------------------------------------- */
 
-/* Was a lease renamed that had the path when the file was opened?  Then a lock of the file is one
- * of the other path: programs compare fstat(2) and stat(2). */
+uint64_t process_file_id(const struct process *p)
+{
+    const struct handle *h = process_handle(p, &p->files[0].fi);
+    if (p->mount->kernel.is_down)
+        return p->frozen.file_id;
+    return h != NULL && h->is_of_file ? h->inode->file_id : 0;
+}
+
 bool process_is_moved(const struct process *p)
 {
     char name[16];
     if (p->mount->kernel.is_down)
         return p->frozen.is_moved;
-    (void)process_path_name(p, name);
+    uint64_t file_id = world_file_at(p->mount->site.world, process_path_name(p, name));
     for (unsigned i = 0; i < FILES; i++) {
         const struct handle *h = process_handle(p, &p->files[i].fi);
         const struct locker *l;
-        if (h != NULL && strcmp(h->inode->path, name) != 0)
+        if (h == NULL)
+            continue;
+        if (strcmp(h->inode->path, name) != 0 ||
+            (h->inode->file_id != 0 && h->inode->file_id != file_id))
             return true;
-        LIST_FOREACH(l, h != NULL ? &h->lockers : &(struct locker_list){NULL}, in_handle)
+        LIST_FOREACH(l, &h->lockers, in_handle)
         {
-            if (strcmp(l->file->path, name) != 0 || l->file->moves_to != NULL)
+            if (l->file->is_moving)
                 return true;
         }
     }
     return false;
+}
+
+bool process_has_two_files(const struct process *p)
+{
+    const struct handle *a = process_handle(p, &p->files[0].fi);
+    const struct handle *b = process_handle(p, &p->files[1].fi);
+    if (a == NULL || b == NULL)
+        return false;
+    return a->inode->file_id != b->inode->file_id ||
+           (a->inode->file_id == 0 && strcmp(a->inode->path, b->inode->path) != 0);
 }
 
 /* ---- Asking -------------------------------------------------------------------------------- */
@@ -211,7 +230,7 @@ static void on_locked(struct process *p, const struct answer *a)
     static const int expected[] = {EAGAIN, EDEADLK, ESTALE, 0};
     struct world *w = p->mount->site.world;
     process_expects(p, "flock or fcntl", a->error, expected);
-    if (process_is_moved(p)) {
+    if (process_has_two_files(p)) {
         process_close_all(p);
         return;
     }
@@ -237,6 +256,8 @@ static uint64_t rival(struct process *p)
     unsigned parts = ((2u << p->want.to) - 1) & ~((1u << p->want.from) - 1);
     bool exclusive = p->want.mode == RANGE_EXCLUSIVE;
     struct app_belief want = {1, exclusive ? 0 : parts, exclusive ? parts : 0, 0};
+    if (process_is_moved(p))
+        return 0;
     return world_rival(p->mount->site.world, p->mount->site.number + p->slot, p->path, &want);
 }
 
@@ -367,7 +388,7 @@ static void unlock(struct process *p)
 
 bool process_try(struct process *p)
 {
-    if (p->state != LOCKS || p->call != NULL || p->killed || process_is_moved(p))
+    if (p->state != LOCKS || p->call != NULL || p->killed || process_has_two_files(p))
         return false;
     struct want want = some_want(p);
     want.sleep = false;
@@ -378,7 +399,7 @@ bool process_try(struct process *p)
 void process_act_locks(struct process *p, bool quiet)
 {
     struct want want;
-    uint64_t what = quiet || process_is_moved(p) ? 0 : world_below(p->mount->site.world, 1000);
+    uint64_t what = quiet ? 0 : world_below(p->mount->site.world, 1000);
     if (what < 150) {
         process_close_all(p);
     } else if (what < 300) {
@@ -398,5 +419,7 @@ void process_act_locks(struct process *p, bool quiet)
         open_file(p, &p->files[1]);
     } else if (what < 800) {
         process_close(p, &p->files[1]);
+    } else if (what < 900) {
+        process_change_name(p);
     }
 }

@@ -15,6 +15,7 @@
 #define SLACK_NS   (1000 * NS_PER_MS) /* From timeout= to the answer. */
 #define HEARD_NS   (1000 * NS_PER_MS) /* From a break to the news of it. */
 #define STEPS_FEW  10u
+#define NO_TOKEN   1u /* The process holds a lock for which the mount has no token. */
 #define OWNERS_MAX 4u /* Open files' names for the kernel: used again and again. */
 
 /* ---- Beliefs ----------------------------------------------------------------------------- */
@@ -67,7 +68,7 @@ static bool locks_are_lost(const struct process *p)
 /* Of the newest grant. */
 static uint64_t locks_token(const struct process *p)
 {
-    uint64_t token = 1; /* None is known, which the mount has to answer for. */
+    uint64_t token = NO_TOKEN;
     if (p->mount->kernel.is_down)
         return p->frozen.token;
     for (unsigned i = 0; i < FILES; i++) {
@@ -87,19 +88,45 @@ static struct app_belief locks_belief(const struct process *p)
         b.shared |= (unsigned)(mode == RANGE_SHARED) << i;
         b.exclusive |= (unsigned)(mode == RANGE_EXCLUSIVE) << i;
     }
-    if ((b.shared | b.exclusive) != 0 && !locks_are_lost(p) && !process_is_moved(p))
+    if ((b.shared | b.exclusive) != 0 && !locks_are_lost(p))
         b.token = locks_token(p);
     return b;
+}
+
+/* Locks follow their file, so they count at each of its current names. */
+static struct app_belief locks_belief_at(const struct process *p, unsigned path)
+{
+    const struct world *w = p->mount->site.world;
+    struct app_belief b = locks_belief(p);
+    char name[16];
+    if (b.token == 0)
+        return b;
+    (void)snprintf(name, sizeof name, PATH_NAME, path);
+    uint64_t file_id = process_file_id(p);
+    bool is_here =
+        (file_id != 0 && world_file_at(w, name) == file_id) ||
+        (b.token == NO_TOKEN ? path == p->path : !world_token_is_elsewhere(w, b.token, name));
+    return is_here ? b : (struct app_belief){0};
+}
+
+struct app_belief
+mount_believes_of_file(const struct mount *m, unsigned process, uint64_t *ret_file_id)
+{
+    const struct process *p = &m->processes[process];
+    bool locks = (m->client != NULL || m->kernel.is_down) && p->state == LOCKS;
+    *ret_file_id = locks ? process_file_id(p) : 0;
+    return *ret_file_id != 0 ? locks_belief(p) : (struct app_belief){0};
 }
 
 struct app_belief mount_believes(const struct mount *m, unsigned process, unsigned path)
 {
     const struct process *p = &m->processes[process];
-    if ((m->client == NULL && !m->kernel.is_down) || p->path != path || p->state == IDLE ||
-        p->state == WRITES)
+    if ((m->client == NULL && !m->kernel.is_down) || p->state == IDLE || p->state == WRITES)
         return (struct app_belief){0};
     if (p->state == LOCKS)
-        return locks_belief(p);
+        return locks_belief_at(p, path);
+    if (p->path != path)
+        return (struct app_belief){0};
     return app_belief_whole(!p->giving_up && own_lease_is_live(p) ? p->token : 0, LOCK_EXCLUSIVE,
                             0);
 }
@@ -108,7 +135,8 @@ void process_freeze(struct process *p)
 {
     const struct mount *m = p->mount;
     const struct lease *l = leases_find(&m->fs.leases, p->token);
-    struct frozen f = {.is_moved = process_is_moved(p),
+    struct frozen f = {.file_id = process_file_id(p),
+                       .is_moved = process_is_moved(p),
                        .is_unsaid =
                            m->saved_boot_ns != client_info(m->client).session_deadline_boot_ns};
     if (p->state == LEASE && own_lease_is_live(p)) {
@@ -127,7 +155,10 @@ void process_freeze(struct process *p)
 
 void process_believes(struct process *p)
 {
-    world_believed(p->mount->site.world, p->mount->site.number + p->slot, p->path);
+    struct mount *m = p->mount;
+    for (unsigned path = 0; path < m->n_paths; path++)
+        world_believed(m->site.world, m->site.number + p->slot, path);
+    world_believed_of_file(m->site.world, m->site.number + p->slot);
 }
 
 static void process_exit(struct process *p);
@@ -160,8 +191,16 @@ static void check_told(const struct process *p, const struct answer *a)
         return;
     if (!p->reads && a->error == ENOENT)
         world_was_missing(w, p->looked_at, p->since_index);
-    if (p->reads && a->error == 0 && !is_report)
-        world_was_read(w, p->looked_at, text, p->since_index);
+    if (!p->reads || a->error != 0 || is_report)
+        return;
+    const struct handle *h = process_handle(p, &p->files[0].fi);
+    uint64_t file_id = h != NULL ? h->inode->file_id : p->read_file_id;
+    if (file_id != 0 && world_file_had_text(w, file_id, text, p->since_index))
+        return;
+    if (p->read_file_id != 0 && h != NULL && h->is_of_file && p->level >= LOCK_LEVEL_IDENTITY)
+        world_fail(w, "process %u.%u reads %zu bytes that are not the contents of file %llu",
+                   p->mount->site.number, p->slot, text.size, (unsigned long long)file_id);
+    world_was_read(w, p->looked_at, text, p->since_index);
 }
 
 static void on_done(void *arg, const struct answer *a)
@@ -241,7 +280,7 @@ void process_expects(struct process *p, const char *what, int error, const int *
     while (*expected != 0 && *expected != error)
         expected++;
     /* What is asked for before the mount knows that the cluster is an old one. */
-    bool is_too_new = error == EOPNOTSUPP && p->level < LOCK_LEVEL_FILES;
+    bool is_too_new = error == EOPNOTSUPP && p->level < LOCK_LEVEL_IDENTITY;
     /* It may have been at hand each time. */
     bool is_deadly = error == EIO && p->n_deaths >= INFLIGHT_KILLS_MAX;
     if (error != *expected && error != ETIMEDOUT && error != EINTR && !is_too_new && !is_deadly)
@@ -282,6 +321,7 @@ void process_read(struct process *p)
     struct kernel_call *c = process_call(p, "read", on_read);
     (void)snprintf(p->looked_at, sizeof p->looked_at, "%s", h->inode->path);
     p->reads = true;
+    p->read_file_id = h->inode->file_id;
     call_read(c, f->ino, 65536, 0, &f->fi);
 }
 
@@ -459,8 +499,10 @@ static void begin(struct process *p)
         process_begin_link(p);
     else if (what < 77)
         process_begin_locks(p);
-    else if (what < 92)
+    else if (what < 90)
         process_begin_file(p);
+    else if (what < 95)
+        process_change_name(p);
     else
         process_look_up(p, "stat", process_path_name(p, name), on_looked);
 }
@@ -561,6 +603,8 @@ void process_think(struct process *p)
     bool quiet = world_is_quiet(w);
     check_answered(p);
     check_heard(p);
+    if (p->call == NULL && process_has_two_files(p))
+        process_close_all(p);
     if (p->call == NULL && p->state == LOCKS && !locks_are_lost(p))
         process_check_ranges(p);
     if (p->call != NULL) {

@@ -57,6 +57,17 @@ void world_was_read(struct world *w, const char *path, struct bytes text, uint64
 bool world_has_file(const struct world *w, const char *path);
 /* Does this one stand anywhere?  (Others may have renamed it.)  0: no. */
 bool world_has_file_number(const struct world *w, uint64_t id);
+/* Check that no other process relies on a conflicting lock of the same file as this client. */
+void world_believed_of_file(struct world *w, unsigned number);
+/* Did the file have this text at some time since the index?  A removed file keeps its last text. */
+bool world_file_had_text(const struct world *w,
+                         uint64_t id,
+                         struct bytes text,
+                         uint64_t since_index);
+/* The id of the file that has this name now; 0 if there is none. */
+uint64_t world_file_at(const struct world *w, const char *path);
+/* Was this token granted at, or moved to, a path other than this one? */
+bool world_token_is_elsewhere(const struct world *w, uint64_t token, const char *path);
 void world_was_missing(struct world *w, const char *path, uint64_t since_index);
 
 /* close(2) has returned, which ended what this owner had locked. */
