@@ -119,7 +119,7 @@ static bool judge_lock(const struct lock_recheck *d, const Hf__QueryReply *reply
     struct locker *l;
     while ((l = locker_of(d)) != NULL) {
         if (l->token != d->token || locking_unlocks(l) || l->file->is_moving ||
-            l->file->file_id != d->file_id || reply->n_nodes == 0)
+            locker_target(l).file_id != d->file_id || reply->n_nodes == 0)
             return false;
         if (shows_all(reply->nodes[0], &l->ranges))
             return true;

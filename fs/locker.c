@@ -111,6 +111,22 @@ bool lock_file_may_move(const struct lock_file *f)
     return true;
 }
 
+bool lockers_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id)
+{
+    const struct locker *l;
+    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+        if (f->file_id == 0 || f->file_id == file_id)
+            continue;
+        LIST_FOREACH(l, &f->lockers, in_file)
+        {
+            if (!l->is_of_file && (locker_holds(l) || !TAILQ_EMPTY(&l->requests)) &&
+                strcmp(l->path, path) == 0 && strcmp(l->handle->inode->path, path) == 0)
+                return true;
+        }
+    }
+    return false;
+}
+
 bool lockers_release(const struct fs *fs, struct bytes owner)
 {
     const struct lock_release *release;
@@ -160,7 +176,16 @@ void locker_adopt(struct locker *l, struct lease *lease)
 
 struct target locker_target(const struct locker *l)
 {
-    return (struct target){l->path, l->parent_id, l->file->file_id, false};
+    uint64_t file_id = l->granted_file_id != 0 ? l->granted_file_id : l->file->file_id;
+    return (struct target){l->path, l->parent_id, file_id, false};
+}
+
+void locker_granted_on(struct locker *l, uint64_t file_id)
+{
+    if (file_id == 0 || file_id == locker_target(l).file_id)
+        return;
+    l->granted_file_id = file_id;
+    locker_changed(l);
 }
 
 static struct locker *locker_find_fcntl(const struct handle *h, uint64_t kernel_owner)
@@ -334,6 +359,7 @@ void locker_lean(struct locker *l, struct locker *on)
     free(l->path);
     l->path = xstrdup(on->path);
     l->parent_id = on->parent_id;
+    l->granted_file_id = on->granted_file_id;
     l->token = on->token;
     locker_changed(l);
 }
@@ -397,6 +423,7 @@ void locker_unref(struct locker *l)
 void locker_rename(struct locker *l)
 {
     locker_set_text(l, make_text(l->file->fs, l->kind));
+    l->granted_file_id = 0;
     locker_changed(l);
 }
 
@@ -530,8 +557,10 @@ void locker_go_to(struct locker *l, const struct handle *h)
 {
     struct target target = target_of_inode(h->inode);
     if (l->is_of_file == h->is_of_file && l->parent_id == target.parent_id &&
-        l->file->file_id == target.file_id && strcmp(l->path, target.path) == 0)
+        l->granted_file_id == 0 && l->file->file_id == target.file_id &&
+        strcmp(l->path, target.path) == 0)
         return;
+    l->granted_file_id = 0;
     free(l->path);
     l->path = xstrdup(target.path);
     l->parent_id = target.parent_id;

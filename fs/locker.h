@@ -66,6 +66,9 @@ struct locker {
     struct locker *leaner;     /* The one that leans on it; NULL: none. */
     char *path; /* Owned.  With `parent_id`, the name by which it asks; fixed while it holds. */
     uint64_t parent_id;
+    /* The file on which the cluster granted its lock, if that is not `file`; else 0.  A request by
+     * name waits for the file that has the name, and moves with it when it is renamed. */
+    uint64_t granted_file_id;
     bool is_of_file; /* As handle.is_of_file. */
     bool by_text;    /* It is in fs.lockers_by_text. */
     UT_hash_handle hh;
@@ -97,11 +100,18 @@ void lock_file_unref(struct lock_file *f);
 /* Can the locks in this record (NULL: none) follow a rename? */
 bool lock_file_may_move(const struct lock_file *f);
 
+/* Does this mount hold or request the name `path` through a descriptor of a file other than
+ * `file_id`, which has the name now?  The cluster would move that lock with a rename of the name. */
+bool lockers_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id);
+
 /* `inode`, which stood for `name`, was bound to a file: its lockers are that file's now. */
 void lockers_bind(struct fs *fs, const struct target *name, const struct inode *inode);
 
 /* What the commands of a locker name. */
 struct target locker_target(const struct locker *l);
+
+/* Record the file on which the cluster has granted a request (0: a name without a file). */
+void locker_granted_on(struct locker *l, uint64_t file_id);
 
 /* A locker that holds and awaits nothing takes its target from a handle. */
 void locker_go_to(struct locker *l, const struct handle *h);

@@ -29,6 +29,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.path = pack_binary(bytes_str(l->path));
     m.parent_id = l->parent_id;
     m.file_id = l->file->file_id;
+    m.granted_file_id = l->granted_file_id;
     m.kernel_owner = l->kernel_owner;
     m.handle = l->handle != NULL ? l->handle->number : 0;
     m.latest = l->latest != NULL ? l->latest->number : 0;
@@ -142,6 +143,7 @@ take_in(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lock
     l->number = m->number;
     locker_set_text(l, text_of(m->text));
     l->token = m->token;
+    l->granted_file_id = m->granted_file_id;
     l->is_of_file = m->of_file;
     l->lost = m->lost;
     l->told = m->told;

@@ -400,6 +400,8 @@ static void on_answer(void *arg, const struct client_result *result)
     bool has_left = code == WIRE_CODE_OK && r->lease != NULL &&
                     (result->result->file_id == 0 || result->result->file_id == r->lease->file_id);
     settle_lease(r, has_left, result->status != 0);
+    if (locks && code == WIRE_CODE_OK)
+        locker_granted_on(r->locker, result->result->file_id);
     if (r->restart) {
         if (locks && code == WIRE_CODE_OK)
             locking_send_release(r->locker, r->want.start, r->want.end);

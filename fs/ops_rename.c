@@ -190,6 +190,8 @@ static int refusal(struct fs *fs, const struct inode *source)
     if (source->type == S_IFDIR)
         return source->kind != INODE_DIRECTORY || fs_may_have_identity(fs) ? 0 : EOPNOTSUPP;
     struct target target = target_of_inode(source);
+    if (lockers_outlive_file_at(fs, source->path, source->file_id))
+        return EBUSY;
     return lock_file_may_move(lock_file_find(fs, &target)) ? 0 : EBUSY;
 }
 
