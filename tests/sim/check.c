@@ -182,7 +182,10 @@ file_belief(const struct world *w, const struct client *c, uint64_t *ret_file_id
     *ret_file_id = 0;
     if (c->mount != NULL)
         b = mount_believes_of_file(c->mount, c->process, ret_file_id);
-    return world_taken(w, b.token) == 0 ? b : (struct app_belief){0};
+    /* A lock that was requested by name stays with the name when its file is removed. */
+    bool is_left = b.token != 0 && !world_has_file_number(w, *ret_file_id) &&
+                   world_token_is_of_name(w, b.token);
+    return !is_left && world_taken(w, b.token) == 0 ? b : (struct app_belief){0};
 }
 
 /* This check uses no path, so it also covers files that have been removed. */

@@ -351,18 +351,18 @@ bool world_file_had_text(const struct world *w,
                          uint64_t since_index)
 {
     uint64_t sum = text.size > 0 ? check_hash(text) : 0;
-    const struct version *before = NULL; /* The newest one up to the index. */
+    uint64_t newest = 0;  /* The index of the file's last change up to since_index. */
+    uint64_t matched = 0; /* The highest index at which it had the text. */
     for (size_t i = 0; i < w->files->n_places; i++) {
         const struct place *p = &w->files->places[i];
         for (const struct version *v = p->versions; v < p->versions + p->n; v++) {
-            if (v->id == id && v->index > since_index && says(v, sum))
-                return true;
-            if (v->id == id && v->index <= since_index &&
-                (before == NULL || v->index > before->index))
-                before = v;
+            if (v->id == id && v->index <= since_index && v->index > newest)
+                newest = v->index;
+            if (v->id == id && v->index > matched && says(v, sum))
+                matched = v->index;
         }
     }
-    return before != NULL ? says(before, sum) : text.size == 0;
+    return matched != 0 ? matched >= newest : newest == 0 && text.size == 0;
 }
 
 void world_was_missing(struct world *w, const char *path, uint64_t since_index)

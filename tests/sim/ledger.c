@@ -49,6 +49,7 @@ struct ledger {
     struct session_record *sessions; /* By their count. */
     size_t n_sessions;
     const struct lock_effect *ended; /* The last one of the command that is looked at. */
+    struct buf by_name; /* check_hash() of each owner that has asked for a name, not a file. */
     struct buf robbed;               /* Owners of what was taken away, a line each. */
 };
 
@@ -63,6 +64,7 @@ void ledger_free(struct ledger *l)
         free(l->sessions[i].told);
     free(l->sessions);
     free(l->tokens);
+    buf_deinit(&l->by_name);
     buf_deinit(&l->robbed);
     free(l);
 }
@@ -120,6 +122,27 @@ bool world_token_is_elsewhere(const struct world *w, uint64_t token, const char 
 {
     const struct token_record *t = token_find(w->ledger, token);
     return t != NULL && t->path_sum != check_hash(bytes_str(path));
+}
+
+bool world_tokens_are_apart(const struct world *w, uint64_t a, uint64_t b)
+{
+    const struct token_record *x = token_find(w->ledger, a), *y = token_find(w->ledger, b);
+    return x != NULL && y != NULL && x->path_sum != y->path_sum;
+}
+
+static void note_name_request(struct ledger *l, const struct lock_command *c)
+{
+    uint64_t owner_sum = check_hash(c->owner);
+    if (c->op == LOCK_OP_ACQUIRE && (c->file_id == 0 || (c->flags & LOCK_F_OR_NAME) != 0))
+        buf_add(&l->by_name, &owner_sum, sizeof owner_sum);
+}
+
+bool world_token_is_of_name(const struct world *w, uint64_t token)
+{
+    const struct token_record *t = token_find(w->ledger, token);
+    const struct buf *owners = &w->ledger->by_name;
+    return t != NULL && owners->size > 0 &&
+           memmem(owners->data, owners->size, &t->owner_sum, sizeof t->owner_sum) != NULL;
 }
 
 static void token_judge(struct world *w, const struct token_record *t)
@@ -469,6 +492,13 @@ void ledger_add(struct world *w,
     w->ledger->index = index;
     time_check(w, command->stamp_ns);
     w->ledger->ended = NULL;
+    note_name_request(w->ledger, command);
+    if (command->parent_id != 0)
+        world_trace(w, "command %u: %.*s file %llu flags %x token %llu %.*s: %s", command->op,
+                    (int)command->paths[0].size, (const char *)command->paths[0].data,
+                    (unsigned long long)command->file_id, command->flags,
+                    (unsigned long long)command->token, (int)command->owner.size,
+                    (const char *)command->owner.data, lock_code_name(effects->result.code));
     for (size_t i = 0; i < effects->n; i++)
         effect_check(w, t, command, &effects->list[i], command->stamp_ns);
     result_check(w, command, &effects->result);

@@ -191,6 +191,8 @@ static void begin(struct mount *m, struct records *records)
 
 void daemon_start(struct mount *m)
 {
+    world_trace(m->site.world, "mount %u starts%s", m->site.number,
+                m->options.files ? " with -o files" : "");
     struct world *w = m->site.world;
     struct records *records;
     Hf__Query query = HF__QUERY__INIT;

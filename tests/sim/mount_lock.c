@@ -326,7 +326,7 @@ void process_lock_lease(struct process *p)
 
 static void on_opened(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ESTALE, 0};
+    static const int expected[] = {ESTALE, EISDIR, 0}; /* mkdir can follow the lookup. */
     struct file *f = p->at;
     process_expects(p, "open", a->error, expected);
     if (a->error != 0) {

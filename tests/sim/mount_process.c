@@ -15,7 +15,7 @@
 #define SLACK_NS   (1000 * NS_PER_MS) /* From timeout= to the answer. */
 #define HEARD_NS   (1000 * NS_PER_MS) /* From a break to the news of it. */
 #define STEPS_FEW  10u
-#define NO_TOKEN   1u /* The process holds a lock for which the mount has no token. */
+#define NO_TOKEN   UINT64_MAX /* The process holds a lock for which the mount has no token. */
 #define OWNERS_MAX 4u /* Open files' names for the kernel: used again and again. */
 
 /* ---- Beliefs ----------------------------------------------------------------------------- */
@@ -65,19 +65,36 @@ static bool locks_are_lost(const struct process *p)
     return false;
 }
 
-/* Of the newest grant. */
+/* The newest token among the lockers that hold something. */
 static uint64_t locks_token(const struct process *p)
 {
-    uint64_t token = NO_TOKEN;
+    uint64_t token = 0;
     if (p->mount->kernel.is_down)
         return p->frozen.token;
     for (unsigned i = 0; i < FILES; i++) {
         const struct handle *h = process_handle(p, &p->files[i].fi);
         const struct locker *l;
         LIST_FOREACH(l, h != NULL ? &h->lockers : &(struct locker_list){NULL}, in_handle)
-        token = l->token > token ? l->token : token;
+        token = l->ranges.n > 0 && l->token > token ? l->token : token;
     }
-    return token;
+    return token != 0 ? token : NO_TOKEN;
+}
+
+/* On a default mount, a lock that a rename has tied to a file goes with the file when that is
+ * removed, while the next lock through the same descriptor takes the name.  A process cannot model
+ * two locks, so it relies on neither. */
+static bool locks_are_apart(const struct process *p)
+{
+    const struct handle *h = process_handle(p, &p->files[0].fi);
+    const struct locker *l;
+    if (h == NULL || h->is_of_file)
+        return false;
+    LIST_FOREACH(l, &h->lockers, in_handle)
+    {
+        if (l->ranges.n > 0 && world_tokens_are_apart(p->mount->site.world, l->token, locks_token(p)))
+            return true;
+    }
+    return false;
 }
 
 static struct app_belief locks_belief(const struct process *p)
@@ -88,7 +105,7 @@ static struct app_belief locks_belief(const struct process *p)
         b.shared |= (unsigned)(mode == RANGE_SHARED) << i;
         b.exclusive |= (unsigned)(mode == RANGE_EXCLUSIVE) << i;
     }
-    if ((b.shared | b.exclusive) != 0 && !locks_are_lost(p))
+    if ((b.shared | b.exclusive) != 0 && !locks_are_lost(p) && !locks_are_apart(p))
         b.token = locks_token(p);
     return b;
 }
@@ -142,7 +159,7 @@ void process_freeze(struct process *p)
     if (p->state == LEASE && own_lease_is_live(p)) {
         f.token = p->token;
         f.until_boot_ns = client_lease_deadline_boot_ns(l->deadline);
-    } else if (p->state == LOCKS && !locks_are_lost(p)) {
+    } else if (p->state == LOCKS && !locks_are_lost(p) && !locks_are_apart(p)) {
         f.token = locks_token(p);
         f.until_boot_ns = client_info(m->client).session_deadline_boot_ns;
     }
