@@ -219,9 +219,25 @@ static void look(struct world *w,
     buf_add(&text->bytes, view.text.data, view.text.size);
 }
 
-/* A lock that is taken by making a name: was the name free? */
-static void judge_grant(struct world *w, const struct lock_command *c, const struct lock_effect *e)
+/* Has the command removed or renamed the file at this path before its effect `n`? */
+static bool was_vacated(const struct lock_effects *effects, size_t n, const char *path)
 {
+    while (n-- > 0) {
+        const struct lock_effect *e = &effects->list[n];
+        bool is_of_file = e->type == LOCK_EFFECT_REMOVED || e->type == LOCK_EFFECT_FILE;
+        if (is_of_file && bytes_equal(e->path, bytes_str(path)))
+            return e->type == LOCK_EFFECT_REMOVED;
+    }
+    return false;
+}
+
+/* A lock that is taken by making a name: was the name free? */
+static void judge_grant(struct world *w,
+                        const struct lock_command *c,
+                        const struct lock_effects *effects,
+                        size_t n)
+{
+    const struct lock_effect *e = &effects->list[n];
     bool makes = e->kind == LOCK_KIND_EXCL || e->kind == LOCK_KIND_MKDIR ||
                  e->kind == LOCK_KIND_SYMLINK || e->kind == LOCK_KIND_DIRECTORY;
     bool renames = e->type == LOCK_EFFECT_RENAMED && (c->flags & LOCK_F_FILE) == 0;
@@ -229,7 +245,7 @@ static void judge_grant(struct world *w, const struct lock_command *c, const str
         return;
     const struct place *p = find_place(w->files, renames ? e->path2 : e->path);
     const struct version *old = p != NULL ? &p->versions[p->n - 1] : NULL;
-    if (old != NULL && old->id != 0 && !old->is_bound)
+    if (old != NULL && old->id != 0 && !old->is_bound && !was_vacated(effects, n, p->path))
         world_fail(w, "token %llu is granted for making %s, where file %llu stands",
                    (unsigned long long)e->token, p->path, (unsigned long long)old->id);
 }
@@ -262,7 +278,7 @@ void files_add(struct world *w,
     if (effects->n == 0 || lock_level(t) < LOCK_LEVEL_FILES)
         return;
     for (size_t i = 0; i < effects->n; i++) {
-        judge_grant(w, c, &effects->list[i]);
+        judge_grant(w, c, effects, i);
         know_place(f, effects->list[i].path);
         know_place(f, effects->list[i].path2);
     }

@@ -50,7 +50,7 @@ struct ledger {
     size_t n_sessions;
     const struct lock_effect *ended; /* The last one of the command that is looked at. */
     struct buf by_name; /* check_hash() of each owner that has asked for a name, not a file. */
-    struct buf robbed;               /* Owners of what was taken away, a line each. */
+    struct buf robbed;  /* Owners of what was taken away, a line each. */
 };
 
 struct ledger *ledger_new(void)

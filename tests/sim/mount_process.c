@@ -16,7 +16,7 @@
 #define HEARD_NS   (1000 * NS_PER_MS) /* From a break to the news of it. */
 #define STEPS_FEW  10u
 #define NO_TOKEN   UINT64_MAX /* The process holds a lock for which the mount has no token. */
-#define OWNERS_MAX 4u /* Open files' names for the kernel: used again and again. */
+#define OWNERS_MAX 4u         /* Open files' names for the kernel: used again and again. */
 
 /* ---- Beliefs ----------------------------------------------------------------------------- */
 
@@ -91,7 +91,8 @@ static bool locks_are_apart(const struct process *p)
         return false;
     LIST_FOREACH(l, &h->lockers, in_handle)
     {
-        if (l->ranges.n > 0 && world_tokens_are_apart(p->mount->site.world, l->token, locks_token(p)))
+        if (l->ranges.n > 0 &&
+            world_tokens_are_apart(p->mount->site.world, l->token, locks_token(p)))
             return true;
     }
     return false;
