@@ -37,6 +37,7 @@ struct lock_request {
     bool restart;  /* Its locker was closed under it. */
     bool retried;  /* It was in RETRY once. */
     bool by_name;  /* Its last command named no file, and the result tells which one it locked. */
+    uint64_t doubted_file_id; /* The file of a grant that was given back: see may_have_moved(). */
     struct lock_file *retry_file; /* RETRY: in whose list it is. */
     unsigned n_undo;              /* UNDO: commands under way. */
     uint64_t command;             /* For client_cancel(). */

@@ -362,14 +362,40 @@ static void check_file(struct lock_request *r)
         on_file_checked(r, &(struct client_reply){.status = error});
 }
 
+/* A waiter for a name moves with the file that has the name.  If other descriptors of the same inode
+ * have locked the vacated name since, binding the inode would make them holders of a file that they
+ * have not locked.  The same file in a second grant is at the name, because their holds keep another
+ * session from renaming it. */
+static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
+{
+    const struct locker *other;
+    if (!r->by_name || !r->want.sleep || r->handle->inode->file_id != 0 || file_id == 0 ||
+        file_id == r->doubted_file_id || r->locker->ranges.n > 0)
+        return false;
+    LIST_FOREACH(other, &r->locker->file->lockers, in_file)
+    {
+        if (locker_holds(other))
+            return true;
+    }
+    return false;
+}
+
 static void answer_granted(struct lock_request *r, const Hf__Result *result)
 {
     struct fs *fs = lock_request_fs(r);
     struct locker *l = r->locker;
     struct inode *inode = r->handle->inode;
     /* The inode was bound while the request was on its way, and the file has left the name. */
-    if (r->by_name && inode->file_id != 0 && result->file_id != inode->file_id && !r->orphan &&
-        l->ranges.n == 0 && (l->is_of_file || strcmp(l->path, inode->path) != 0)) {
+    bool has_left = r->by_name && inode->file_id != 0 && result->file_id != inode->file_id &&
+                    !r->orphan && l->ranges.n == 0 &&
+                    (l->is_of_file || strcmp(l->path, inode->path) != 0);
+    bool is_doubted = may_have_moved(r, result->file_id);
+    if (is_doubted && r->orphan) {
+        lock_request_undo(r);
+        return;
+    }
+    if (has_left || is_doubted) {
+        r->doubted_file_id = result->file_id;
         locking_send_release(l, 0, RANGE_END);
         locker_rename(l);
         lock_request_ask(r, STEP_ASK);
