@@ -96,7 +96,8 @@ static void leave(struct process *p)
 /* Released, or lost before; or nobody knows. */
 static void on_unlinked(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ENOENT, EPERM, ESTALE, 0};
+    /* EBUSY: the name is now one of several links, and a holder has locked the file by name. */
+    static const int expected[] = {ENOENT, EPERM, ESTALE, EBUSY, 0};
     process_expects(p, "unlink", a->error, expected);
     process_close_all(p);
 }
