@@ -18,14 +18,15 @@ static void set_attributes(struct lock_table *t, struct small_file *f, const str
 }
 
 /* The file that a WRITE goes to; NULL: a new one. */
-static const struct small_file *written_file(const struct lock_table *t, const struct target *at)
+static const struct small_file *written_file(const struct lock_table *t,
+                                             const struct file_target *at)
 {
     if (at->name != NULL)
         return at->name->file;
     return at->lease != NULL ? small_file_find(t, file_token(at->lease)) : NULL;
 }
 
-static enum lock_code judge_write(const struct op *o, const struct target *at)
+static enum lock_code judge_write(const struct op *o, const struct file_target *at)
 {
     if ((o->c->flags & LOCK_F_CREATE) != 0 && at->node != NULL &&
         (at->node->is_directory || at->name != NULL || at->lock->holds != NULL))
@@ -42,7 +43,7 @@ enum lock_code op_write(struct op *o)
 {
     struct lock_table *t = o->t;
     const struct lock_command *c = o->c;
-    struct target at;
+    struct file_target at;
     if (c->n_paths < 1 || !lock_path_valid(c->paths[0]) || !file_perm_valid(c->perm))
         return LOCK_INVALID;
     enum lock_code code = target_find(o, &at);
@@ -76,7 +77,7 @@ enum lock_code op_write(struct op *o)
 
 enum lock_code op_remove(struct op *o)
 {
-    struct target at;
+    struct file_target at;
     if (o->c->n_paths < 1 || !lock_path_valid(o->c->paths[0]))
         return LOCK_INVALID;
     enum lock_code code = target_find(o, &at);
@@ -124,7 +125,7 @@ static enum lock_code link_ordinary(struct op *o)
 {
     struct lock_table *t = o->t;
     struct claim all = {bytes_of(NULL, 0), 0, LOCK_RANGE_END, true, 0};
-    struct target at;
+    struct file_target at;
     struct place to;
     struct session *lapsed = NULL;
     enum lock_code code = place_free(o, o->c->paths[1], 0, &to);
@@ -164,7 +165,7 @@ static enum lock_code link_ordinary(struct op *o)
 
 /* Would a lease on a new name be a second holder of the file?  Only a lease that created the file's
  * name can be linked. */
-static bool lease_would_conflict(const struct op *o, const struct target *at)
+static bool lease_would_conflict(const struct op *o, const struct file_target *at)
 {
     struct claim claim = {o->c->owner, 0, LOCK_RANGE_END, true, 0};
     struct around x = at->node != NULL ? node_around(at->node) : place_around(&at->place);
@@ -179,7 +180,7 @@ enum lock_code link_file(struct op *o)
 {
     struct lock_table *t = o->t;
     const struct lock_command *c = o->c;
-    struct target at;
+    struct file_target at;
     struct place to;
     if (command_has_identity(c))
         return file_names_valid(c) ? link_ordinary(o) : LOCK_INVALID;

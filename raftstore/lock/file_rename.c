@@ -27,7 +27,7 @@ static void note_lapsed(struct session *s, struct session **ret_lapsed)
  *
  * @ret_lapsed: LOCK_OK: the first of the absent sessions that do, and have to end. */
 static enum lock_code
-judge_holders(const struct op *o, const struct target *at, struct session **ret_lapsed)
+judge_holders(const struct op *o, const struct file_target *at, struct session **ret_lapsed)
 {
     size_t n_moved = 0;
     for (const struct hold *h = at->lock != NULL ? at->lock->holds : NULL; h != NULL; h = h->next) {
@@ -43,7 +43,7 @@ judge_holders(const struct op *o, const struct target *at, struct session **ret_
 }
 
 static enum lock_code
-judge_source(const struct op *o, const struct target *at, struct session **ret_lapsed)
+judge_source(const struct op *o, const struct file_target *at, struct session **ret_lapsed)
 {
     bool is_directory = target_is_directory(o, at);
     if (is_directory ? at->lease == NULL && lock_stands_for_directory(at->lock)
@@ -115,7 +115,8 @@ judge_new_lock(const struct place *p, const struct path_node *from, struct sessi
 }
 
 /* Does a lock come along with the file: its holds, its waiters, or those under another name? */
-static bool brings_lock(const struct op *o, const struct target *at, const struct path_node *to)
+static bool
+brings_lock(const struct op *o, const struct file_target *at, const struct path_node *to)
 {
     const struct path_node *n = at->lock;
     if (n == NULL)
@@ -127,7 +128,8 @@ static bool brings_lock(const struct op *o, const struct target *at, const struc
 
 /* Would the users that stay at the new name come to lock the file under its other names too?  Their
  * tokens and the tree locks above those names do not allow that. */
-static bool extends_lock(const struct op *o, const struct target *at, const struct path_node *to)
+static bool
+extends_lock(const struct op *o, const struct file_target *at, const struct path_node *to)
 {
     bool has_links = node_linked_file(o->t, at->node) != NULL ||
                      (at->lease != NULL && hold_twin(at->lease) != 0);
@@ -163,7 +165,7 @@ static void move_lock(const struct op *o, struct path_node *from, struct path_no
 
 /* The name goes to a node that has none; a lease that it stood for ends. */
 static void move_name(const struct op *o,
-                      const struct target *at,
+                      const struct file_target *at,
                       struct path_node *locked,
                       struct path_node *to)
 {
@@ -180,7 +182,7 @@ static void move_name(const struct op *o,
 /* Two names of one file: both stay (POSIX.1-2017, rename()).  But whoever was told that his file has
  * the new name looks for what he locked there. */
 static enum lock_code rename_to_itself(const struct op *o,
-                                       const struct target *at,
+                                       const struct file_target *at,
                                        const struct place *to,
                                        struct session **ret_lapsed)
 {
@@ -199,7 +201,7 @@ static enum lock_code rename_to_itself(const struct op *o,
 }
 
 static enum lock_code
-rename_name(const struct op *o, struct target *at, struct session **ret_lapsed)
+rename_name(const struct op *o, struct file_target *at, struct session **ret_lapsed)
 {
     struct lock_table *t = o->t;
     struct place to;
@@ -223,7 +225,7 @@ rename_name(const struct op *o, struct target *at, struct session **ret_lapsed)
     bool is_locked = brings_lock(o, at, to.node) || extends_lock(o, at, to.node);
     bool is_new = at->name == NULL && at->lease == NULL;
     if (is_new)
-        *at = (struct target){.node = to.node, .place = to};
+        *at = (struct file_target){.node = to.node, .place = to};
     code = target_may_make(o, at, 0, is_new ? 0 : to.n_missing);
     if (code == LOCK_OK && is_locked && judge_new_lock(&to, locked, ret_lapsed) != LOCK_OK)
         code = command_has_identity(o->c) ? LOCK_CONFLICT : LOCK_EXISTS;
@@ -247,7 +249,7 @@ rename_name(const struct op *o, struct target *at, struct session **ret_lapsed)
 }
 
 static enum lock_code
-rename_directory(const struct op *o, const struct target *at, struct session **ret_lapsed)
+rename_directory(const struct op *o, const struct file_target *at, struct session **ret_lapsed)
 {
     struct lock_table *t = o->t;
     struct path_node *from = at->node;
@@ -278,7 +280,7 @@ enum lock_code rename_file(struct op *o)
     if (!file_names_valid(o->c))
         return LOCK_INVALID;
     for (;;) {
-        struct target at;
+        struct file_target at;
         struct session *lapsed = NULL;
         enum lock_code code = target_find(o, &at);
         if (code == LOCK_OK)

@@ -5,7 +5,7 @@
 
 #include <assert.h>
 
-static void look_at(struct target *at, struct path_node *n)
+static void look_at(struct file_target *at, struct path_node *n)
 {
     at->node = n;
     at->lock = node_lock(n);
@@ -13,19 +13,19 @@ static void look_at(struct target *at, struct path_node *n)
 }
 
 /* Does what the token names stand there? */
-static bool is_named(const struct target *at, const struct hold *h, const struct small_file *f)
+static bool is_named(const struct file_target *at, const struct hold *h, const struct small_file *f)
 {
     return (h != NULL && h->node == at->lock) ||
            (f != NULL && at->name != NULL && at->name->file == f);
 }
 
-enum lock_code target_find(const struct op *o, struct target *ret)
+enum lock_code target_find(const struct op *o, struct file_target *ret)
 {
     const struct lock_table *t = o->t;
     const struct lock_command *c = o->c;
     struct hold *h = c->token != 0 ? tokens_find(&t->tokens, c->token) : NULL;
     struct small_file *f = c->token != 0 ? small_file_find(t, c->token) : NULL;
-    *ret = (struct target){0};
+    *ret = (struct file_target){0};
     if (h != NULL && (node_is_subtree(h->node) || node_is_removed(h->node)))
         return LOCK_INVALID; /* That is no file. */
     enum lock_code code = place_find(t, c->paths[0], (c->flags & LOCK_F_PARENTS) != 0, &ret->place);
@@ -46,7 +46,7 @@ enum lock_code target_find(const struct op *o, struct target *ret)
     return code;
 }
 
-bool target_is_directory(const struct op *o, const struct target *at)
+bool target_is_directory(const struct op *o, const struct file_target *at)
 {
     if (at->node == NULL || at->name != NULL)
         return false;
@@ -54,14 +54,14 @@ bool target_is_directory(const struct op *o, const struct target *at)
            (at->lease != NULL && kind_is_directory((enum lock_kind)at->lease->kind));
 }
 
-bool target_is_leased(const struct target *at)
+bool target_is_leased(const struct file_target *at)
 {
     return at->lease == NULL && at->lock != NULL &&
            (at->name != NULL ? at->name->hold_token != 0 : node_is_leased(at->lock));
 }
 
 enum lock_code target_may_make(const struct op *o,
-                               const struct target *at,
+                               const struct file_target *at,
                                uint64_t n_names,
                                uint64_t n_directories)
 {
@@ -85,7 +85,7 @@ static uint32_t given(uint32_t value, uint32_t otherwise)
     return value != UINT32_MAX ? value : otherwise;
 }
 
-void target_make(const struct op *o, struct target *at, struct bytes text)
+void target_make(const struct op *o, struct file_target *at, struct bytes text)
 {
     struct lock_table *t = o->t;
     const struct lock_command *c = o->c;

@@ -128,7 +128,7 @@ static inline bool file_perm_valid(uint32_t perm)
     return perm <= LOCK_PERM_MAX || perm == UINT32_MAX;
 }
 
-struct target {
+struct file_target {
     struct path_node *node; /* A lock or a directory; NULL: nothing stands there. */
     struct path_node
         *lock; /* Where it is held: a directory has a lock of its own, or none (NULL). */
@@ -138,20 +138,20 @@ struct target {
 };
 
 /* By the command's token, or what stands at its first path. */
-enum lock_code target_find(const struct op *o, struct target *ret);
-bool target_is_directory(const struct op *o, const struct target *at);
+enum lock_code target_find(const struct op *o, struct file_target *ret);
+bool target_is_directory(const struct op *o, const struct file_target *at);
 
 /* Is it the file of a lease that the command does not name? */
-bool target_is_leased(const struct target *at);
+bool target_is_leased(const struct file_target *at);
 
 /* May a file be made there?  LOCK_OK, also if there is one; LOCK_NOT_FOUND, LOCK_LIMIT.
  *
  * @n_names, n_directories: that the command makes beside. */
 enum lock_code target_may_make(const struct op *o,
-                               const struct target *at,
+                               const struct file_target *at,
                                uint64_t n_names,
                                uint64_t n_directories);
 /* Make it, after that.  @text: of a lease's. */
-void target_make(const struct op *o, struct target *at, struct bytes text);
+void target_make(const struct op *o, struct file_target *at, struct bytes text);
 
 #endif

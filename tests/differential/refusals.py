@@ -92,7 +92,8 @@ def lease_refusals(state: State, call: Call, file: File) -> Iterator[Refusal]:
     if call.op == "rename" and call.target and file is not call.target:
         # Only an unlocked regular file can replace a lease, and only a lease that is a regular file.
         is_plain = file.is_regular and call.target.is_regular and not file.locks and not file.waiters
-        if (call.target.active_lease and not is_plain) or (file.active_lease and not file.is_regular and not file.is_directory):
+        is_leased_symlink = file.active_lease and not file.is_regular and not file.is_directory
+        if (call.target.active_lease and not is_plain) or is_leased_symlink:
             yield Refusal(Difference.LEASES, (EEXIST, EBUSY))
     if call.op in ("unlink", "rmdir", "rename", "link") and file is not call.target:
         for affected in (file, call.target if call.op == "rename" else None):
