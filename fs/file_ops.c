@@ -153,8 +153,8 @@ static void reply_attr(struct file_change *c)
 
 static void on_changed(struct file_change *c, int error)
 {
-    struct lease *left = leases_find(&c->request.fs->leases, c->inode->id);
-    bool was_lease = c->inode->kind == INODE_HOLD && left != NULL && left->left;
+    struct lease *left = leases_find(&c->request.fs->leases, c->context);
+    bool was_lease = left != NULL && left->left; /* This very change was to end it. */
     if (error != 0) {
         if (was_lease)
             leases_not_released(left);
@@ -282,7 +282,7 @@ bool file_ops_setattr(
          * is no lock.  By chmod(1), a script that holds a lock opens its file to others. */
         if (is_maker(c, lease) && lease->n_adopters == 0) {
             leases_leaving(lease);
-            command.token = lease->token;
+            c->context = command.token = lease->token;
             command.flags |= WIRE_F_LEAVE | WIRE_F_ANYWHERE;
         }
     }
