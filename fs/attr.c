@@ -7,7 +7,6 @@
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
-#include <stdio.h>
 
 static bool is_releasing(const struct fs *fs, const Hf__Hold *hold)
 {
@@ -223,8 +222,11 @@ int attr_entry(struct fs *fs,
     const Hf__Hold *hold = attr_hold(fs, node);
     char path[WIRE_PATH_BYTES_MAX + 1];
     struct inode *inode;
-    (void)snprintf(path, sizeof path, "%.*s", (int)node->path.len,
-                   node->path.len > 0 ? (const char *)node->path.data : "");
+    if (node->path.len >= sizeof path)
+        return -ENOENT;
+    if (node->path.len > 0)
+        memcpy(path, node->path.data, node->path.len);
+    path[node->path.len] = '\0';
     follow_directory(fs, directory, path);
     if (hold == NULL && node->type == WIRE_NODE_DIRECTORY) {
         inode = inode_directory(&fs->inodes, node->directory_id, path);

@@ -436,9 +436,9 @@ static bool lease_change_inherit(struct lease_change *a)
 struct lease *lease_change_lease_of(struct fs *fs, const struct target *target)
 {
     struct lease *h = leases_find_live(&fs->leases, target->path);
-    const struct inode *i = h != NULL ? inode_get(&fs->inodes, inode_hold_number(h->token)) : NULL;
     if (h == NULL || target->file_id == 0)
         return h;
+    const struct inode *i = inode_get(&fs->inodes, inode_hold_number(h->token));
     return h->file_id == target->file_id ||
                    (i != NULL && i->file_id == target->file_id && i->is_leased)
                ? h

@@ -37,7 +37,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.left = h->left && !h->for_request;
     m.lost = h->lost;
     m.is_draft = h->is_draft;
-    m.file_id = h->file_id;
+    m.file_id = h->file_id != h->token ? h->file_id : 0;
     m.is_published = h->is_published;
     m.is_private = h->is_private;
     m.uid = h->uid;
