@@ -1,4 +1,5 @@
 """Compare what the mounts show with the reference: names, attributes, contents and locks."""
+import ctypes
 import fcntl
 import os
 import stat
@@ -11,7 +12,14 @@ from failure import Mismatch, outcome
 from state import END, MOUNT, Attributes, File, Lock, State
 from workers import Response
 
+AT_FDCWD, AT_STATX_FORCE_SYNC, STATX_BASIC_STATS = -100, 0x2000, 0x7ff
+LIBC = ctypes.CDLL(None)
 INODE_LIMIT = 2**53
+
+
+def refresh_attributes(path: str) -> None:
+    """Make the kernel ask the mount again.  The caller's stat reports any error."""
+    LIBC.statx(AT_FDCWD, os.fsencode(path), AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, ctypes.create_string_buffer(256))
 
 
 def read_contents(root: int, path: str, file: File) -> bytes:
@@ -99,7 +107,11 @@ class Observer:
                 continue  # It may fail with ESTALE; an fstat step checks that.
             what = f"fstat in {process.name}"
             try:  # This is equivalent to fstat in the worker, and saves two context switches.
-                st = os.stat(f"/proc/{process.workers[MOUNT].pid}/fd/{descriptor.numbers[MOUNT]}")
+                path = f"/proc/{process.workers[MOUNT].pid}/fd/{descriptor.numbers[MOUNT]}"
+                if description.flags & os.O_PATH:
+                    self.seen[Difference.CACHED] += 1
+                    refresh_attributes(path)
+                st = os.stat(path)
             except OSError as e:
                 raise Mismatch(f"{outcome(-e.errno)} for a descriptor{describe_file(file)}", what) from None
             self.compare_attributes(mount, file, Attributes.of(st), what)

@@ -90,8 +90,9 @@ def lease_refusals(state: State, call: Call, file: File) -> Iterator[Refusal]:
         if description is not lease.description and (creator_has_it_open or call.process is not lease.creator):
             yield Refusal(Difference.LEASES, (EAGAIN,), required=not call.process.descends_from(lease.creator))
     if call.op == "rename" and call.target and file is not call.target:
-        # Only an unlocked regular file can replace a lease, and only a lease that is a regular file.
-        is_plain = file.is_regular and call.target.is_regular and not file.locks and not file.waiters
+        # Only an unlocked file with one name can replace a lease, and only a lease that is a regular file.
+        is_plain = file.is_regular and call.target.is_regular and file.attributes.nlink == 1
+        is_plain = is_plain and not file.locks and not file.waiters
         is_leased_symlink = file.active_lease and not file.is_regular and not file.is_directory
         if (call.target.active_lease and not is_plain) or is_leased_symlink:
             yield Refusal(Difference.LEASES, (EEXIST, EBUSY))

@@ -32,6 +32,10 @@ static int do_stat(const struct request *q, struct response *r)
 {
     struct stat st;
     int fd = (int)q->arg[0];
+    struct statx fresh;
+    /* The kernel may cache attributes for an O_PATH descriptor: an allowed difference. */
+    if (q->text[0][0] == '\0' && (fcntl(fd, F_GETFL) & O_PATH) != 0)
+        (void)statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &fresh);
     int rv = q->text[0][0] == '\0' ? fstat(fd, &st) : fstatat(fd, q->text[0], &st, (int)q->arg[1]);
     if (rv == 0) {
         r->value[0] = st.st_mode;
