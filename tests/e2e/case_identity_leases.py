@@ -2,6 +2,7 @@
 """A renamed lock keeps its holder, and the token of a name never decreases."""
 # seconds: 3
 import errno
+import fcntl
 import os
 import sys
 
@@ -99,12 +100,28 @@ def holder_replaces_its_lock_file(a, b):
     b.create("pid")
 
 
+def refused_chmod_keeps_the_lock(a, b):
+    path = a.path("job")
+    fd = os.open(path, os.O_CREAT | os.O_EXCL | os.O_RDWR)
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    other = os.open(b.path("job"), os.O_RDWR)
+    os.unlink(path)
+    expect_errno(errno.ESTALE, lambda: os.fchmod(fd, 0o600), "chmod of a removed file")
+    os.fsync(fd)
+    expect_errno(errno.EAGAIN, lambda: fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB), "flock on the other host")
+    fcntl.flock(fd, fcntl.LOCK_UN)
+    fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    os.close(fd)
+    os.close(other)
+
+
 def main(t):
     c = start_cluster(t)
     both = [token_rises_with_directory_rename, token_rises_with_link, token_by_descriptor]
     run_checks((mount_pair(c), [*both, token_rises_with_rename, old_tokens_stay_valid]),
                (mount_pair(c, "files"), [*both, renamed_lock_ends_with_killed_holder, renamed_lock_stays_after_exit,
-                                         plain_rename_publishes_a_file, holder_replaces_its_lock_file]))
+                                         plain_rename_publishes_a_file, holder_replaces_its_lock_file,
+                                         refused_chmod_keeps_the_lock]))
 
 
 if __name__ == "__main__":

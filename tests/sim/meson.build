@@ -84,6 +84,11 @@ test(
   timeout: 180,
 )
 
+# These seeds rename a file under a holder or waiter that asked for its name.
+foreach seed : ['150', '253']
+  test('sim-mounts-' + seed, sim_exe, args: ['--seeds', seed + '-' + seed, '--mounts'], suite: 'sim', timeout: 180)
+endforeach
+
 # Most of what goes wrong in a mount comes with its daemons' deaths.
 test(
   'sim-mounts',
