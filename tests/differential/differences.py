@@ -26,8 +26,10 @@ class Difference(enum.Enum):
         A lock on a directory descriptor is not cluster-wide. The `st_nlink` and `st_size` of a directory have no
         meaning. After another mount has moved a directory, `rename` of it or onto it can fail with ESTALE until its new
         path has been looked up, for example by `stat`.""")
-    CACHED = ("`O_PATH`", """
-        `fstat` of an `O_PATH` descriptor can show attributes that are up to 10 ms old.""")
+    CACHED = ("Cached attributes", """
+        `fstat` of an `O_PATH` descriptor can show attributes that are up to 10 ms old.
+        An `O_APPEND` write always goes to the end of the file, but the offset after it can be wrong if another mount has
+        changed the size.""")
     LIMITS = ("Limits", """
         A file holds at most 16 KiB: a write beyond that is short or fails with EFBIG. It has at most 256 names.
         `RENAME_EXCHANGE` fails with EINVAL.""")
@@ -40,7 +42,8 @@ class Difference(enum.Enum):
         `RENAME_NOREPLACE` to a name that is not another of its leases. After a rename with `RENAME_NOREPLACE` it
         becomes ordinary when the creator exits without being killed. A symbolic link or a directory stays a lease
         when it is renamed, and only an unlocked regular file with one name can replace a lease (else EEXIST or
-        EBUSY). A directory becomes ordinary when something is created in it or when it replaces another.""")
+        EBUSY), which cannot be linked afterwards (EPERM). A directory becomes ordinary when something is created
+        in it or when it replaces another.""")
 
     def __init__(self, title: str, text: str) -> None:
         self.title = title

@@ -67,7 +67,9 @@ def lock_refusals(call: Call, file: File) -> Iterator[Refusal]:
     conflicts = [lock for lock in file.locks if lock.conflicts(wanted)]
     if any(lock.same_family(wanted) for lock in conflicts):
         return  # A disk refuses the call too.
-    may_combine = not wanted.description.inherited and all(
+    descriptions = {d.description for d in call.process.descriptors.values() if d.description.file is file}
+    is_only = len(descriptions) == 1 or all(lock.op != "setlk" for lock in conflicts)
+    may_combine = is_only and not wanted.description.inherited and all(
         lock.description is wanted.description and lock.exclusive and lock.whole for lock in conflicts)
     if conflicts and not may_combine:
         related = any(lock.process is call.process or lock.description is wanted.description for lock in conflicts)
@@ -89,6 +91,8 @@ def lease_refusals(state: State, call: Call, file: File) -> Iterator[Refusal]:
         creator_has_it_open = lease.description and state.users(lease.description)
         if description is not lease.description and (creator_has_it_open or call.process is not lease.creator):
             yield Refusal(Difference.LEASES, (EAGAIN,), required=not call.process.descends_from(lease.creator))
+    if call.op == "link" and file.is_regular and file.active_lease and not file.active_lease.description:
+        yield Refusal(Difference.LEASES, (EPERM,))  # It has replaced a lease.
     if call.op == "rename" and call.target and file is not call.target:
         # Only an unlocked file with one name can replace a lease, and only a lease that is a regular file.
         is_plain = file.is_regular and call.target.is_regular and file.attributes.nlink == 1

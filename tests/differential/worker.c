@@ -73,6 +73,15 @@ static int do_reset(void)
     return close_range(STDERR_FILENO + 1, FD_LIMIT, 0) < 0 ? -1 : chdir("/");
 }
 
+/* The kernel computes the offset after an append from its cached size: an allowed difference. */
+static ssize_t write_and_settle(int fd, const char *text)
+{
+    ssize_t n = write(fd, text, strlen(text));
+    if (n > 0 && (fcntl(fd, F_GETFL) & O_APPEND) != 0)
+        (void)lseek(fd, 0, SEEK_END);
+    return n;
+}
+
 static int64_t perform(const struct request *q, int channel, struct response *r, size_t *size)
 {
     const char *first = q->text[0], *second = q->text[1];
@@ -93,7 +102,7 @@ static int64_t perform(const struct request *q, int channel, struct response *r,
     if (IS("dup"))
         return dup(fd);
     if (IS("write"))
-        return write(fd, first, strlen(first));
+        return write_and_settle(fd, first);
     if (IS("pwrite"))
         return pwrite(fd, first, strlen(first), a);
     if (IS("lseek"))
