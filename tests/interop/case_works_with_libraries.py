@@ -99,7 +99,8 @@ PROGRAMS = [
     python("fasteners", "fasteners", "()", waits=True),
     python("portalocker", "portalocker", "portalocker.AlreadyLocked"),
     Program("zc.lockfile", "python3 report.py", refused=REFUSED, files={"/root/report.py": ZC}),
-    Program("File::NFSLock", "perl report.pl", refused=REFUSED, files={"/root/report.pl": PERL}),
+    Program("File::NFSLock", "perl report.pl", refused=REFUSED, files={"/root/report.pl": PERL},
+            after_kill="perl -MFile::NFSLock -e 'File::NFSLock->new(\"/locks/report\", \"EX\")->unlock'"),
     node("proper-lockfile", "ELOCKED", "LINE.then(release => { callback(); return release() }, callback)\n", ""),
     node("lockfile", "EEXIST", "LINE\n", "lockfile.unlockSync('/locks/report.lock')"),
 ]
