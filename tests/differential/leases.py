@@ -29,7 +29,7 @@ def update(state: State, call: Call) -> None:
         description.file.lease = Lease(call.process, description)
     elif call.op == "rename" and file and target and target is not file and target.is_regular and target.lease:
         # The caller has replaced the contents of its own lock file.  Any other rename onto a lease is refused.
-        file.lease = Lease(target.lease.creator, None)
+        file.lease = Lease(target.lease.creator, target.lease.description, replaced=True)
         file.was_locked = False
     elif file and (lease := file.active_lease):
         if call.op == "link":

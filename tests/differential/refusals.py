@@ -91,8 +91,8 @@ def lease_refusals(state: State, call: Call, file: File) -> Iterator[Refusal]:
         creator_has_it_open = lease.description and state.users(lease.description)
         if description is not lease.description and (creator_has_it_open or call.process is not lease.creator):
             yield Refusal(Difference.LEASES, (EAGAIN,), required=not call.process.descends_from(lease.creator))
-    if call.op == "link" and file.is_regular and file.active_lease and not file.active_lease.description:
-        yield Refusal(Difference.LEASES, (EPERM,))  # It has replaced a lease.
+    if call.op == "link" and file.is_regular and file.active_lease and file.active_lease.replaced:
+        yield Refusal(Difference.LEASES, (EPERM,))
     if call.op == "rename" and call.target and file is not call.target:
         # Only an unlocked file with one name can replace a lease, and only a lease that is a regular file.
         is_plain = file.is_regular and call.target.is_regular and file.attributes.nlink == 1

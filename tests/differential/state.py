@@ -32,6 +32,7 @@ class Lease:
     creator: Process
     description: Description | None  # The result of open(O_EXCL), if that created the name.
     linked: bool = False  # The file has had a second name, which is a second lease.
+    replaced: bool = False  # The creator has renamed another file onto it.
 
 
 @dataclass(eq=False)
