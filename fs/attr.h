@@ -3,7 +3,6 @@
 #define HOLDFAST_FS_ATTR_H
 
 #include "fs/fs.h"
-
 #include "holdfast.pb-c.h"
 
 /* How long the kernel may keep a lock file's attributes: just long enough that the stat(2) that

@@ -1,13 +1,13 @@
 #include "fs/file_change.h"
-#include "fs/attr.h"
-#include "fs/locker.h"
-#include "raftstore/base/clock.h"
-#include "raftstore/base/log.h"
 
+#include "fs/attr.h"
 #include "fs/cluster.h"
 #include "fs/errno_table.h"
 #include "fs/handle.h"
+#include "fs/locker.h"
 #include "fs/tree_lock.h"
+#include "raftstore/base/clock.h"
+#include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 

@@ -1,11 +1,11 @@
 #include "fs/file_ops.h"
-#include "fs/permission.h"
 
 #include "fs/attr.h"
 #include "fs/cluster.h"
 #include "fs/file_change.h"
 #include "fs/lease_change.h"
 #include "fs/open_files.h"
+#include "fs/permission.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 

@@ -1,5 +1,4 @@
 #include "fs/fs.h"
-#include "raftstore/base/clock.h"
 
 #include "fs/cluster.h"
 #include "fs/control.h"
@@ -15,6 +14,7 @@
 #include "fs/user_rate.h"
 #include "fs/watchers.h"
 #include "raftstore/base/buf.h"
+#include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"

@@ -1,9 +1,9 @@
 #include "fs/inode.h"
-#include "raftstore/wire/codes.h"
 
 #include "fs/path.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
+#include "raftstore/wire/codes.h"
 
 #include <assert.h>
 #include <errno.h>

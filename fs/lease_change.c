@@ -403,8 +403,8 @@ static void lease_change_by_locker(struct lease_change *a, struct locker *l)
         lease_change_done(a, 0);
     } else if (a->by_name && l->is_of_file && l->file->file_id != 0 &&
                fs_has_identity(a->request.fs)) {
-        lease_change_done(a,
-                          ENOENT); /* No lock of the name: the file goes, and its lock with it. */
+        /* The lock belongs to the file, which the caller removes next. */
+        lease_change_done(a, ENOENT);
     } else {
         lease_change_release_locker(a);
     }
@@ -439,10 +439,8 @@ struct lease *lease_change_lease_of(struct fs *fs, const struct target *target)
     if (h == NULL || target->file_id == 0)
         return h;
     const struct inode *i = inode_get(&fs->inodes, inode_hold_number(h->token));
-    return h->file_id == target->file_id ||
-                   (i != NULL && i->file_id == target->file_id && i->is_leased)
-               ? h
-               : NULL;
+    bool is_on_file = i != NULL && i->file_id == target->file_id && i->is_leased;
+    return h->file_id == target->file_id || is_on_file ? h : NULL;
 }
 
 /* By the process: on the hold that stands at the path now. */

@@ -1,7 +1,6 @@
 /* The mount's record of the flock and fcntl locks on one file, or on one name without a file. */
-#include "fs/locker.h"
-
 #include "fs/handle.h"
+#include "fs/locker.h"
 #include "fs/path.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/wire/codes.h"

@@ -1,9 +1,9 @@
 #include "fs/lock_recheck.h"
-#include "fs/target.h"
 
 #include "fs/lease_renamed.h"
 #include "fs/lock_leftover.h"
 #include "fs/locking.h"
+#include "fs/target.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"

@@ -2,7 +2,6 @@
 
 #include "fs/file_change.h"
 #include "fs/locker_saved.h"
-
 #include "raftstore/base/buf.h"
 
 #include <assert.h>

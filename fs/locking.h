@@ -16,7 +16,6 @@
 
 #include "fs/fuse_request.h"
 #include "fs/locker.h"
-
 #include "saved_locks.pb-c.h"
 
 #define LOCKING_PLACE_MS 40u /* An interrupted wait keeps its place for so long. */

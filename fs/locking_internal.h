@@ -10,7 +10,6 @@
 #define HOLDFAST_FS_LOCKING_INTERNAL_H
 
 #include "fs/locking.h"
-
 #include "holdfast.pb-c.h"
 
 enum step {

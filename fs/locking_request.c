@@ -1,14 +1,14 @@
 /* The steps of a request for a lock: see locking.h. */
 #include "fs/attr.h"
-#include "fs/lease_change.h"
-#include "fs/locking_internal.h"
-#include "raftstore/wire/pack.h"
 
 #include "fs/errno_table.h"
 #include "fs/file_change.h"
+#include "fs/lease_change.h"
 #include "fs/lock_beside.h"
+#include "fs/locking_internal.h"
 #include "fs/tree_lock.h"
 #include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
 
 #include <errno.h>
 

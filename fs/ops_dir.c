@@ -2,7 +2,6 @@
  *
  * The kernel has checked the modes (default_permissions). */
 #include "fs/ops.h"
-#include "fs/permission.h"
 
 #include "fs/attr.h"
 #include "fs/cluster.h"
@@ -13,6 +12,7 @@
 #include "fs/lease_change.h"
 #include "fs/notifier_answers.h"
 #include "fs/path.h"
+#include "fs/permission.h"
 #include "fs/watchers.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"

@@ -1,6 +1,5 @@
 /* READ and WRITE. */
 #include "fs/locker.h"
-#include "fs/ops.h"
 
 #include "fs/attr.h"
 #include "fs/cluster.h"
@@ -8,6 +7,7 @@
 #include "fs/file_ops.h"
 #include "fs/lease_change.h"
 #include "fs/lock_text.h"
+#include "fs/ops.h"
 #include "fs/poller.h"
 #include "fs/tree_lock.h"
 

@@ -1,6 +1,5 @@
 /* LOOKUP, FORGET, GETATTR. */
 #include "fs/ops.h"
-#include "raftstore/wire/pack.h"
 
 #include "fs/attr.h"
 #include "fs/cluster.h"
@@ -14,6 +13,7 @@
 #include "fs/watchers.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
 
 #include <errno.h>
 #include <stdlib.h>

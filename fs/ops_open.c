@@ -1,7 +1,5 @@
 /* CREATE, OPEN, FLUSH, RELEASE, FSYNC. */
 #include "fs/file_create.h"
-#include "fs/ops.h"
-#include "raftstore/base/lock_name.h"
 
 #include "fs/attr.h"
 #include "fs/file_change.h"
@@ -9,9 +7,11 @@
 #include "fs/handle.h"
 #include "fs/lease_acquire.h"
 #include "fs/locking.h"
+#include "fs/ops.h"
 #include "fs/poller.h"
 #include "fs/snapshot_open.h"
 #include "fs/watchers.h"
+#include "raftstore/base/lock_name.h"
 #include "raftstore/wire/codes.h"
 
 #include <errno.h>

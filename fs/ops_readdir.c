@@ -1,12 +1,12 @@
 /* OPENDIR, READDIR, RELEASEDIR. */
 #include "fs/ops.h"
-#include "fs/target.h"
 
 #include "fs/attr.h"
 #include "fs/dir_handle.h"
 #include "fs/errno_table.h"
 #include "fs/fuse_request.h"
 #include "fs/path.h"
+#include "fs/target.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"

@@ -3,8 +3,6 @@
  * A caller that is not told the outcome (EINTR, ETIMEDOUT) cannot know which name its lease has, so
  * the lease is released. */
 #include "fs/attr.h"
-#include "fs/ops.h"
-#include "fs/permission.h"
 
 #include "fs/cluster.h"
 #include "fs/file_change.h"
@@ -15,6 +13,8 @@
 #include "fs/lease_renamed.h"
 #include "fs/locking.h"
 #include "fs/notifier_answers.h"
+#include "fs/ops.h"
+#include "fs/permission.h"
 #include "raftstore/wire/codes.h"
 
 #include <errno.h>

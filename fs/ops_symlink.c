@@ -1,12 +1,12 @@
 /* SYMLINK and READLINK: the Emacs idiom.  The text is the lock's note. */
 #include "fs/file_change.h"
-#include "fs/file_create.h"
-#include "fs/ops.h"
-#include "raftstore/base/lock_name.h"
 
 #include "fs/cluster.h"
+#include "fs/file_create.h"
 #include "fs/lease_acquire.h"
 #include "fs/notifier_answers.h"
+#include "fs/ops.h"
+#include "raftstore/base/lock_name.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 

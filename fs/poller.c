@@ -1,8 +1,8 @@
 #include "fs/poller.h"
-#include "fs/target.h"
 
 #include "fs/cluster.h"
 #include "fs/locker.h"
+#include "fs/target.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"

@@ -19,7 +19,6 @@
 #define HOLDFAST_FS_POLLER_H
 
 #include "fs/handle.h"
-
 #include "holdfast.pb-c.h"
 
 /* The kernel asks what poll(2) shall say of this descriptor.

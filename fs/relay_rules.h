@@ -23,10 +23,9 @@
 #ifndef HOLDFAST_FS_RELAY_RULES_H
 #define HOLDFAST_FS_RELAY_RULES_H
 
+#include "holdfast.pb-c.h"
 #include "raftstore/base/bytes.h"
 #include "raftstore/wire/codes.h"
-
-#include "holdfast.pb-c.h"
 
 #include <stdbool.h>
 #include <sys/types.h>

@@ -1,7 +1,7 @@
 #include "fs/tree_lock.h"
-#include "fs/permission.h"
 
 #include "fs/path.h"
+#include "fs/permission.h"
 #include "fs/relay_rules.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/lock_name.h"

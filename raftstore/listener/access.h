@@ -58,12 +58,11 @@
 #ifndef HOLDFAST_LISTENER_ACCESS_H
 #define HOLDFAST_LISTENER_ACCESS_H
 
+#include "holdfast.pb-c.h"
 #include "raftstore/listener/access_policy.h"
 #include "raftstore/lock/lock.h"
 #include "raftstore/lock/view.h"
 #include "raftstore/tls/identity.h"
-
-#include "holdfast.pb-c.h"
 
 /* Of one connection. */
 struct access {

@@ -1,6 +1,5 @@
 /* The path by which the policy judges a request that names its target by identity. */
 #include "raftstore/listener/access.h"
-
 #include "raftstore/lock/resolve.h"
 
 #include <string.h>

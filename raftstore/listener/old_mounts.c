@@ -3,9 +3,8 @@
  * Such a mount keeps using a directory's old path after another host renames it, so two hosts could
  * each lock what they take to be the same name.  The replicated state does not record the release
  * of a client, so the leader decides from its own connections. */
-#include "raftstore/listener/listener_internal.h"
-
 #include "raftstore/base/log.h"
+#include "raftstore/listener/listener_internal.h"
 #include "raftstore/lock/resolve.h"
 
 #include <stdio.h>

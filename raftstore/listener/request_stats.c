@@ -1,9 +1,8 @@
 #include "raftstore/listener/request_stats.h"
 
+#include "holdfast.pb-c.h"
 #include "raftstore/base/prometheus.h"
 #include "raftstore/lock/lock.h"
-
-#include "holdfast.pb-c.h"
 
 #include <assert.h>
 

@@ -1,7 +1,7 @@
 /* The table as rows. */
 #include "raftstore/lock/identity.h"
-#include "raftstore/lock/restore.h"
 
+#include "raftstore/lock/restore.h"
 #include "raftstore/lock/small_file.h"
 
 struct out {

@@ -4,9 +4,8 @@
  * that arrives at a name needs a token above those of the name's earlier holders.  The table keeps
  * the hold under its first token, which its client already uses, and records each later token as
  * an alias.  Commands accept any of them. */
-#include "raftstore/lock/identity.h"
-
 #include "raftstore/base/buf.h"
+#include "raftstore/lock/identity.h"
 
 #include <assert.h>
 #include <errno.h>

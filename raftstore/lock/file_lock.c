@@ -1,6 +1,5 @@
 /* The lock of a file: where it stands, and how it moves when the file's names change. */
 #include "raftstore/lock/identity.h"
-
 #include "raftstore/lock/subtree.h"
 
 #include <assert.h>

@@ -8,7 +8,6 @@
  * locked at an older level.  A request is therefore also checked against the holds at every other
  * name.  Only holds exclude across a link: a waiter is queued only under its own name. */
 #include "raftstore/lock/identity.h"
-
 #include "raftstore/lock/subtree.h"
 
 static const struct lock_table *around_table(const struct around *x)

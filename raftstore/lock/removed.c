@@ -7,9 +7,8 @@
  * local file system does.  Instead each node remembers the files that it saw removed last, which
  * lets a reader finish when a writer replaces the file.  This cache is not replicated state: only
  * queries read it, and a removed file never changes. */
-#include "raftstore/lock/identity.h"
-
 #include "raftstore/base/buf.h"
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/view.h"
 
 #include <assert.h>

@@ -1,8 +1,8 @@
 /* The table as a whole, and the step: one command in, its result and effects out. */
 #include "raftstore/lock/resolve.h"
-#include "raftstore/lock/small_file.h"
 
 #include "raftstore/lock/identity.h"
+#include "raftstore/lock/small_file.h"
 
 #include <assert.h>
 #include <stdlib.h>

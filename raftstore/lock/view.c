@@ -1,8 +1,8 @@
 /* Reads: lookups, holds, waiters, sessions, totals. */
 #include "raftstore/lock/view.h"
-#include "raftstore/lock/identity.h"
 
 #include "raftstore/base/lock_name.h"
+#include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/subtree.h"
 

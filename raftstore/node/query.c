@@ -1,10 +1,10 @@
 /* Answers to queries, made from the applied state. */
 #include "raftstore/lock/resolve.h"
-#include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/clock.h"
 #include "raftstore/listener/access.h"
 #include "raftstore/lock/view.h"
+#include "raftstore/node/node_internal.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/pack.h"
 
