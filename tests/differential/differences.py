@@ -19,17 +19,19 @@ class Difference(enum.Enum):
         descriptor if the first is exclusive and covers the whole file. The file is then locked exclusively until both
         are released.""")
     ORDER = ("Request order", """
-        Locks are granted in request order: a request does not overtake a waiter that it conflicts with.""")
+        Locks are granted in request order: a request does not overtake a waiter that it conflicts with.
+        `F_OFD_SETLKW` can fail with EDEADLK if the caller took the conflicting lock and passed it to a child.""")
     PID = ("Process IDs", """
         `F_GETLK` reports process ID 0 for a lock on another host, and never -1 for an open file description lock.""")
     DIRECTORIES = ("Directories", """
         A lock on a directory descriptor is not cluster-wide. The `st_nlink` and `st_size` of a directory have no
         meaning. After another mount has moved a directory, `rename` of it or onto it can fail with ESTALE until its new
-        path has been looked up, for example by `stat`.""")
+        path has been looked up, for example by `stat`.
+        `link` of a directory fails with EPERM even if another error also applies.""")
     CACHED = ("Cached attributes", """
         `fstat` of an `O_PATH` descriptor can show attributes that are up to 10 ms old.
-        An `O_APPEND` write always goes to the end of the file, but the offset after it can be wrong if another mount has
-        changed the size.""")
+        An `O_APPEND` write always goes to the end of the file, but the offset after it can be wrong if another mount
+        has changed the size.""")
     LIMITS = ("Limits", """
         A file holds at most 16 KiB: a write beyond that is short or fails with EFBIG. It has at most 256 names.
         `RENAME_EXCHANGE` fails with EINVAL.""")

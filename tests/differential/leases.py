@@ -39,6 +39,8 @@ def update(state: State, call: Call) -> None:
         elif call.op == "rename" and not call.rename_flag and file is not target:
             if file.is_regular or (file.is_directory and target):
                 file.lease = None
+        elif call.op == "rename" and file.is_regular and file is not target:
+            lease.published = True
     for directory in state.names.values():
         if directory.lease and directory.is_directory and state.below(directory):
             directory.lease = None

@@ -32,6 +32,8 @@ def refusals(state: State, call: Call) -> Iterator[Refusal]:
     if call.op == "rename" and any(f and f.is_directory and f.moved_by - {call.process.mount}
                                    for f in (file, call.target)):
         yield Refusal(Difference.DIRECTORIES, (ESTALE,))
+    if call.op == "link" and file.is_directory:
+        yield Refusal(Difference.DIRECTORIES, (EPERM,))
     if call.op in LOCKING and call.lock:
         yield from lock_refusals(call, file)
     yield from lease_refusals(state, call, file)

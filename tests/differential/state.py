@@ -33,6 +33,7 @@ class Lease:
     description: Description | None  # The result of open(O_EXCL), if that created the name.
     linked: bool = False  # The file has had a second name, which is a second lease.
     replaced: bool = False  # The creator has renamed another file onto it.
+    published: bool = False  # The creator has renamed it with RENAME_NOREPLACE, so a clean exit keeps the file.
 
 
 @dataclass(eq=False)

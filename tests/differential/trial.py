@@ -243,7 +243,8 @@ class Trial:
         created = leases.created_by(state, process)
         for path, file in created.items():
             # A child that has the creating descriptor would inherit the lease, which the test does not model.
-            if file.lease.description and state.users(file.lease.description) - {process}:
+            inherited = file.lease.description and state.users(file.lease.description) - {process}
+            if inherited or (file.lease.published and not kill):
                 self.remove_lease(process, path, file)
         del state.processes[process.name]
         state.exited.add(process.name)

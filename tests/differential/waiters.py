@@ -22,6 +22,9 @@ def can_wait(state: State, call: Call) -> bool:
     holds = {held for held in state.files.values() if any(lock.process is call.process for lock in held.locks)}
     if file in holds or (holds and any(process.waiting for process in state.processes.values())):
         return False
+    inherited = (lock for lock in file.locks if lock.op == "ofd_setlk" and lock.description.inherited)
+    if wanted.op != "flock" and any(lock.conflicts(wanted) for lock in inherited):
+        return False
     return all(waiter.whole and wanted.whole for waiter in file.waiters)
 
 
