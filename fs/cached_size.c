@@ -31,7 +31,7 @@ static void *write_alone(void *arg)
                                    .error = FUSE_NOTIFY_STORE};
     struct iovec parts[] = {{&head, sizeof head}, {&n->store, sizeof n->store}, {&n->last_byte, 1}};
     ssize_t written = writev(n->fd, parts, 3);
-    (void)written; /* If the inode or the mount is gone, there is no size to raise. */
+    (void)written; /* The write fails only if the inode or mount no longer exists. */
     return NULL;
 }
 

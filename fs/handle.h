@@ -35,12 +35,12 @@ struct handle {
     uint64_t seen_index; /* Log index of that; 0 = unknown. */
     bool has_news;       /* For poll(2): something has changed since, */
     uint64_t news_index; /*   the last time at this log index. */
-    bool wanted;         /* Likewise: somebody waits for what it holds. */
+    bool wanted;         /* Likewise: the held lock has a waiter. */
     enum poll_reading reading;
     /* The inode's snapshot, if this handle is one of its readers; otherwise NULL. */
     struct snapshot *snapshot;
     struct poller *poller;      /* Once it was polled; NULL before.  Not saved, but for: */
-    uint64_t poll_number;       /* The kernel's, of who waits for it in poll(2); 0: nobody did. */
+    uint64_t poll_number;       /* The kernel's poll handle; 0 if the file was never polled. */
     struct locker_list lockers; /* flock and fcntl locks that were taken through it first. */
     LIST_ENTRY(handle) link;    /* Of fs.handles. */
     UT_hash_handle hh;          /* Of fs.handles_by_number. */

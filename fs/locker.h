@@ -33,7 +33,7 @@ struct lock_release {
 };
 LIST_HEAD(lock_release_list, lock_release);
 
-/* A file, or a name without a file, on which this mount has lockers, or releases under way. */
+/* A file, or a name without a file, on which this mount has lockers, or pending releases. */
 struct lock_file {
     char *key;        /* Owned: the file id, or the directory id and the name. */
     char *path;       /* Owned: where it was first locked. */

@@ -30,15 +30,15 @@ struct lock_request {
     struct locker *locker; /* Likewise. */
     struct lock_want want;
     enum step step;
-    bool sent;     /* A command is under way: its callback comes. */
+    bool sent;     /* A command is awaiting its response. */
     bool orphan;   /* The kernel has its answer. */
     bool in_place; /* ORPHAN: `timer` runs, nothing is canceled yet. */
     bool restart;  /* Its locker was closed under it. */
     bool retried;  /* It was in RETRY once. */
     bool by_name;  /* Its last command named no file, and the result tells which one it locked. */
-    uint64_t doubted_file_id; /* The file of a grant that was given back: see may_have_moved(). */
+    uint64_t doubted_file_id;     /* The file of a grant that was released: see may_have_moved(). */
     struct lock_file *retry_file; /* RETRY: in whose list it is. */
-    unsigned n_undo;              /* UNDO: commands under way. */
+    unsigned n_undo;              /* UNDO: pending commands. */
     uint64_t command;             /* For client_cancel(). */
     struct process_id process;    /* Who asks. */
     struct lease *lease;          /* That gives way to the lock, with a reference; NULL: none. */

@@ -295,7 +295,7 @@ static enum access_answer judge_requested_names(const struct access *a,
 }
 
 /* A command whose identities do not resolve must not enter the log.  Ids can be guessed, and an
- * entry ahead of the command could create the target in a place that was never judged. */
+ * entry ahead of the command could create the target in a place that was never checked. */
 static enum access_answer unresolved(enum lock_code code, struct access_denial *ret_denial)
 {
     *ret_denial = (struct access_denial){.code = code};
@@ -338,7 +338,7 @@ static enum access_answer by_policy(struct access *a,
     enum access_answer answer = judge_session(a, state, c, ret_denial);
     if (answer != ACCESS_YES)
         return answer;
-    /* It was judged when it came first.  Denying it now would hide what became of it: a waiter
+    /* The first attempt was authorized.  Denying the retry would hide its result: a waiter
      * would be granted a lock that it was told it can't have. */
     if (lock_is_repeated(state->table, c->session_id, c->seq))
         return ACCESS_YES;

@@ -38,9 +38,9 @@
  * somebody with the right to move it.  A token that no hold has yet acts at that path only: the
  * next tokens can be guessed.
  *
- * A request that carries identities (lock/resolve.h) is judged by the paths that they resolve to,
+ * A request that carries identities (lock/resolve.h) is checked by the paths that they resolve to,
  * because its own paths are only hints.  An acquire through a hard link needs the right both for
- * that name and for the name at which the file is currently locked.  A removed file is judged by
+ * that name and for the name at which the file is currently locked.  A removed file is checked by
  * its last path (access_rule_path()).
  *
  * A session is its opener's by its host text, which is replicated: a mount's is the host that its

@@ -90,7 +90,7 @@ static enum access_answer judge_target(const struct access *a,
     struct lock_target target = {hint, q->parent_id, q->file_id, pack_bytes(q->owner), q->or_name};
     char buffer[LOCK_PATH_BYTES_MAX];
     if (q->parent_id != 0 || q->file_id != 0 || lock_path_is_removed(hint)) {
-        /* Without a table the query is judged again later; without a target it reveals nothing. */
+        /* Without a table the query is rechecked later; without a target it reveals nothing. */
         if (table == NULL || lock_locate(table, &target, buffer, &path) != LOCK_OK)
             return ACCESS_YES;
         path = access_rule_path(table, path, hint);

@@ -1,4 +1,4 @@
-/* The path by which the policy judges a request that names its target by identity. */
+/* The path by which the policy checks a request that names its target by identity. */
 #include "raftstore/listener/access.h"
 #include "raftstore/lock/resolve.h"
 

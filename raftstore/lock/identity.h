@@ -1,12 +1,12 @@
 /* File and directory identity in the lock table, from LOCK_LEVEL_IDENTITY on.
  *
- * A lock always stands at a node of the tree.  This module keeps a file's lock at the right node:
+ * A lock is stored at a node of the tree.  This module keeps a file's lock at the right node:
  *
- * - A file's lock stands at one of the file's names, its home.  Requests through any other name
+ * - A file's lock is kept at one of the file's names, its home.  Requests through any other name
  *   or through the file's id are sent there (resolve.c).
  * - Holds and waiters that follow the file move when that name is renamed or removed
  *   (file_lock.c).  All others belong to the name and stay.
- * - The lock of a file without names stands in a hidden directory (removed.c).
+ * - The lock of a file without names is kept in a hidden directory (removed.c).
  * - A hold that gets a new name gets a new fencing token (fencing.c).
  *
  * Only raftstore/lock includes this header. */
@@ -60,7 +60,7 @@ struct small_file *node_linked_file(const struct lock_table *t, const struct pat
 /* The node at which the lock of the file at `n` stands; `n` itself if the lock is idle. */
 struct path_node *node_home(const struct lock_table *t, const struct path_node *n);
 
-/* The id of the file whose lock stands at a node; 0 if the lock is only a name. */
+/* The id of the file whose lock is at a node; 0 if the lock is only a name. */
 uint64_t node_file_id(const struct path_node *n);
 
 /* Is the file at `n` locked or awaited under any of its names? */

@@ -1,6 +1,6 @@
 /* Conflicts across hard links.
  *
- * A file with several names has one lock, which stands at one of them, but a tree lock above any
+ * A file with several names has one lock, stored at one of them, but a tree lock above any
  * of the names covers it.  The per-directory counters of subtree.c see only the name at which the
  * lock stands; this file checks the other names.
  *

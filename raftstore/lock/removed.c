@@ -1,6 +1,6 @@
 /* Files whose last name was removed while a descriptor may still refer to them.
  *
- * Such a file can still be locked through its id.  Its lock stands at "/removed/ID", in a
+ * Such a file can still be locked through its id.  Its lock is at "/removed/ID", in a
  * directory that is not part of the tree: no listing shows it and no tree lock covers it.
  *
  * The table does not know which files are open, so it cannot keep their contents for as long as a

@@ -333,7 +333,7 @@ static enum lock_code locate(struct gather *g, const Hf__Query *q, struct bytes 
     return code;
 }
 
-/* A removed file has no path for the policy to judge, so its last one counts. */
+/* A removed file has no path for the policy to check, so its last one counts. */
 static Hf__Node *removed_node_make(struct gather *g, const Hf__Query *q, struct bytes lock_path)
 {
     struct lock_node_view view = lock_lookup(g->table, lock_path);

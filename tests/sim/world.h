@@ -68,7 +68,7 @@ bool world_file_had_text(const struct world *w,
 uint64_t world_file_at(const struct world *w, const char *path);
 /* Has the owner of this token asked for a name, and not for a file? */
 bool world_token_is_of_name(const struct world *w, uint64_t token);
-/* Do the locks of these tokens stand at different paths? */
+/* Do the locks of these tokens have different paths? */
 bool world_tokens_are_apart(const struct world *w, uint64_t a, uint64_t b);
 /* Was this token granted at, or moved to, a path other than this one? */
 bool world_token_is_elsewhere(const struct world *w, uint64_t token, const char *path);

@@ -93,7 +93,7 @@ static struct lock_command request(const struct fixture *f,
     return c;
 }
 
-static enum access_answer judge(struct fixture *f, struct lock_command c)
+static enum access_answer check(struct fixture *f, struct lock_command c)
 {
     struct access_state state = leader(&f->w);
     return access_command(&f->a, &state, &c, &f->denial);
@@ -117,17 +117,17 @@ static void test_commands_ignore_the_hint(void **state)
                                 LOCK_OP_REMOVE,  LOCK_OP_MKDIR, LOCK_OP_RMDIR,   LOCK_OP_SETATTR};
     struct fixture *f = *state;
     for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
-        assert_int_equal(judge(f, request(f, ops[i], "web/x", f->db, 0)), ACCESS_NO);
-        assert_int_equal(judge(f, request(f, ops[i], "db/x", f->web, 0)), ACCESS_YES);
-        assert_int_equal(judge(f, request(f, ops[i], "web/f", f->web, f->db_file)), ACCESS_NO);
+        assert_int_equal(check(f, request(f, ops[i], "web/x", f->db, 0)), ACCESS_NO);
+        assert_int_equal(check(f, request(f, ops[i], "db/x", f->web, 0)), ACCESS_YES);
+        assert_int_equal(check(f, request(f, ops[i], "web/f", f->web, f->db_file)), ACCESS_NO);
     }
-    assert_int_equal(judge(f, request(f, LOCK_OP_SETATTR, "", f->web, 0)), ACCESS_YES);
+    assert_int_equal(check(f, request(f, LOCK_OP_SETATTR, "", f->web, 0)), ACCESS_YES);
     struct lock_command c = command(f->w.session_web1, LOCK_OP_RENAME, "web/f", "web/g");
     c.flags = LOCK_F_FILE;
     c.parent_id = c.parent2_id = f->web;
-    assert_int_equal(judge(f, c), ACCESS_YES);
+    assert_int_equal(check(f, c), ACCESS_YES);
     c.parent2_id = f->db;
-    assert_int_equal(judge(f, c), ACCESS_NO);
+    assert_int_equal(check(f, c), ACCESS_NO);
 }
 
 static void test_only_the_log_names_the_resolved_path(void **state)
@@ -135,7 +135,7 @@ static void test_only_the_log_names_the_resolved_path(void **state)
     struct fixture *f = *state;
     struct access_log log = {0};
     struct buf sentence = BUF_INIT;
-    assert_int_equal(judge(f, request(f, LOCK_OP_WRITE, "web/x", f->web, f->db_file)), ACCESS_NO);
+    assert_int_equal(check(f, request(f, LOCK_OP_WRITE, "web/x", f->web, f->db_file)), ACCESS_NO);
     assert_true(bytes_equal(f->denial.path, bytes_str("db/f")));
     access_denied(&log, 0, &f->a, &f->denial, "client", &sentence);
     buf_add(&sentence, "", 1);
@@ -147,17 +147,17 @@ static void test_unknown_ids_are_not_submitted(void **state)
 {
     struct fixture *f = *state;
     struct lock_command c = request(f, LOCK_OP_ACQUIRE, "web/x", f->db + 1, 0);
-    assert_int_equal(judge(f, c), ACCESS_UNRESOLVED);
+    assert_int_equal(check(f, c), ACCESS_UNRESOLVED);
     assert_int_equal(f->denial.code, LOCK_NO_PARENT);
     struct access_state new_leader = {f->w.table, true, false};
     assert_int_equal(access_command(&f->a, &new_leader, &c, &f->denial), ACCESS_LATER);
-    assert_int_equal(judge(f, request(f, LOCK_OP_WRITE, "web/x", f->web, f->db_file + 1)),
+    assert_int_equal(check(f, request(f, LOCK_OP_WRITE, "web/x", f->web, f->db_file + 1)),
                      ACCESS_UNRESOLVED);
     assert_int_equal(f->denial.code, LOCK_NOT_FOUND);
     c = request(f, LOCK_OP_RELEASE, "web/x", f->db + 1, 0);
     c.token = f->db_file + 1;
     c.flags = LOCK_F_ANYWHERE;
-    assert_int_equal(judge(f, c), ACCESS_UNRESOLVED);
+    assert_int_equal(check(f, c), ACCESS_UNRESOLVED);
 }
 
 static void test_hard_link_does_not_open_a_denied_name(void **state)
@@ -171,7 +171,7 @@ static void test_hard_link_does_not_open_a_denied_name(void **state)
     succeed(f, request(f, LOCK_OP_ACQUIRE, "web/f", f->web, f->web_file));
     c = request(f, LOCK_OP_ACQUIRE, "db/link", f->db, 0);
     c.owner = bytes_str("second");
-    assert_int_equal(judge(f, c), ACCESS_NO);
+    assert_int_equal(check(f, c), ACCESS_NO);
 }
 
 static void test_removed_file_is_judged_by_its_last_path(void **state)
@@ -179,14 +179,14 @@ static void test_removed_file_is_judged_by_its_last_path(void **state)
     struct fixture *f = *state;
     remove_file(f, "web/f", f->web);
     remove_file(f, "db/f", f->db);
-    assert_int_equal(judge(f, request(f, LOCK_OP_ACQUIRE, "db/f", f->db, f->web_file)), ACCESS_YES);
-    assert_int_equal(judge(f, request(f, LOCK_OP_ACQUIRE, "web/f", f->web, f->db_file)), ACCESS_NO);
+    assert_int_equal(check(f, request(f, LOCK_OP_ACQUIRE, "db/f", f->db, f->web_file)), ACCESS_YES);
+    assert_int_equal(check(f, request(f, LOCK_OP_ACQUIRE, "web/f", f->web, f->db_file)), ACCESS_NO);
     assert_int_equal(ask(f, HF__QUERY__WHAT__SHOW, "db/f", f->db, f->web_file), ACCESS_YES);
     assert_int_equal(ask(f, HF__QUERY__WHAT__SHOW, "web/f", f->web, f->db_file), ACCESS_NO);
     forget_removed_files(f);
-    assert_int_equal(judge(f, request(f, LOCK_OP_ACQUIRE, "web/f", f->web, f->web_file)),
+    assert_int_equal(check(f, request(f, LOCK_OP_ACQUIRE, "web/f", f->web, f->web_file)),
                      ACCESS_YES);
-    assert_int_equal(judge(f, request(f, LOCK_OP_ACQUIRE, "db/f", f->db, f->db_file)), ACCESS_NO);
+    assert_int_equal(check(f, request(f, LOCK_OP_ACQUIRE, "db/f", f->db, f->db_file)), ACCESS_NO);
 }
 
 static void test_holder_keeps_control_of_a_removed_file(void **state)
@@ -196,13 +196,13 @@ static void test_holder_keeps_control_of_a_removed_file(void **state)
     (void)snprintf(path, sizeof path, "/removed/%llu", (unsigned long long)f->db_file);
     succeed(f, request(f, LOCK_OP_ACQUIRE, "db/f", f->db, f->db_file));
     remove_file(f, "db/f", f->db);
-    assert_int_equal(judge(f, request(f, LOCK_OP_RELEASE, "db/f", f->db, f->db_file)), ACCESS_YES);
-    assert_int_equal(judge(f, request(f, LOCK_OP_RELEASE, path, 0, 0)), ACCESS_YES);
+    assert_int_equal(check(f, request(f, LOCK_OP_RELEASE, "db/f", f->db, f->db_file)), ACCESS_YES);
+    assert_int_equal(check(f, request(f, LOCK_OP_RELEASE, path, 0, 0)), ACCESS_YES);
     forget_removed_files(f);
     struct lock_command c = request(f, LOCK_OP_RENEW, path, 0, 0);
-    assert_int_equal(judge(f, c), ACCESS_YES);
+    assert_int_equal(check(f, c), ACCESS_YES);
     c.owner = bytes_str("other");
-    assert_int_equal(judge(f, c), ACCESS_NO);
+    assert_int_equal(check(f, c), ACCESS_NO);
 }
 
 static void test_queries_ignore_the_hint(void **state)
