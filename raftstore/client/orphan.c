@@ -84,7 +84,9 @@ void commands_undo_grant(struct client *c, const struct command *k, uint64_t tok
      * lock directory that somebody has put something into must stay, as it does without the flag. */
     bool is_directory = was->kind == WIRE_KIND_MKDIR || was->kind == WIRE_KIND_DIRECTORY;
     size_t first = k->op == WIRE_OP_LINK ? 1 : 0; /* Its first path is where it linked from. */
-    for (size_t i = first; i < was->n_paths && token > k->token_before; i++) {
+    /* One lock of a pool was granted, and the token finds it. */
+    size_t end = (was->flags & WIRE_F_ANY) != 0 ? 1 : was->n_paths;
+    for (size_t i = first; i < end && token > k->token_before; i++) {
         Hf__Command command = HF__COMMAND__INIT;
         command.op = WIRE_OP_RELEASE;
         command.paths = &was->paths[i];

@@ -31,7 +31,7 @@ bool limit_valid(
 
 /* Does the first one stand in the way of a second one of the same command: above it, or as the lock of
  * a tree that it is in? */
-static bool path_excludes(struct bytes path, struct bytes other)
+bool path_excludes(struct bytes path, struct bytes other)
 {
     if (bytes_equal(path, other) || path_is_below(other, path))
         return true;
@@ -87,6 +87,7 @@ static struct acquisition request_of(const struct op *o)
     const struct lock_command *c = o->c;
     return (struct acquisition){
         .session = o->s,
+        .account = o->t->payer,
         .claim = {c->owner, c->start, c->end, c->mode == LOCK_EXCLUSIVE, c->limit},
         .note = c->note,
         .agent_number = c->agent,
@@ -146,11 +147,15 @@ standing(const struct op *o, const struct acquisition *r, const struct place *pl
 {
     const struct lock_table *t = o->t;
     const struct hold *beside = o->c->token != 0 ? tokens_find(&t->tokens, o->c->token) : NULL;
+    /* A request that can wait needs no guess about what else its caller holds: see overtake.c. */
+    bool may_guess = o->c->wait_ms == 0 || !table_is_fair(t);
     uint32_t flags = 0;
     for (unsigned i = 0; i < r->n_paths; i++) {
         const struct path_node *n = places[i].node;
         if (t->n_subtrees > 0)
-            flags |= around_standing(&places[i], r, beside);
+            flags |= around_standing(&places[i], r);
+        if (t->n_subtrees > 0 && may_guess && around_is_inside(&places[i], r, beside))
+            flags |= WAITER_F_KNOWN | WAITER_F_INSIDE;
         if (n == NULL)
             continue;
         struct owner_cursor own = owner_holds(n, r->claim.owner);
@@ -188,21 +193,17 @@ judge(const struct lock_table *t, const struct acquisition *r, const struct plac
     return code;
 }
 
-/* A bound on holds: `bound` if they hang on the session or wait on it. */
-bool room_for_holds(const struct lock_table *t, const struct session *s, uint64_t need, bool bound)
-{
-    if (t->n_holds + t->n_reserved + need > t->limits.holds_max)
-        return false;
-    return !bound || s->n_holds + s->n_reserved + need <= t->limits.holds_per_session_max;
-}
-
 static bool
-room_for_directories(const struct lock_table *t, const struct place *places, unsigned n_places)
+room_for_all_parents(struct lock_table *t, const struct place *places, unsigned n_places)
 {
-    uint64_t n = t->n_directories;
+    uint64_t n = 0;
     for (unsigned i = 0; i < n_places; i++)
         n += places[i].n_missing;
-    return n == t->n_directories || n <= t->limits.directories_max;
+    for (unsigned i = 0; i < n_places; i++) {
+        if (places[i].n_missing > 0 && !room_for_parents(t, &places[i], n, true))
+            return false;
+    }
+    return true;
 }
 
 /* Tell the holders that somebody waits for them; those who knew it already aren't told again. */
@@ -235,13 +236,13 @@ queue_up(struct op *o, struct acquisition *r, uint64_t convert_token, const stru
 {
     struct lock_table *t = o->t;
     if (t->n_waiters >= t->limits.waiters_max ||
-        !room_for_holds(t, o->s, request_need(r->kind, r->n_paths), true) ||
-        !room_for_directories(t, places, r->n_paths))
+        !room_for_holds(t, r->account, o->s, request_need(r->kind, r->n_paths)) ||
+        !room_for_all_parents(t, places, r->n_paths))
         return LOCK_LIMIT;
     uint64_t deadline_ns = o->c->wait_ms == LOCK_WAIT_FOREVER
                                ? LOCK_DEADLINE_NEVER
                                : time_after_ms(t->stamp_ns, o->c->wait_ms);
-    struct path_node *nodes[LOCK_PATHS_MAX];
+    struct path_node *nodes[LOCK_POOL_MAX];
     for (unsigned i = 0; i < r->n_paths; i++)
         nodes[i] = places[i].node;
     struct waiter *w = waiter_new(r, convert_token, deadline_ns);
@@ -294,8 +295,8 @@ static enum lock_code
 grant_now(struct op *o, struct acquisition *r, const struct place *places, struct path_node **nodes)
 {
     uint64_t need = request_need(r->kind, r->n_paths);
-    if (!room_for_holds(o->t, o->s, need, r->ttl_ms == 0) ||
-        !room_for_directories(o->t, places, r->n_paths))
+    if (!room_for_holds(o->t, r->account, r->ttl_ms == 0 ? o->s : NULL, need) ||
+        !room_for_all_parents(o->t, places, r->n_paths))
         return LOCK_LIMIT;
     for (unsigned i = 0; i < r->n_paths; i++) {
         if (nodes[i] == NULL)
@@ -328,13 +329,15 @@ static bool any_tree_awaited(const struct acquisition *r, const struct place *pl
 /* Wait in line.  Where that would close a circle, because those in line there wait for each other
  * and for what this owner holds beside, he stands in front of them: nobody's hold need be in his
  * way, and by the rules of fcntl(2) only holds are.  At first he goes ahead of those only who wait for
- * a tree. */
+ * a tree.  From LOCK_LEVEL_FAIRNESS on, only holds can close a cycle. */
 static enum lock_code wait_in_line(struct op *o,
                                    struct acquisition *r,
                                    const struct place *places,
                                    struct path_node **nodes)
 {
     enum lock_code code = queue_up(o, r, 0, places);
+    if (table_is_fair(o->t))
+        return code;
     if (code == LOCK_DEADLOCK && (r->flags & WAITER_F_INSIDE) == 0 && any_tree_awaited(r, places)) {
         r->flags |= WAITER_F_KNOWN | WAITER_F_INSIDE;
         code = judge(o->t, r, places) == LOCK_OK ? grant_now(o, r, places, nodes)
@@ -370,9 +373,8 @@ static enum lock_code lock_made_file(struct op *o,
         conflict_show(o);
         return LOCK_CONFLICT; /* The lease's owner had the tree, or something in it. */
     }
-    if (!room_for_holds(o->t, o->s, request_need(r->kind, 1), true) ||
-        (table_has_identity(o->t) && !small_files_have_room(o->t, lease_file_names(o->t, lease)) &&
-         hold_twin(lease) != 0))
+    if (!room_for_holds(o->t, r->account, o->s, request_need(r->kind, 1)) ||
+        (table_has_identity(o->t) && hold_twin(lease) != 0 && !lease_file_has_room(o->t, lease)))
         return LOCK_LIMIT;
     const struct file_name *left = hold_leave(o->t, lease);
     if (left != NULL)
@@ -410,6 +412,10 @@ static enum lock_code acquire(struct op *o)
     }
     if (code != LOCK_OK)
         return code;
+    for (unsigned i = 0; i < r.n_paths; i++) {
+        if (owner_is_other_user(o->t, &places[i], &r))
+            return LOCK_NOT_OWNER;
+    }
     struct hold *lease = lease_that_leaves(o, nodes[0]);
     if (lease != NULL)
         return lock_made_file(o, &r, lease, nodes);
@@ -436,6 +442,17 @@ static enum lock_code acquire(struct op *o)
     return code;
 }
 
+enum lock_code acquire_enqueue(struct op *o, uint32_t waiter_flags)
+{
+    struct place places[LOCK_POOL_MAX];
+    struct path_node *nodes[LOCK_POOL_MAX];
+    struct acquisition r = request_of(o);
+    enum lock_code code = find_places(o, places, nodes);
+    assert(code == LOCK_OK);
+    r.flags |= waiter_flags | standing(o, &r, places);
+    return queue_up(o, &r, 0, places);
+}
+
 /* Does the command create a file together with its lease, as open(2) does with `-o files`? */
 static bool creates_file(const struct lock_command *c)
 {
@@ -445,7 +462,7 @@ static bool creates_file(const struct lock_command *c)
 
 enum lock_code op_acquire(struct op *o)
 {
-    if (creates_file(o->c) && !small_files_have_room(o->t, 1))
+    if (creates_file(o->c) && !room_for_files(o->t, o->t->payer, 1, true))
         return LOCK_LIMIT;
     enum lock_code code = acquire(o);
     if (code != LOCK_OK || !command_has_identity(o->c))
@@ -473,32 +490,37 @@ static bool conflict_show_at(struct op *o, const struct place *p, const struct c
     return true;
 }
 
+bool conflict_show_path(struct op *o, struct bytes path)
+{
+    const struct lock_command *c = o->c;
+    struct claim claim = {c->owner, c->start, c->end, c->mode == LOCK_EXCLUSIVE, c->limit};
+    struct place place;
+    if (!path_valid(o->t, path) || place_find(o->t, path, /* parents= */ true, &place) != LOCK_OK)
+        return false;
+    bool is_directory = place.node != NULL && place.node->is_directory;
+    place.node = node_lock(place.node);
+    return !(is_directory && place.node == NULL) && conflict_show_at(o, &place, &claim);
+}
+
 /* Fill in who is in the way of an acquire or a convert, as things stand now. */
 void conflict_show(struct op *o)
 {
     const struct lock_command *c = o->c;
     if (c->op != LOCK_OP_ACQUIRE && c->op != LOCK_OP_CONVERT)
         return; /* Of a file. */
-    struct claim claim = {c->owner, c->start, c->end, c->mode == LOCK_EXCLUSIVE, c->limit};
     if (c->op == LOCK_OP_CONVERT) {
         struct hold *own;
         if (find_own(o, &own) != LOCK_OK)
             return;
-        claim = hold_claim(own);
+        struct claim claim = hold_claim(own);
         claim.exclusive = true;
         struct place place = {.node = own->node};
         (void)conflict_show_at(o, &place, &claim); /* Perhaps only waiters are. */
         return;
     }
-    bool shown = false;
-    for (unsigned i = 0; i < c->n_paths && i < LOCK_PATHS_MAX && !shown; i++) {
-        struct place place;
-        if (!path_valid(o->t, c->paths[i]) ||
-            place_find(o->t, c->paths[i], /* parents= */ true, &place) != LOCK_OK)
-            continue;
-        bool is_directory = place.node != NULL && place.node->is_directory;
-        place.node = node_lock(place.node);
-        shown = !(is_directory && place.node == NULL) && conflict_show_at(o, &place, &claim);
+    for (unsigned i = 0; i < c->n_paths && i < LOCK_PATHS_MAX; i++) {
+        if (conflict_show_path(o, c->paths[i]))
+            return;
     }
 }
 

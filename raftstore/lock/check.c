@@ -15,7 +15,8 @@ static const char *check_around(const struct path_node *n, const struct hold *h)
 {
     struct around above = {.above = node_covering(n)};
     struct claim c = hold_claim(h);
-    if (around_holds_conflict(&above, &c))
+    bool is_exempt = hold_is_provisional(h) && table_is_fair(node_table(n));
+    if (!is_exempt && around_holds_conflict(&above, &c))
         return "a tree lock and a lock below it conflict";
     if (node_is_subtree(n) && !tree_claim_valid(&c, (enum lock_kind)h->kind))
         return "a tree lock has a part, a limit, or a kind that it can't have";
@@ -146,7 +147,7 @@ static const char *check_crowd(struct tally *y, const struct path_node *n)
         return "a lock was touched and not settled";
     if (c->delay_until_ns != 0) {
         y->n_delays++;
-        if (c->delay_until_ns <= y->t->stamp_ns)
+        if (c->delay_until_ns <= y->t->stamp_ns && !table_is_fair(y->t))
             return "a lock-delay is over and still there";
     }
     if (c->n_holds < 2 && c->n_links == 0 && c->delay_until_ns == 0 && c->name == NULL)
@@ -254,6 +255,8 @@ static const char *check_waiters(struct tally *y)
             return "a waiter's limit is not in the heap";
         if (session_find(t, w->session->id) != w->session || w->session->lapsed)
             return "a waiter's session is not alive";
+        if (!waiter_patience_valid(w))
+            return "a waiter yields without a blocker, or its patience is out of range";
         if (!limit_valid(w->limit, w->exclusive ? LOCK_EXCLUSIVE : LOCK_SHARED, w->kind, w->start,
                          w->end) ||
             (w->limit != 0 && w->convert_token != 0))
@@ -311,13 +314,16 @@ static const char *check(const struct lock_table *t, bool thorough)
         why = covered_check(t);
     if (why == NULL)
         why = heap_check(t);
+    if (why == NULL && thorough)
+        why = accounts_check(t);
     if (why != NULL)
         return why;
     if (y.n_locks != t->n_locks || y.n_holds != t->n_holds || y.n_delays != t->n_delays ||
         y.n_directories != t->n_directories || n_sessions != t->n_sessions ||
         n_lapsed != t->n_lapsed || t->tokens.n != t->n_holds)
         return "the totals are wrong";
-    if (t->n_heap > 0 && lock_next_deadline_ns(t) <= t->stamp_ns)
+    /* A snapshot does not record that its last entry left a backlog of deadlines. */
+    if (!table_is_fair(t) && lock_next_deadline_ns(t) <= t->stamp_ns)
         return "a deadline is over and nothing happened";
     if (thorough && !t->mute && digest_sum(t) != t->digest)
         return "the digest is not that of the state";

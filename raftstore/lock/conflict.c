@@ -100,6 +100,14 @@ bool node_holds_conflict(const struct path_node *n, const struct claim *c)
     return find_conflict(n, c, true) != NULL;
 }
 
+bool node_is_saturated(const struct path_node *n)
+{
+    const struct hold *h = n->holds;
+    if (n_semaphores(n) > 0)
+        return n_semaphores(n) >= smallest_limit(n);
+    return h != NULL && h->exclusive && hold_is_whole(h) && !hold_is_provisional(h);
+}
+
 /* The one in the way that begins first, by (start, token); NULL: none. */
 struct hold *node_first_conflict(const struct path_node *n, const struct claim *c)
 {
@@ -126,7 +134,7 @@ bool node_owner_blocks(const struct path_node *n, struct bytes owner, const stru
 bool waiter_is_ahead(const struct link *l, const struct claim *c, uint32_t flags)
 {
     struct claim ahead = waiter_claim(l->waiter);
-    if (!claims_conflict(&ahead, c))
+    if (!claims_conflict(&ahead, c) || waiter_yields(l->waiter))
         return false;
     return (flags & WAITER_F_KNOWN) == 0 ||
            (!owner_blocks(l->node, c->owner, &ahead) && !waiter_is_passed(l, flags));

@@ -49,6 +49,12 @@ struct wait_search {
     bool choice;                /* Somebody came by who waits for any of several. */
 };
 
+/* With overtaking (overtake.c) a place in a queue delays a request but cannot block it for good. */
+static bool follows_queues(const struct wait_search *s)
+{
+    return !table_is_fair(s->t);
+}
+
 /* The mark of who waits: of his agent, whose other waits count, too; or of the waiter alone. */
 static uint64_t *mark_of(struct waiter *w)
 {
@@ -135,7 +141,7 @@ static bool reach_other(void *arg, struct waiter *w)
 /* Of tree locks, and those who are in their way.  Return: false when the search is over. */
 static bool search_around(struct wait_search *s, const struct waiter *w, unsigned i)
 {
-    struct obstacles o = {reach_holder, reach_other, s, &s->edges};
+    struct obstacles o = {reach_holder, follows_queues(s) ? reach_other : NULL, s, &s->edges};
     struct around x = around_of(s, w, i);
     return obstacles_visit(&o, w, &x);
 }
@@ -155,6 +161,8 @@ static bool search_link(struct wait_search *s, const struct link *l)
         if (!reach(s, hold_agent(h)))
             return false;
     }
+    if (!follows_queues(s))
+        return true;
     bool arrived = false;
     if (!search_list(s, &l->node->crowd->front, l, &c, &arrived))
         return false;
@@ -204,7 +212,7 @@ static bool other_can_go(void *arg, struct waiter *w)
 
 static bool trees_block(struct wait_search *s, const struct waiter *w, unsigned i)
 {
-    struct obstacles o = {holder_can_go, other_can_go, s, &s->edges};
+    struct obstacles o = {holder_can_go, follows_queues(s) ? other_can_go : NULL, s, &s->edges};
     struct around x = around_of(s, w, i);
     return !obstacles_visit(&o, w, &x);
 }
@@ -215,7 +223,7 @@ static bool link_blocks(struct wait_search *s, const struct link *l)
     struct claim c = waiter_claim(l->waiter);
     if (holds_block(s, l, &c))
         return true;
-    for (int i = 0; i < 2; i++) {
+    for (int i = 0; i < 2 && follows_queues(s); i++) {
         const struct link *ahead;
         TAILQ_FOREACH(ahead, i == 0 ? &l->node->crowd->front : &l->node->crowd->line, entry)
         {

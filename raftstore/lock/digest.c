@@ -77,6 +77,13 @@ static void mix_place(struct mix *m, const struct path_node *n)
     mix_bytes(m, node_name(n));
 }
 
+/* Objects of older levels have no account, and their digest must not change. */
+static void mix_account(struct mix *m, const struct account *a)
+{
+    if (a != NULL)
+        mix_bytes(m, account_name(a));
+}
+
 void digest_hold(struct lock_table *t, const struct hold *h, bool add)
 {
     if (t->mute)
@@ -100,6 +107,7 @@ void digest_hold(struct lock_table *t, const struct hold *h, bool add)
     mix_place(&m, h->node);
     mix_bytes(&m, hold_owner(h));
     mix_bytes(&m, hold_note(h));
+    mix_account(&m, h->account);
     mix_add(t, &m, add);
 }
 
@@ -119,6 +127,11 @@ void digest_waiter(struct lock_table *t, const struct waiter *w, bool add)
         mix_place(&m, w->links[i].node);
     mix_bytes(&m, waiter_owner(w));
     mix_bytes(&m, waiter_note(w));
+    mix_account(&m, w->account);
+    if ((w->blocker | w->yield_ns | w->n_yields) != 0) {
+        mix_pair(&m, w->blocker, w->yield_ns);
+        mix_pair(&m, w->n_yields, 0);
+    }
     mix_add(t, &m, add);
 }
 
@@ -165,6 +178,7 @@ void digest_directory(struct lock_table *t, const struct path_node *n, bool add)
     mix_pair(&m, d->id, two(d->uid, d->gid));
     mix_pair(&m, two(d->perm, d->implicit), d->abandoned);
     mix_place(&m, n);
+    mix_account(&m, d->account);
     mix_add(t, &m, add);
 }
 
@@ -209,6 +223,7 @@ void digest_file(struct lock_table *t, const struct small_file *f, bool add)
     mix_pair(&m, f->written_ns, f->changed_ns);
     mix_pair(&m, two(f->uid, f->gid), two(f->is_symlink, f->perm));
     mix_bytes(&m, bytes_of(f->text, f->size));
+    mix_account(&m, f->account);
     mix_add(t, &m, add);
 }
 
@@ -306,7 +321,9 @@ struct lock_digest lock_digest(const struct lock_table *t)
     mix_pair(&m, l->holds_per_session_max, l->waiters_max);
     mix_pair(&m, l->sessions_max, l->directories_max);
     if (t->level != 0) /* Programs of level 0 don't know that there is one. */
-        mix_pair(&m, t->level, 0);
+        mix_pair(&m, t->level, t->review_ns);
+    if (table_is_fair(t))
+        mix_pair(&m, l->files_max, l->file_bytes_max);
     mix_pair(&m, UINT64_C(0xa0761d6478bd642f), UINT64_C(0xe7037ed1a0b428db));
     return (struct lock_digest){m.lo, m.hi};
 }

@@ -57,9 +57,7 @@ enum lock_code place_free(struct op *o, struct bytes path, unsigned n_more, stru
         return LOCK_DELAYED;
     }
     uint64_t n_new = (uint64_t)ret->n_missing + n_more;
-    if (n_new > 0 && t->n_directories + n_new > t->limits.directories_max)
-        return LOCK_LIMIT;
-    return LOCK_OK;
+    return room_for_parents(t, ret, n_new, false) ? LOCK_OK : LOCK_LIMIT;
 }
 
 enum lock_code op_mkdir(struct op *o)
@@ -134,7 +132,8 @@ enum lock_code op_setattr(struct op *o)
         return LOCK_NOT_DIR;
     if (c->token != 0 && !is_named(t, n, c->token))
         return LOCK_NOT_FOUND; /* Another one than its caller was allowed to change. */
-    if (!n->is_directory && t->n_directories >= t->limits.directories_max)
+    if (!n->is_directory &&
+        !room_for_directories(t, n->holds->account, 1, n->holds->kind == LOCK_KIND_MKDIR))
         return LOCK_LIMIT;
     if (!n->is_directory) /* What looks like a directory becomes one, with a mode of its own. */
         n = lock_directory_open(t, n);

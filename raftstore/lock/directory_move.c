@@ -110,7 +110,8 @@ enum lock_code directory_judge_move(const struct op *o,
     uint64_t n_more = ret_place->n_missing + (uint64_t)!from->is_directory;
     if (s.n_leases > LOCK_MOVED_MAX || to.size + s.bytes > LOCK_PATH_BYTES_MAX ||
         count_components(to) + s.depth > LOCK_COMPONENTS_MAX ||
-        (n_more > 0 && t->n_directories + n_more > t->limits.directories_max))
+        !room_for_parents(o->t, ret_place, ret_place->n_missing, false) ||
+        (!from->is_directory && !room_for_directories(o->t, from->holds->account, n_more, false)))
         return LOCK_LIMIT;
     *ret_lapsed = s.lapsed;
     return LOCK_OK;

@@ -40,25 +40,65 @@ static void expire_delay(struct lock_table *t, struct path_node *n)
     node_touch(t, n, 0, LOCK_RANGE_END);
 }
 
-void expire_until(struct lock_table *t, uint64_t stamp_ns)
+static bool heap_is_due(const struct lock_table *t)
 {
-    while (lock_next_deadline_ns(t) <= stamp_ns) {
-        uintptr_t item = t->heap[1].item;
-        void *object = (void *)(item & ~(uintptr_t)3);
-        switch ((enum heap_type)(item & 3)) {
-        case HEAP_HOLD:
-            expire_hold(t, object);
-            break;
-        case HEAP_DELAY:
-            expire_delay(t, object);
-            break;
-        case HEAP_SESSION:
-            session_expire(t, object);
-            break;
-        case HEAP_WAITER:
-            waiter_refuse(t, object, LOCK_TIMEOUT);
-            break;
-        }
+    return t->n_heap > 0 && t->heap[1].at_ns <= t->stamp_ns;
+}
+
+static void expire_first(struct lock_table *t)
+{
+    uintptr_t item = t->heap[1].item;
+    void *object = (void *)(item & ~(uintptr_t)3);
+    switch ((enum heap_type)(item & 3)) {
+    case HEAP_HOLD:
+        expire_hold(t, object);
+        break;
+    case HEAP_DELAY:
+        expire_delay(t, object);
+        break;
+    case HEAP_SESSION:
+        session_expire(t, object);
+        break;
+    case HEAP_WAITER:
+        waiter_refuse(t, object, LOCK_TIMEOUT);
+        break;
+    }
+    settle(t);
+}
+
+static bool is_overdue(const struct lock_table *t, const struct hold *h)
+{
+    return h != NULL && h->ttl_ms != 0 && hold_deadline(h) <= t->stamp_ns;
+}
+
+/* A command must not renew, or be refused by, a lease that only the backlog has kept.  Of a shared
+ * lock only the first hold is checked, to keep the cost constant. */
+static void expire_named(struct lock_table *t, const struct lock_command *c)
+{
+    struct hold *h = c->token != 0 ? tokens_find(&t->tokens, c->token) : NULL;
+    if (is_overdue(t, h)) {
+        expire_hold(t, h);
         settle(t);
     }
+    for (unsigned i = 0; i < c->n_paths && i < LOCK_POOL_MAX; i++) {
+        const struct path_node *lock = node_lock(node_find(t, c->paths[i]));
+        if (lock != NULL && is_overdue(t, lock->holds)) {
+            expire_hold(t, lock->holds);
+            settle(t);
+        }
+    }
+}
+
+/* A burst of deadlines is spread over log entries so that it cannot stall the node.  A late expiry
+ * is safe: the holder has stopped relying on the lock, and no other client is granted it yet. */
+bool expire_due(struct lock_table *t, const struct lock_command *c)
+{
+    bool any = heap_is_due(t);
+    while (heap_is_due(t) && (!table_is_fair(t) || t->n_expiries < LOCK_EXPIRIES_MAX)) {
+        expire_first(t);
+        t->n_expiries++;
+    }
+    if (heap_is_due(t))
+        expire_named(t, c);
+    return any;
 }

@@ -25,6 +25,7 @@ static int out_meta(struct out *o)
     row.meta.next_queue_number = t->next_queue_number;
     row.meta.limits = t->limits;
     row.meta.level = t->level;
+    row.meta.review_ns = t->review_ns;
     row.meta.digest = lock_digest(t);
     return o->visit(o->arg, &row);
 }
@@ -36,6 +37,7 @@ static int out_directory(struct out *o, const struct path_node *n, struct bytes 
     const struct directory *d = n->directory;
     struct lock_row row = {.type = LOCK_ROW_DIRECTORY};
     row.directory.path = path;
+    row.directory.user = account_name(d->account);
     row.directory.directory_id = d->id;
     row.directory.implicit = d->implicit;
     row.directory.abandoned = d->abandoned;
@@ -85,6 +87,7 @@ static int out_hold(struct out *o, const struct hold *h, struct bytes path)
     row.hold.path = path;
     row.hold.owner = hold_owner(h);
     row.hold.note = hold_note(h);
+    row.hold.user = account_name(h->account);
     row.hold.token = h->token;
     row.hold.session_id = h->session_id;
     row.hold.deadline_ns = hold_deadline(h);
@@ -132,13 +135,17 @@ static struct bytes row_path(const struct path_node *n, char *to)
 
 static int out_waiter(struct out *o, const struct waiter *w)
 {
-    char paths[LOCK_PATHS_MAX][LOCK_PATH_BYTES_MAX + 1];
+    char paths[LOCK_POOL_MAX][LOCK_PATH_BYTES_MAX + 1];
     struct lock_row row = {.type = LOCK_ROW_WAITER};
     for (unsigned i = 0; i < w->n_paths; i++)
         row.waiter.paths[i] = row_path(w->links[i].node, paths[i]);
     row.waiter.n_paths = w->n_paths;
     row.waiter.owner = waiter_owner(w);
     row.waiter.note = waiter_note(w);
+    row.waiter.user = account_name(w->account);
+    row.waiter.blocker = w->blocker;
+    row.waiter.yield_ns = w->yield_ns;
+    row.waiter.n_yields = w->n_yields;
     row.waiter.session_id = w->session->id;
     row.waiter.seq = w->seq;
     row.waiter.since_ns = w->since_ns;
@@ -185,6 +192,7 @@ static int out_file_name(struct out *o, const struct file_name *name, bool first
     struct lock_row row = {.type = LOCK_ROW_FILE};
     row.file.path = row_path(name->node, o->path);
     row.file.text = bytes_of(f->text, first ? f->size : 0);
+    row.file.user = account_name(f->account);
     row.file.file_id = f->id;
     row.file.hold_token = name->hold_token;
     row.file.mtime_ns = f->mtime_ns;

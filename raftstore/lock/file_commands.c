@@ -55,7 +55,7 @@ enum lock_code op_write(struct op *o)
     struct file_text x = {c->note, c->start, (c->flags & LOCK_F_CUT) != 0};
     if ((c->flags & LOCK_F_APPEND) != 0)
         x.at = old != NULL ? old->size : 0;
-    if (!small_file_fits(t, old, x))
+    if (!small_file_fits(t, old, target_account(o, &at), x, target_is_locked(&at)))
         return command_has_identity(c) && x.at + x.text.size > LOCK_FILE_BYTES_MAX ? LOCK_TOO_BIG
                                                                                    : LOCK_LIMIT;
     bool writes = x.text.size > 0 || x.cut;
@@ -198,7 +198,7 @@ enum lock_code link_file(struct op *o)
     if (table_has_identity(t) && lease_would_conflict(o, &at))
         return file_evict_lapsed(t, at.node) ? link_file(o) : LOCK_CONFLICT;
     code = target_may_make(o, &at, 1, to.n_missing);
-    if (code == LOCK_OK && !room_for_holds(t, o->s, 1, false))
+    if (code == LOCK_OK && !room_for_holds(t, t->payer, NULL, 1))
         code = LOCK_LIMIT;
     if (code != LOCK_OK)
         return code;
@@ -210,6 +210,7 @@ enum lock_code link_file(struct op *o)
     struct path_node *n = place_make(t, &to, false);
     struct acquisition r = {
         .session = o->s,
+        .account = t->payer,
         .claim = {c->owner, 0, LOCK_RANGE_END, true, 0},
         .note = c->note,
         .ttl_ms = (uint32_t)c->ttl_ms,

@@ -60,12 +60,26 @@ bool target_is_leased(const struct file_target *at)
            (at->name != NULL ? at->name->hold_token != 0 : node_is_leased(at->lock));
 }
 
+bool target_is_locked(const struct file_target *at)
+{
+    const struct path_node *parent = node_lock(at->place.parent);
+    return (at->lock != NULL && at->lock->holds != NULL) ||
+           (parent != NULL && parent->holds != NULL && parent->holds->kind == LOCK_KIND_MKDIR);
+}
+
+struct account *target_account(const struct op *o, const struct file_target *at)
+{
+    if (at->name != NULL)
+        return at->name->file->account;
+    return at->lease != NULL ? lease_file_account(o->t, at->lease) : o->t->payer;
+}
+
 enum lock_code target_may_make(const struct op *o,
                                const struct file_target *at,
                                uint64_t n_names,
                                uint64_t n_directories)
 {
-    const struct lock_table *t = o->t;
+    struct lock_table *t = o->t;
     if (at->name == NULL && at->lease == NULL && (o->c->flags & LOCK_F_MAKE) == 0)
         return LOCK_NOT_FOUND;
     if (at->name == NULL && at->lease == NULL && place_is_abandoned(&at->place))
@@ -74,9 +88,9 @@ enum lock_code target_may_make(const struct op *o,
         n_names += at->lease != NULL ? lease_file_names(t, at->lease) : 1;
     if (at->node == NULL)
         n_directories += at->place.n_missing;
-    bool room =
-        small_files_have_room(t, n_names) &&
-        (n_directories == 0 || t->n_directories + n_directories <= t->limits.directories_max);
+    bool for_lock = target_is_locked(at);
+    bool room = room_for_files(t, target_account(o, at), n_names, for_lock) &&
+                room_for_parents(t, &at->place, n_directories, for_lock);
     return room ? LOCK_OK : LOCK_LIMIT;
 }
 
@@ -97,7 +111,7 @@ void target_make(const struct op *o, struct file_target *at, struct bytes text)
         assert(at->name != NULL);
         return;
     }
-    struct file_attributes a = {given(c->uid, 0), given(c->gid, 0), given(c->perm, 0644)};
+    struct file_attributes a = {given(c->uid, 0), given(c->gid, 0), given(c->perm, 0644), t->payer};
     if (at->node == NULL)
         look_at(at, place_make(t, &at->place, false));
     at->name = file_name_add(t, at->node, small_file_new(t, t->next_token++, &a), 0);

@@ -14,22 +14,29 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* May it be granted now, on all its paths at once? */
+bool link_grantable(const struct lock_table *t, const struct link *l)
+{
+    const struct waiter *w = l->waiter;
+    const struct path_node *n = l->node;
+    struct claim c = waiter_claim(w);
+    if (n->crowd->delay_until_ns != 0 || node_holds_conflict(n, &c) ||
+        node_waiters_conflict(n, &c, w->flags, l))
+        return false;
+    if (t->n_subtrees == 0 && node_linked_file(t, n) == NULL)
+        return true;
+    struct around x = node_around(n);
+    return around_judge(&x, &c, w->flags, w->queue_number) == LOCK_OK;
+}
+
+/* Can the waiter be granted now: on all its paths, or on one path of a pool? */
 bool waiter_grantable(const struct lock_table *t, const struct waiter *w)
 {
-    struct claim c = waiter_claim(w);
+    bool is_pool = (w->flags & WAITER_F_ANY) != 0;
     for (unsigned i = 0; i < w->n_paths; i++) {
-        const struct path_node *n = w->links[i].node;
-        if (n->crowd->delay_until_ns != 0 || node_holds_conflict(n, &c) ||
-            node_waiters_conflict(n, &c, w->flags, &w->links[i]))
-            return false;
-        if (t->n_subtrees > 0 || node_linked_file(t, n) != NULL) {
-            struct around x = node_around(n);
-            if (around_judge(&x, &c, w->flags, w->queue_number) != LOCK_OK)
-                return false;
-        }
+        if (link_grantable(t, &w->links[i]) == is_pool)
+            return is_pool;
     }
-    return true;
+    return !is_pool;
 }
 
 /* The hold that it waits to convert. */
@@ -46,7 +53,7 @@ static struct hold *convert_target(const struct lock_table *t, const struct wait
 static bool is_at_odds(const struct waiter *w)
 {
     struct hold *h;
-    if (w->convert_token != 0 || w->ttl_ms == 0)
+    if (w->convert_token != 0 || w->ttl_ms == 0 || (w->flags & WAITER_F_ANY) != 0)
         return false;
     struct acquisition r = waiter_request(w);
     return own_lease(w->links[0].node, &r, &h) == OWN_LEASE_OTHER;
@@ -61,14 +68,33 @@ static bool comes_too_late(const struct waiter *w)
     return any;
 }
 
-static void grant_waiter(struct lock_table *t, struct waiter *w)
+/* The waiter of a pool leaves the queues of the locks that it does not get.  The effects carry no
+ * request number, so that the client does not take them for the outcome. */
+static void leave_other_queues(struct lock_table *t, const struct waiter *w, unsigned chosen)
+{
+    for (unsigned i = 0; i < w->n_paths; i++) {
+        if (i == chosen)
+            continue;
+        struct lock_effect *e = effect_waiter(t, LOCK_EFFECT_REFUSED, w, w->links[i].node);
+        e->code = LOCK_CANCELED;
+        e->waited = true;
+        e->seq = 0;
+    }
+    waiter_touch(t, w);
+}
+
+/* Grant `n` of the waiter's paths, beginning with `first`. */
+static void grant_waiter(struct lock_table *t, struct waiter *w, unsigned first, unsigned n)
 {
     struct path_node *nodes[LOCK_PATHS_MAX] = {NULL};
-    assert(!w->session->lapsed);
-    for (unsigned i = 0; i < w->n_paths; i++)
-        nodes[i] = w->links[i].node;
+    assert(!w->session->lapsed && n <= LOCK_PATHS_MAX);
+    for (unsigned i = 0; i < n; i++)
+        nodes[i] = w->links[first + i].node;
+    if (n < w->n_paths)
+        leave_other_queues(t, w, first);
     digest_waiter(t, w, false);
     struct acquisition r = waiter_request(w);
+    r.n_paths = n;
     if (w->agent != NULL)
         w->agent->n_waiters++; /* So that it lives on if it gets the hold. */
     struct agent *a = w->agent;
@@ -76,7 +102,7 @@ static void grant_waiter(struct lock_table *t, struct waiter *w)
     /* The lock may need less now.  And of a semaphore's slots there may be one left for whom this
      * one kept waiting; on the only path the scan goes on by itself. */
     bool more = w->limit != 0 && w->n_paths > 1;
-    for (unsigned i = 0; i < w->n_paths; i++)
+    for (unsigned i = 0; i < n; i++)
         node_touch(t, nodes[i], more ? 0 : 1, more ? LOCK_RANGE_END : 0);
     struct lock_result result = {.code = LOCK_OK, .stamp_ns = t->stamp_ns};
     if (w->convert_token != 0)
@@ -96,12 +122,21 @@ static void grant_waiter(struct lock_table *t, struct waiter *w)
 /* It is its turn.  Return: was it granted? */
 static bool take_turn(struct lock_table *t, struct waiter *w)
 {
-    if (is_at_odds(w) || comes_too_late(w)) {
-        waiter_refuse(t, w, LOCK_EXISTS);
-        return false;
+    bool is_pool = (w->flags & WAITER_F_ANY) != 0;
+    unsigned first = 0, n = is_pool ? 1 : w->n_paths;
+    enum lock_code code = is_pool ? pool_choose(t, w, &first) : LOCK_OK;
+    if (is_at_odds(w) || comes_too_late(w))
+        code = LOCK_EXISTS;
+    struct acquisition r = waiter_request(w);
+    for (unsigned i = first; i < first + n; i++) {
+        if (owner_is_other_user(t, &(struct place){.node = w->links[i].node}, &r))
+            code = LOCK_NOT_OWNER;
     }
-    grant_waiter(t, w);
-    return true;
+    if (code == LOCK_OK)
+        grant_waiter(t, w, first, n);
+    else
+        waiter_refuse(t, w, code);
+    return code == LOCK_OK;
 }
 
 void settle_waiter(struct lock_table *t, struct waiter *w)
@@ -122,8 +157,9 @@ scan_list(struct lock_table *t, struct crowd *c, bool front, uint64_t start, uin
         struct waiter *w = l->waiter;
         if (w->start > end || w->end < start)
             continue;
-        bool covers = w->exclusive && w->start <= start && w->end >= end;
-        if (waiter_grantable(t, w)) {
+        bool covers = w->exclusive && w->start <= start && w->end >= end && !waiter_yields(w);
+        /* The other locks of a pool are scanned when they change. */
+        if ((w->flags & WAITER_F_ANY) != 0 ? link_grantable(t, l) : waiter_grantable(t, w)) {
             covers = covers && w->limit == 0; /* Behind a slot there may be more. */
             uint64_t n_changes = t->n_changes;
             if (!take_turn(t, w) || t->n_changes != n_changes)

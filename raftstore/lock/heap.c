@@ -174,7 +174,8 @@ void heap_moved(struct lock_table *t, enum heap_type type, void *object)
 
 uint64_t lock_next_deadline_ns(const struct lock_table *t)
 {
-    return t->n_heap == 0 ? LOCK_DEADLINE_NEVER : t->heap[1].at_ns;
+    uint64_t at_ns = t->n_heap == 0 ? LOCK_DEADLINE_NEVER : t->heap[1].at_ns;
+    return t->review_ns != 0 && t->review_ns < at_ns ? t->review_ns : at_ns;
 }
 
 const char *heap_check(const struct lock_table *t)

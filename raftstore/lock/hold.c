@@ -1,4 +1,5 @@
 /* Holds: their memory, and their places in all indexes. */
+#include "raftstore/lock/quota.h"
 #include "raftstore/lock/subtree.h"
 
 #include <assert.h>
@@ -70,6 +71,7 @@ hold_new(struct lock_table *t, struct path_node *n, const struct acquisition *r,
     h->token = token;
     h->since_ns = h->renewed_ns = t->stamp_ns;
     h->session_id = r->session->id;
+    h->account = r->account;
     h->node = n;
     h->ttl_ms = r->ttl_ms;
     h->pid = r->pid;
@@ -105,6 +107,7 @@ struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes 
     d->since_ns = h->since_ns;
     d->renewed_ns = h->renewed_ns;
     d->session_id = h->session_id;
+    d->account = h->account;
     d->node = h->node;
     d->ttl_ms = h->ttl_ms;
     d->pid = h->pid;
@@ -235,6 +238,13 @@ static bool lock_is_used(const struct path_node *n)
     return n->holds != NULL || (n->crowd != NULL && n->crowd->n_links > 0);
 }
 
+static void charge(struct lock_table *t, const struct hold *h, bool add)
+{
+    account_charge(t, h->account, LOCK_RESOURCE_HOLDS, 1, add);
+    if (h->ttl_ms == 0)
+        account_charge(t, h->account, LOCK_RESOURCE_SESSION_HOLDS, 1, add);
+}
+
 /* Into every index.  The hints stand near the hold's place in its node's and its session's list,
  * or are NULL. */
 static void
@@ -245,6 +255,7 @@ link_near(struct lock_table *t, struct hold *h, struct hold *on_node, struct hol
     assert((hold_session(h) == NULL) == (h->ttl_ms != 0)); /* A lease, or a session's. */
     t->n_locks += !lock_is_used(n);
     t->n_holds++;
+    charge(t, h, true);
     crowd_add_hold(n, h);
     node_list_insert(n, h, on_node);
     if (n->crowd != NULL)
@@ -286,6 +297,7 @@ void hold_unlink(struct lock_table *t, struct hold *h)
     node_list_remove(n, h);
     crowd_remove_hold(n, h);
     t->n_holds--;
+    charge(t, h, false);
     t->n_locks -= !lock_is_used(n);
     struct agent *a = hold_agent(h);
     if (a != NULL) {

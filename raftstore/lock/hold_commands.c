@@ -131,13 +131,12 @@ static enum lock_code collect(struct op *o, bool posix_only)
 /* May the holds be split where the range leaves something on both sides? */
 static bool room_for_splits(const struct op *o)
 {
-    const struct lock_table *t = o->t;
+    struct lock_table *t = o->t;
     uint64_t n = 0;
     for (size_t i = 0; i < t->n_own; i++)
         n += hold_start(t->own[i]) < o->c->start && hold_end(t->own[i]) > o->c->end;
     for (size_t i = 0; i < t->n_own && n > 0; i++) {
-        const struct session *s = hold_session(t->own[i]);
-        if (!room_for_holds(t, s, n, s != NULL))
+        if (!room_for_holds(t, t->own[i]->account, hold_session(t->own[i]), n))
             return false;
     }
     return true;
@@ -263,6 +262,7 @@ enum lock_code convert_hold(struct op *o, struct hold *h, bool exclusive)
     }
     struct acquisition r = {
         .session = o->s,
+        .account = h->account,
         .claim = hold_claim(h),
         .agent_number = o->c->agent,
         .seq = o->c->seq,
@@ -276,12 +276,14 @@ enum lock_code convert_hold(struct op *o, struct hold *h, bool exclusive)
         .kind = (enum lock_kind)h->kind,
     };
     r.claim.exclusive = true;
+    struct place place = {.node = h->node};
+    if (owner_is_other_user(o->t, &place, &r))
+        return LOCK_NOT_OWNER;
     enum lock_code code = judge_raise(h, &r);
     if (code == LOCK_OK) {
         result_of_hold(hold_set_mode(o->t, h, true), o->r);
         return LOCK_OK;
     }
-    struct place place = {.node = h->node};
     if (o->c->wait_ms != 0)
         return queue_up(o, &r, h->token, &place);
     if (code == LOCK_CONFLICT)

@@ -35,8 +35,23 @@ static int in_meta(struct lock_table *t, const struct lock_row *row)
     t->next_queue_number = row->meta.next_queue_number;
     t->limits = row->meta.limits;
     t->level = (uint32_t)row->meta.level;
+    if (table_is_fair(t)) {
+        t->review_ns = row->meta.review_ns;
+    } else { /* Older snapshots do not store these limits. */
+        t->limits.files_max = LOCK_FILES_MAX;
+        t->limits.file_bytes_max = LOCK_FILES_BYTES_MAX;
+    }
     t->import_digest = row->meta.digest;
     return 0;
+}
+
+/* Charge the objects of the next row to this user.  Return: false if the name is invalid. */
+static bool set_payer(struct lock_table *t, struct bytes user)
+{
+    if (user.size > (table_is_fair(t) ? LOCK_USER_BYTES_MAX : 0))
+        return false;
+    t->payer = account_need(t, user);
+    return true;
 }
 
 static int in_directory(struct lock_table *t, const struct lock_row *row)
@@ -45,7 +60,8 @@ static int in_directory(struct lock_table *t, const struct lock_row *row)
     bool is_root = row->directory.path.size == 0;
     uint64_t next_id = t->next_directory_id, id = row->directory.directory_id;
     bool of_lease = table_has_identity(t) && (id & LOCK_LEASE_DIRECTORY) != 0;
-    if (!is_root && directory_find(t, id) != NULL)
+    if (!set_payer(t, row->directory.user) ||
+        (is_root ? t->payer != NULL : directory_find(t, id) != NULL))
         return -EINVAL;
     if (row->directory.perm > LOCK_PERM_MAX || (id >= next_id && !of_lease) ||
         (id == LOCK_ROOT_ID) != is_root || id == 0 || (is_root && row->directory.implicit))
@@ -67,6 +83,7 @@ static int in_directory(struct lock_table *t, const struct lock_row *row)
         .changed_ns = row->directory.changed_ns,
         .n_entries = n->directory->n_entries,
         .table = n->directory->table,
+        .account = n->directory->account,
         .uid = row->directory.uid,
         .gid = row->directory.gid,
         .perm = row->directory.perm,
@@ -148,7 +165,7 @@ static bool hold_row_valid(const struct lock_table *t, const struct lock_row *ro
 
 static int in_hold(struct lock_table *t, const struct lock_row *row)
 {
-    if (!hold_row_valid(t, row))
+    if (!hold_row_valid(t, row) || !set_payer(t, row->hold.user))
         return -EINVAL;
     struct path_node *n = lock_at(t, row->hold.path);
     if (n == NULL)
@@ -167,6 +184,7 @@ static int in_hold(struct lock_table *t, const struct lock_row *row)
     h->since_ns = row->hold.since_ns;
     h->renewed_ns = row->hold.renewed_ns;
     h->session_id = row->hold.session_id;
+    h->account = t->payer;
     h->node = n;
     h->ttl_ms = (uint32_t)row->hold.ttl_ms;
     h->pid = row->hold.pid;
@@ -201,11 +219,16 @@ static bool waiter_row_valid(const struct lock_table *t, const struct lock_row *
     uint32_t flags = WAITER_F_FRONT | WAITER_F_KNOWN;
     flags |= t->level >= LOCK_LEVEL_TREES ? WAITER_F_INSIDE : 0;
     flags |= table_has_identity(t) && row->waiter.n_paths == 1 ? WAITER_F_OF_FILE : 0;
+    flags |= table_is_fair(t) ? WAITER_F_ANY | WAITER_F_YIELDS : 0;
+    bool is_pool = (row->waiter.flags & WAITER_F_ANY) != 0;
+    if (is_pool && (row->waiter.kind != LOCK_KIND_API || row->waiter.convert_token != 0))
+        return false;
     return s != NULL && !s->lapsed && row->waiter.seq != 0 &&
            waiter_find(s, row->waiter.seq) == NULL &&
            row->waiter.queue_number < t->next_queue_number &&
            (last == NULL || last->queue_number < row->waiter.queue_number) &&
-           row->waiter.n_paths >= 1 && row->waiter.n_paths <= LOCK_PATHS_MAX &&
+           row->waiter.n_paths >= 1 &&
+           row->waiter.n_paths <= (is_pool ? LOCK_POOL_MAX : LOCK_PATHS_MAX) &&
            (row->waiter.flags & ~flags) == 0 && (!front || row->waiter.n_paths == 1) &&
            (row->waiter.convert_token == 0 || (front && row->waiter.limit == 0)) &&
            owner_valid(row->waiter.owner) && row->waiter.note.size <= LOCK_NOTE_BYTES_MAX &&
@@ -230,10 +253,10 @@ convert_row_valid(const struct lock_table *t, const struct lock_row *row, const 
 
 static int in_waiter(struct lock_table *t, const struct lock_row *row)
 {
-    struct path_node *nodes[LOCK_PATHS_MAX];
+    struct path_node *nodes[LOCK_POOL_MAX];
     struct claim claim = {row->waiter.owner, row->waiter.start, row->waiter.end,
                           row->waiter.mode == LOCK_EXCLUSIVE, row->waiter.limit};
-    if (!waiter_row_valid(t, row))
+    if (!waiter_row_valid(t, row) || !set_payer(t, row->waiter.user))
         return -EINVAL;
     for (unsigned i = 0; i < row->waiter.n_paths; i++) {
         nodes[i] = lock_at(t, row->waiter.paths[i]);
@@ -249,6 +272,7 @@ static int in_waiter(struct lock_table *t, const struct lock_row *row)
         return -EINVAL;
     struct acquisition r = {
         .session = session_find(t, row->waiter.session_id),
+        .account = t->payer,
         .claim = claim,
         .note = row->waiter.note,
         .seq = row->waiter.seq,
@@ -265,6 +289,9 @@ static int in_waiter(struct lock_table *t, const struct lock_row *row)
     struct waiter *w = waiter_new(&r, row->waiter.convert_token, row->waiter.deadline_ns);
     w->since_ns = row->waiter.since_ns;
     w->queue_number = row->waiter.queue_number;
+    w->blocker = row->waiter.blocker;
+    w->yield_ns = row->waiter.yield_ns;
+    w->n_yields = row->waiter.n_yields;
     if (row->waiter.agent != 0)
         w->agent = agent_need(t, r.session->id, row->waiter.agent);
     waiter_enqueue(t, w, nodes);
@@ -275,8 +302,7 @@ static int in_waiter(struct lock_table *t, const struct lock_row *row)
 static int in_delay(struct lock_table *t, const struct lock_row *row)
 {
     struct path_node *n = lock_at(t, row->delay.path);
-    if (n == NULL || row->delay.until_ns <= t->stamp_ns ||
-        row->delay.until_ns == LOCK_DEADLINE_NEVER)
+    if (n == NULL || row->delay.until_ns == 0 || row->delay.until_ns == LOCK_DEADLINE_NEVER)
         return -EINVAL;
     struct crowd *c = crowd_need(n);
     if (c->delay_until_ns != 0)
@@ -310,17 +336,19 @@ static bool is_same_file(const struct small_file *f, const struct lock_row *row)
 {
     return row->file.text.size == 0 && f->mtime_ns == row->file.mtime_ns &&
            f->written_ns == row->file.written_ns && f->changed_ns == row->file.changed_ns &&
-           f->uid == row->file.uid && f->gid == row->file.gid && f->perm == row->file.perm;
+           f->uid == row->file.uid && f->gid == row->file.gid && f->perm == row->file.perm &&
+           bytes_equal(account_name(f->account), row->file.user);
 }
 
 static int in_file(struct lock_table *t, const struct lock_row *row)
 {
     const struct hold *h = tokens_find(&t->tokens, row->file.hold_token);
-    struct file_attributes a = {row->file.uid, row->file.gid, row->file.perm};
+    if (!set_payer(t, row->file.user))
+        return -EINVAL;
+    struct file_attributes a = {row->file.uid, row->file.gid, row->file.perm, t->payer};
     struct file_text x = {.text = row->file.text};
     if (row->file.file_id == 0 || row->file.file_id >= t->next_token ||
-        row->file.perm > LOCK_PERM_MAX || !small_files_have_room(t, 1) ||
-        !small_file_fits(t, NULL, x) ||
+        row->file.perm > LOCK_PERM_MAX || x.text.size > LOCK_FILE_BYTES_MAX ||
         (row->file.hold_token != 0 && (h == NULL || h->ttl_ms == 0)))
         return -EINVAL;
     struct path_node *n = lock_at(t, row->file.path);
@@ -395,6 +423,7 @@ int lock_import_finish(struct lock_table *t)
     if (d.lo != t->import_digest.lo || d.hi != t->import_digest.hi)
         return -EINVAL;
     t->importing = false;
+    accounts_sweep(t);
     effects_begin(t);
     return check_imported(t) == NULL ? 0 : -EINVAL;
 }

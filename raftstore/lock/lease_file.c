@@ -27,14 +27,25 @@ unsigned lease_file_names(const struct lock_table *t, const struct hold *h)
     return n;
 }
 
+struct account *lease_file_account(const struct lock_table *t, const struct hold *h)
+{
+    const struct small_file *f = small_file_find(t, file_token(h));
+    return f != NULL ? f->account : h->account;
+}
+
+bool lease_file_has_room(struct lock_table *t, const struct hold *h)
+{
+    return room_for_files(t, lease_file_account(t, h), lease_file_names(t, h), true);
+}
+
 void lease_file_make(struct lock_table *t, const struct hold *h, struct bytes text)
 {
     struct small_file *f = small_file_find(t, file_token(h));
     struct file_text x = {.text = text};
     if (f == NULL) {
-        struct file_attributes a = {h->uid, h->gid, h->perm};
+        struct file_attributes a = {h->uid, h->gid, h->perm, h->account};
         f = small_file_new(t, file_token(h), &a);
-        if (small_file_fits(t, f, x))
+        if (small_file_fits(t, f, NULL, x, true))
             small_file_write(t, f, x);
         if (table_has_identity(t)) { /* The file shows the time that its lease showed. */
             digest_file(t, f, false);
@@ -102,13 +113,13 @@ struct file_name *file_left_behind(struct lock_table *t, const struct hold *h)
     if (n->name_size == 0 || node_is_removed(n) || (name != NULL && name->hold_token != h->token))
         return NULL; /* A directory stands there, or a file that does not end with it. */
     if (name == NULL && h->ttl_ms == 0) {
-        struct file_attributes a = {h->uid, h->gid, h->perm};
-        return small_files_have_room(t, 1)
+        struct file_attributes a = {h->uid, h->gid, h->perm, h->account};
+        return room_for_files(t, h->account, 1, false)
                    ? file_name_add(t, n, small_file_new(t, t->next_token++, &a), 0)
                    : NULL;
     }
     if (name == NULL) {
-        if (!small_files_have_room(t, lease_file_names(t, h)))
+        if (!lease_file_has_room(t, h))
             return NULL;
         lease_file_make(t, h, hold_note(h)); /* What was written into a lease is its note. */
         name = node_name_of_file(n);

@@ -6,13 +6,15 @@
  *
  * Calling order: lock_table_new(), then either commands from the first log entry on, or
  * lock_restore_*() (restore.h) and the commands after the snapshot.  lock_step() applies one
- * command: it first expires every deadline up to the command's stamp, then changes the table,
+ * command: it first expires the deadlines up to the command's stamp, then changes the table,
  * and returns the result and the effects.  It performs nothing: the node that holds the client's
  * connection delivers them.  Reads are in view.h; they change nothing.
  *
  * Time: `stamp_ns` is cluster time (the leader's stamp on the command).  It never runs back: a
  * stamp below the last one counts as the last one.  Deadlines are cluster time as well; a
- * deadline d is over at every stamp >= d.
+ * deadline d is over at every stamp >= d.  From LOCK_LEVEL_FAIRNESS on, one log entry processes at
+ * most LOCK_EXPIRIES_MAX deadlines, and those of the locks that it names; the rest follow with the
+ * next entries.
  *
  * Semaphores: an exclusive ACQUIRE with a limit K > 0 shares its path with others that have one, as
  * long as fewer hold it than the smallest K of them all, its own included: so no holder ever has
@@ -40,6 +42,9 @@
 #include <stdint.h>
 
 #define LOCK_PATHS_MAX          16              /* Paths of one acquire. */
+#define LOCK_POOL_MAX           64              /* Paths of one acquire with LOCK_F_ANY. */
+#define LOCK_SUBJECT_BYTES_MAX  128             /* Bytes of a gateway's subject. */
+#define LOCK_USER_BYTES_MAX     133             /* Bytes of a user's name in quotas. */
 #define LOCK_OWNER_BYTES_MAX    128             /* Bytes of an owner. */
 #define LOCK_NOTE_BYTES_MAX     256             /* Bytes of a note. */
 #define LOCK_HOST_BYTES_MAX     64              /* Bytes of a session's host name. */
@@ -48,13 +53,16 @@
 #define LOCK_LEVEL_FILES        2u              /* Of the table, from which there are files. */
 #define LOCK_LEVEL_TREES        3u              /* Likewise tree locks. */
 #define LOCK_LEVEL_IDENTITY     4u              /* Likewise ids in commands. */
+#define LOCK_LEVEL_FAIRNESS     5u              /* Likewise quotas, pools and overtaking. */
 #define LOCK_FILE_LINKS_MAX     256u            /* Names of one small file. */
 #define LOCK_ALIASES_MAX        64u             /* Reissued tokens of one hold that stay valid. */
 #define LOCK_REMOVED_FILES_KEPT 256u            /* Removed files that a node can still read. */
 #define LOCK_MOVED_MAX          1024u           /* Holds that a RENAME takes along. */
-#define LOCK_FILES_MAX          UINT64_C(65536) /* Names of small files, in the cluster. */
+#define LOCK_FILES_MAX          UINT64_C(65536) /* Default of lock_limits.files_max. */
 #define LOCK_FILE_BYTES_MAX     16384u          /* Bytes of a small file. */
-#define LOCK_FILES_BYTES_MAX    (UINT64_C(64) << 20) /* Of all together. */
+#define LOCK_FILES_BYTES_MAX    (UINT64_C(64) << 20) /* Default of lock_limits.file_bytes_max. */
+#define LOCK_QUOTA_MAX          (UINT64_C(1) << 40)  /* Largest quota that raises a total. */
+#define LOCK_EXPIRIES_MAX       2048u                /* Deadlines that one log entry processes. */
 #define LOCK_RESULTS_MAX        4096         /* Unacknowledged results a session may have. */
 #define LOCK_TTL_MS_MIN         UINT64_C(10) /* Shortest lease or session. */
 #define LOCK_TTL_MS_MAX         UINT64_C(2592000000) /* Longest lease or session: 30 days. */
@@ -178,20 +186,35 @@ enum lock_code {
 #define LOCK_F_CREATE UINT32_C(8192)
 /* RENEW: leave the modification time as it is. */
 #define LOCK_F_SAME_TIME UINT32_C(16384)
+/* ACQUIRE: any one of up to LOCK_POOL_MAX paths; lock_result.path_index tells which (pool.c). */
+#define LOCK_F_ANY UINT32_C(32768)
 
-/* Bounds of a table.  Replicated: they come with LOCK_OP_TERM_START and are in the snapshot. */
+/* What a user can run out of.  The numbers are those of the wire, and never change. */
+enum lock_resource {
+    LOCK_RESOURCE_HOLDS = 0,         /* All holds, and those that waiters may become. */
+    LOCK_RESOURCE_SESSION_HOLDS = 1, /* Holds that are bound to one session, and its waiters. */
+    LOCK_RESOURCE_FILES = 2,
+    LOCK_RESOURCE_FILE_BYTES = 3,
+    LOCK_RESOURCE_DIRECTORIES = 4,
+    LOCK_RESOURCES
+};
+
+/* The replicated limits of a table.  From LOCK_LEVEL_FAIRNESS on, those that correspond to a
+ * lock_resource are quotas of each user, and the cluster admits a multiple of them (quota.c). */
 struct lock_limits {
     uint64_t holds_max;             /* Holds of the cluster. */
     uint64_t holds_per_session_max; /* Holds on a session and waiters by it. */
     uint64_t waiters_max;           /* Waiters of the cluster. */
     uint64_t sessions_max;          /* Sessions, lapsed ones included. */
     uint64_t directories_max;       /* Directories, implicit ones included. */
+    uint64_t files_max;             /* Names of small files.  Fixed below LOCK_LEVEL_FAIRNESS. */
+    uint64_t file_bytes_max;        /* Bytes of their contents.  Likewise fixed. */
 };
 
 /* 4 194 304 holds, 131 072 a session, 1 048 576 waiters, 65 536 sessions, 65 536 directories.
  *
  * A session ends in one step with all that hangs on it, at 0.8 us a hold (2 us an expired lease):
- * the bound keeps that step near 100 ms, less than an election time-out. */
+ * the limit of a session, twice the quota, keeps that step below an election timeout. */
 struct lock_limits lock_limits_default(void);
 
 /* One command.  A field that an op does not use is ignored.  All bytes are borrowed for the call.
@@ -211,14 +234,15 @@ struct lock_command {
     uint64_t seq;        /* > 0; unique within the session. */
     uint64_t ack_seq;    /* Results up to this one are no longer needed. */
 
-    struct bytes
-        paths[LOCK_PATHS_MAX]; /* ACQUIRE: 1..16, distinct; LINK, RENAME: from and to; else 1. */
+    /* ACQUIRE: 1..16, distinct, or a pool; LINK, RENAME: from and to; else 1. */
+    struct bytes paths[LOCK_POOL_MAX];
     unsigned n_paths;
     struct bytes owner;  /* Whose hold: cluster-wide name space, so it must be made unique by its
                             maker (the mount puts its session in). Empty where token != 0; of a
                             BREAK: who asks for it, for the nodes' audit, or empty. */
     uint64_t token;      /* ACQUIRE: a hold that whoever asks has by another owner's name (0: none).
-                            The request goes ahead of those who wait for a tree that this is in.
+                            A request that cannot wait overtakes the waiters for a tree that
+                            contains this hold; below LOCK_LEVEL_FAIRNESS every request does.
                             RENEW, RELEASE, CONVERT, NOTE, LINK, RENAME: act on exactly this hold,
                             whoever asks (0: on the owner's); BREAK: required.  SETATTR: id of
                             the directory, or token of the lease that stands for it (0: whichever
@@ -256,7 +280,7 @@ struct lock_command {
 
     uint64_t term;             /* TERM_START: the leader's term. */
     uint64_t node_id;          /* TERM_START, NODE_INFO: which node speaks. */
-    struct lock_limits limits; /* TERM_START: the bounds from now on (all zero = keep). */
+    struct lock_limits limits; /* TERM_START, LEVEL: the limits from now on (all zero = keep). */
     uint64_t epoch;            /* TERM_START: no token below this one from now on (above
                                   LOCK_TOKEN_EPOCH_LIMIT it counts for nothing). */
     uint32_t level;            /* LEVEL: the cluster's from now on; never lower than before. */
@@ -265,6 +289,14 @@ struct lock_command {
     uint64_t parent2_id;     /* LINK, RENAME: the directory of paths[1]. */
     uint64_t file_id;        /* The file that a descriptor refers to, whatever its names are now. */
     uint64_t replaced_token; /* RENAME of a file: the caller's lease on paths[1], which stays. */
+    struct bytes subject;    /* The gateway's caller, whose quotas apply; empty: those of `uid`. */
+};
+
+/* The limit that refused a command. */
+struct lock_exceeded {
+    enum lock_resource resource;
+    uint64_t limit;    /* 0: the refusal had another cause. */
+    struct bytes user; /* Empty if the limit is a total.  Valid until the next step. */
 };
 
 /* The result of one command, to be sent to the client and kept for repetition. */
@@ -287,6 +319,8 @@ struct lock_result {
                                     next step. */
     uint64_t holder_deadline_ns; /* LOCK_CONFLICT: when it ends by itself; 0 = unknown. */
     bool repeated;               /* This is a kept result; the command changed nothing now. */
+    uint32_t path_index; /* LOCK_F_ANY: the path that was granted, or that the refusal is about. */
+    struct lock_exceeded exceeded; /* LOCK_LIMIT.  Not kept for a retry. */
 };
 
 enum lock_effect_type {
@@ -370,8 +404,8 @@ void lock_step(struct lock_table *t,
  * Cost: O(1); to end it O(n), since the digest is summed up anew. */
 void lock_table_mute(struct lock_table *t, bool mute);
 
-/* The earliest pending deadline (lease, session, wait limit, lock-delay) in cluster time, or
- * LOCK_DEADLINE_NEVER: the leader proposes a tick when it has passed. O(1). */
+/* The earliest pending deadline (lease, session, wait limit, lock-delay, review of waiters) in
+ * cluster time, or LOCK_DEADLINE_NEVER: the leader proposes a tick when it has passed. O(1). */
 uint64_t lock_next_deadline_ns(const struct lock_table *t);
 
 /* The cluster's level (wire/level.h): the newest of which every node knows all commands. */

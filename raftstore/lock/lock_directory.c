@@ -98,7 +98,10 @@ static struct path_node *open_up(struct lock_table *t, struct path_node *lock, c
 {
     struct path_node *parent = lock->parent;
     unhook(t, lock);
+    struct account *payer = t->payer;
+    t->payer = h->account;
     struct path_node *d = node_new(t, parent, node_name(lock), true);
+    t->payer = payer;
     digest_directory(t, d, false);
     d->directory->uid = h->uid;
     d->directory->gid = h->gid;
@@ -200,12 +203,14 @@ void lock_directory_left_behind(struct lock_table *t, struct hold *h)
 {
     struct path_node *n = h->node;
     if (n->name_size > 0) {
-        if (node_name_of_file(n) != NULL || t->n_directories >= t->limits.directories_max)
+        if (node_name_of_file(n) != NULL || !room_for_directories(t, h->account, 1, true))
             return;
         (void)open_up(t, n, h);
     }
     digest_hold(t, h, false);
+    covered_hold(t, h, false);
     h->kind = LOCK_KIND_DIRECTORY; /* Such a one leaves it as it is. */
+    covered_hold(t, h, true);
     digest_hold(t, h, true);
 }
 

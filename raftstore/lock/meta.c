@@ -11,16 +11,27 @@ struct lock_limits lock_limits_default(void)
         .waiters_max = 1048576,
         .sessions_max = 65536,
         .directories_max = 65536,
+        .files_max = LOCK_FILES_MAX,
+        .file_bytes_max = LOCK_FILES_BYTES_MAX,
     };
+}
+
+static void set_limits(struct lock_table *t, struct lock_limits l)
+{
+    if (l.holds_max == 0 && l.holds_per_session_max == 0 && l.waiters_max == 0 &&
+        l.sessions_max == 0 && l.directories_max == 0)
+        return;
+    if (!table_is_fair(t) || l.files_max == 0 || l.file_bytes_max == 0) {
+        l.files_max = t->limits.files_max;
+        l.file_bytes_max = t->limits.file_bytes_max;
+    }
+    t->limits = l;
 }
 
 enum lock_code op_term_start(struct op *o)
 {
-    const struct lock_limits *l = &o->c->limits;
     o->t->term = o->c->term;
-    if (l->holds_max != 0 || l->holds_per_session_max != 0 || l->waiters_max != 0 ||
-        l->sessions_max != 0 || l->directories_max != 0)
-        o->t->limits = *l;
+    set_limits(o->t, o->c->limits);
     if (o->c->epoch > o->t->next_token && o->c->epoch <= LOCK_TOKEN_EPOCH_LIMIT)
         o->t->next_token = o->c->epoch;
     return LOCK_OK;
@@ -84,8 +95,13 @@ enum lock_code op_epoch(struct op *o)
 
 enum lock_code op_level(struct op *o)
 {
+    bool was_fair = table_is_fair(o->t);
     if (o->c->level > o->t->level)
         o->t->level = o->c->level;
+    if (table_is_fair(o->t))
+        set_limits(o->t, o->c->limits);
+    if (table_is_fair(o->t) && !was_fair)
+        waiters_adopt_overtaking(o->t);
     return LOCK_OK;
 }
 

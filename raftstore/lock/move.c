@@ -32,7 +32,10 @@ static enum lock_code find_new_place(struct op *o, struct hold **io_hold, struct
         if (file_is_held_elsewhere(o->t, (*io_hold)->node))
             return LOCK_CONFLICT; /* That holder would get the name with its old token. */
         struct claim c = hold_claim(*io_hold);
-        code = place_admits(ret_place, (*io_hold)->node, &c, &lapsed);
+        /* Another owner may hold a tree above a provisional hold, and must not get a link to it. */
+        bool may_be_covered =
+            o->c->op == LOCK_OP_LINK && hold_is_provisional(*io_hold) && table_is_fair(o->t);
+        code = place_admits(ret_place, may_be_covered ? NULL : (*io_hold)->node, &c, &lapsed);
         if (code != LOCK_OK || lapsed == NULL)
             return code;
         session_end(o->t, lapsed);
@@ -64,8 +67,8 @@ enum lock_code op_link(struct op *o)
     if (is_in_itself(&p, h))
         return LOCK_INVALID;
     struct file_name *name = node_name_of_file(h->node);
-    if (!room_for_holds(t, o->s, 1, false) || file_links(t, h) >= LOCK_LINKS_MAX ||
-        (name != NULL && !small_files_have_room(t, 1)))
+    if (!room_for_holds(t, h->account, NULL, 1) || file_links(t, h) >= LOCK_LINKS_MAX ||
+        (name != NULL && !room_for_files(t, name->file->account, 1, true)))
         return LOCK_LIMIT;
     if (!h->has_file) {
         struct hold *d = hold_dup(h, false, true, hold_note(h));
@@ -76,6 +79,7 @@ enum lock_code op_link(struct op *o)
     assert(n->holds == NULL && n->crowd == NULL); /* place_free() said so. */
     struct acquisition r = {
         .session = o->s,
+        .account = h->account,
         .claim = hold_claim(h),
         .note = c->note.size > 0 ? c->note : hold_note(h),
         .mtime_ns = hold_mtime(h),

@@ -68,11 +68,13 @@ node_new(struct lock_table *t, struct path_node *parent, struct bytes name, bool
         .perm = parent->directory->perm,
         .implicit = true,
         .abandoned = parent->directory->abandoned,
+        .account = t->payer,
     };
     digest_directory(t, n, true);
     digest_changed(t, n, true);
     directory_index_add(t, n);
     t->n_directories++;
+    account_charge(t, t->payer, LOCK_RESOURCE_DIRECTORIES, 1, true);
     return n;
 }
 
@@ -214,6 +216,7 @@ void node_remove(struct lock_table *t, struct path_node *n)
         digest_changed(t, n, false);
         directory_index_remove(t, n);
         t->n_directories--;
+        account_charge(t, n->directory->account, LOCK_RESOURCE_DIRECTORIES, 1, false);
     }
     if (!n->is_directory && node_is_subtree(n)) {
         parent->directory->subtree = NULL;

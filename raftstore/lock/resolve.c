@@ -192,7 +192,7 @@ static enum lock_code resolve_link(struct resolver *r, unsigned i)
     const struct path_node *n = node_find(r->t, c->paths[i]);
     if (node_linked_file(r->t, n) == NULL)
         return LOCK_OK;
-    for (unsigned j = 0; j < i; j++) {
+    for (unsigned j = 0; j < i && !command_is_pool(c); j++) {
         if (node_linked_file(r->t, node_find(r->t, c->paths[j])) == node_linked_file(r->t, n))
             return LOCK_INVALID; /* The same lock twice. */
     }
@@ -202,8 +202,11 @@ static enum lock_code resolve_link(struct resolver *r, unsigned i)
     /* An older mount recognizes its locks by path, and a lease takes its name along when it ends,
      * which would strand a waiter that knows only another name. */
     if (c->op == LOCK_OP_ACQUIRE && !command_has_identity(c) &&
-        (kind_is_advisory(c->kind) || node_is_created_lease(home)))
+        (kind_is_advisory(c->kind) || node_is_created_lease(home))) {
+        if (command_is_pool(c))
+            return LOCK_OK; /* Other locks may be free, and linked_trees.c still guards this one. */
         return c->wait_ms == 0 ? LOCK_CONFLICT : LOCK_LIMIT;
+    }
     struct lock_command *changed = writable(r);
     changed->paths[i] = path_of(home, r->storage->paths[i]);
     if (command_has_identity(c)) {
@@ -242,7 +245,8 @@ static enum lock_code resolve(struct resolver *r)
     if (token_canonical(t, c->token) != c->token)
         writable(r)->token = token_canonical(t, c->token);
     enum lock_code code = command_has_identity(c) ? resolve_identities(r) : LOCK_OK;
-    if (LIST_EMPTY(&t->linked) || !acts_on_lock(c->op) || c->n_paths > LOCK_PATHS_MAX)
+    if (LIST_EMPTY(&t->linked) || !acts_on_lock(c->op) ||
+        c->n_paths > (command_is_pool(c) ? LOCK_POOL_MAX : LOCK_PATHS_MAX))
         return code;
     for (unsigned i = 0; i < c->n_paths && code == LOCK_OK; i++)
         code = resolve_link(r, i);

@@ -13,7 +13,7 @@
 /* Memory for a rewritten command.  It needs no initialization. */
 struct lock_resolved {
     struct lock_command command;
-    char paths[LOCK_PATHS_MAX][LOCK_PATH_BYTES_MAX];
+    char paths[LOCK_POOL_MAX][LOCK_PATH_BYTES_MAX];
 };
 
 /* Resolve the paths and tokens of a command.

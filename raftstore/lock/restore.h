@@ -30,11 +30,12 @@ struct lock_row {
             uint64_t index, term, stamp_ns;
             uint64_t next_token, next_session_id, next_directory_id, next_queue_number;
             struct lock_limits limits;
-            uint64_t level;
+            uint64_t level, review_ns;
             struct lock_digest digest; /* Of the whole table: import verifies it at the end. */
         } meta;
         struct {
             struct bytes path; /* "" = the root. */
+            struct bytes user; /* Here and below: the account that is charged; empty: none. */
             uint64_t directory_id;
             bool implicit, abandoned;
             uint32_t uid, gid, perm;
@@ -50,7 +51,7 @@ struct lock_row {
             struct lock_result result; /* Without holder. */
         } result;
         struct {
-            struct bytes path, owner, note;
+            struct bytes path, owner, note, user;
             uint64_t token, session_id, deadline_ns, ttl_ms, since_ns, renewed_ns;
             uint64_t start, end, lock_delay_ms, agent;
             uint64_t mtime_ns, file_token, twin; /* 0 = by renewed_ns, by token, not linked. */
@@ -60,9 +61,11 @@ struct lock_row {
             uint32_t pid, uid, gid, perm, limit;
         } hold;
         struct {
-            struct bytes paths[LOCK_PATHS_MAX];
+            struct bytes paths[LOCK_POOL_MAX];
             unsigned n_paths;
-            struct bytes owner, note;
+            struct bytes owner, note, user;
+            uint64_t blocker, yield_ns;
+            uint32_t n_yields;
             uint64_t session_id, seq, since_ns, deadline_ns, queue_number;
             uint64_t ttl_ms, start, end, lock_delay_ms, agent;
             uint64_t convert_token; /* Not 0: a queued CONVERT of that hold. */
@@ -80,6 +83,7 @@ struct lock_row {
         } node;
         struct {
             struct bytes path, text; /* Of a file's names the first row has its text. */
+            struct bytes user;
             uint64_t file_id, hold_token, mtime_ns, written_ns, changed_ns;
             uint32_t uid, gid, perm;
             bool is_symlink;

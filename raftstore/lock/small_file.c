@@ -6,6 +6,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#define RESERVED_FILE_BYTES_MAX 1024u /* Enough for a pid, a host name and a comment. */
+
 static int small_file_order(const struct small_file *a, const struct small_file *b)
 {
     return (a->id > b->id) - (a->id < b->id);
@@ -28,11 +30,6 @@ struct small_file *small_file_find(const struct lock_table *t, uint64_t id)
     return RB_FIND(small_file_tree, (struct small_file_tree *)(uintptr_t)&t->files, &key);
 }
 
-bool small_files_have_room(const struct lock_table *t, uint64_t n_names)
-{
-    return t->n_file_names + n_names <= LOCK_FILES_MAX;
-}
-
 struct small_file *
 small_file_new(struct lock_table *t, uint64_t id, const struct file_attributes *a)
 {
@@ -42,6 +39,7 @@ small_file_new(struct lock_table *t, uint64_t id, const struct file_attributes *
     f->uid = a->uid;
     f->gid = a->gid;
     f->perm = a->perm;
+    f->account = a->account;
     RB_INIT(&f->names);
     const struct small_file *twin = RB_INSERT(small_file_tree, &t->files, f);
     assert(twin == NULL && id != 0 && id < t->next_token);
@@ -67,6 +65,7 @@ static void put_on(struct lock_table *t, struct file_name *name, struct path_nod
     if (++name->file->n_names == 2)
         LIST_INSERT_HEAD(&t->linked, name->file, linked_entry);
     t->n_file_names++;
+    account_charge(t, name->file->account, LOCK_RESOURCE_FILES, 1, true);
     digest_file_name(t, name, true);
 }
 
@@ -79,6 +78,7 @@ static void take_off(struct lock_table *t, struct file_name *name)
     if (name->file->n_names-- == 2)
         LIST_REMOVE(name->file, linked_entry);
     t->n_file_names--;
+    account_charge(t, name->file->account, LOCK_RESOURCE_FILES, 1, false);
     name->node->crowd->name = NULL;
     node_touch(t, name->node, 1, 0); /* It may need less now. */
 }
@@ -108,6 +108,7 @@ void file_name_drop(struct lock_table *t, struct file_name *name)
     RB_REMOVE(small_file_tree, &t->files, f);
     assert(t->n_file_bytes >= f->size);
     t->n_file_bytes -= f->size;
+    account_charge(t, f->account, LOCK_RESOURCE_FILE_BYTES, f->size, false);
     small_file_free(f);
 }
 
@@ -144,16 +145,22 @@ static uint64_t size_after(const struct small_file *f, struct file_text x)
     return x.cut || end > size ? end : size;
 }
 
-bool small_file_fits(const struct lock_table *t, const struct small_file *f, struct file_text x)
+bool small_file_fits(struct lock_table *t,
+                     const struct small_file *f,
+                     const struct account *new_account,
+                     struct file_text x,
+                     bool is_locked)
 {
     uint64_t size = f != NULL ? f->size : 0, after = size_after(f, x);
     return after <= LOCK_FILE_BYTES_MAX &&
-           (after <= size || t->n_file_bytes + (after - size) <= LOCK_FILES_BYTES_MAX);
+           room_for_file_bytes(t, f != NULL ? f->account : new_account,
+                               after > size ? after - size : 0,
+                               is_locked && after <= RESERVED_FILE_BYTES_MAX);
 }
 
 void small_file_write(struct lock_table *t, struct small_file *f, struct file_text x)
 {
-    assert(small_file_fits(t, f, x));
+    assert(size_after(f, x) <= LOCK_FILE_BYTES_MAX);
     uint32_t size = (uint32_t)size_after(f, x);
     digest_file(t, f, false);
     if (size != f->size) {
@@ -161,6 +168,8 @@ void small_file_write(struct lock_table *t, struct small_file *f, struct file_te
         if (size > f->size)
             memset(f->text + f->size, 0, size - f->size);
         t->n_file_bytes = t->n_file_bytes - f->size + size;
+        account_charge(t, f->account, LOCK_RESOURCE_FILE_BYTES, size, true);
+        account_charge(t, f->account, LOCK_RESOURCE_FILE_BYTES, f->size, false);
         f->size = size;
     }
     if (x.text.size > 0)

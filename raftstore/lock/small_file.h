@@ -9,6 +9,7 @@
 #ifndef HOLDFAST_LOCK_SMALL_FILE_H
 #define HOLDFAST_LOCK_SMALL_FILE_H
 
+#include "raftstore/lock/quota.h"
 #include "raftstore/lock/table.h"
 
 struct file_name {
@@ -36,7 +37,8 @@ struct small_file {
     uint32_t gid;
     uint32_t perm;
     uint32_t size;
-    unsigned char *text; /* Owned. */
+    unsigned char *text;     /* Owned. */
+    struct account *account; /* Pays for all names and the contents; or NULL. */
 };
 
 /* What a new one begins with. */
@@ -44,6 +46,7 @@ struct file_attributes {
     uint32_t uid;
     uint32_t gid;
     uint32_t perm;
+    struct account *account;
 };
 
 RB_PROTOTYPE(small_file_tree, small_file, entry, small_file_order)
@@ -58,9 +61,6 @@ static inline struct file_name *node_name_of_file(const struct path_node *n)
 {
     return !n->is_directory && n->crowd != NULL ? n->crowd->name : NULL;
 }
-
-/* Is there room for so many more names? */
-bool small_files_have_room(const struct lock_table *t, uint64_t n_names);
 
 /* Make a file without names, or give one a name at a node that has none. */
 struct small_file *
@@ -87,8 +87,15 @@ struct file_text {
     bool cut;    /* Nothing stays behind it. */
 };
 
-/* Would the file (NULL: a new one) be too long, or all together? */
-bool small_file_fits(const struct lock_table *t, const struct small_file *f, struct file_text x);
+/* Can the text be written without exceeding the maximum file size or a quota?
+ *
+ * @f: NULL for a new file, which is charged to `new_account`.
+ * @is_locked: the file's lock is held, so short contents may use the reserve. */
+bool small_file_fits(struct lock_table *t,
+                     const struct small_file *f,
+                     const struct account *new_account,
+                     struct file_text x,
+                     bool is_locked);
 void small_file_write(struct lock_table *t, struct small_file *f, struct file_text x);
 
 /* For lock_table_free() and lock_check(). */
@@ -99,6 +106,10 @@ const char *small_files_check(const struct lock_table *t);
 
 /* How many names would it be given by lease_file_make()? */
 unsigned lease_file_names(const struct lock_table *t, const struct hold *h);
+
+/* The account that pays for them, and whether its quota allows them. */
+struct account *lease_file_account(const struct lock_table *t, const struct hold *h);
+bool lease_file_has_room(struct lock_table *t, const struct hold *h);
 
 /* Make it, with the number that stat(2) showed for the lease, or give it the names that it lacks:
  * the lease's, and those of all that are linked with it.
@@ -143,6 +154,12 @@ bool target_is_directory(const struct op *o, const struct file_target *at);
 
 /* Is it the file of a lease that the command does not name? */
 bool target_is_leased(const struct file_target *at);
+
+/* Is the target locked, or an entry of a lock directory?  Then it may use the reserve. */
+bool target_is_locked(const struct file_target *at);
+
+/* The account that pays for the target's file, which need not exist yet. */
+struct account *target_account(const struct op *o, const struct file_target *at);
 
 /* May a file be made there?  LOCK_OK, also if there is one; LOCK_NOT_FOUND, LOCK_LIMIT.
  *

@@ -57,6 +57,7 @@ void lock_table_free(struct lock_table *t)
     if (t == NULL)
         return;
     aliases_free(t);
+    accounts_free(t);
     removed_deinit(t);
     free_tree(t->removed);
     free_tree(t->root);
@@ -121,9 +122,12 @@ static enum lock_code run_meta(struct op *o)
 
 static enum lock_code run(struct op *o)
 {
+    if (o->c->subject.size > LOCK_SUBJECT_BYTES_MAX)
+        return LOCK_INVALID;
+    o->t->payer = account_of_command(o);
     switch (o->c->op) {
     case LOCK_OP_ACQUIRE:
-        return op_acquire(o);
+        return command_is_pool(o->c) ? op_acquire_any(o) : op_acquire(o);
     case LOCK_OP_CANCEL:
         return op_cancel(o);
     case LOCK_OP_RENEW:
@@ -185,7 +189,9 @@ static bool has_ended(const struct op *o, const struct kept *k)
 
 static void repeat(struct op *o, const struct kept *k)
 {
-    if (has_ended(o, k)) {
+    uint32_t path_index = 0;
+    bool is_pool_grant = command_is_pool(o->c) && k->code == LOCK_OK;
+    if (is_pool_grant ? !pool_find_grant(o, k->token, &path_index) : has_ended(o, k)) {
         *o->r = (struct lock_result){
             .code = o->c->op == LOCK_OP_ACQUIRE ? LOCK_SESSION_ENDED : LOCK_NOT_HELD,
             .stamp_ns = k->stamp_ns,
@@ -201,8 +207,11 @@ static void repeat(struct op *o, const struct kept *k)
         .ttl_ms = k->ttl_ms,
         .file_id = k->file_id,
         .repeated = true,
+        .path_index = path_index,
     };
-    if (k->code == LOCK_CONFLICT)
+    if (k->code == LOCK_CONFLICT && command_is_pool(o->c))
+        pool_show_conflict(o);
+    else if (k->code == LOCK_CONFLICT)
         conflict_show(o);
 }
 
@@ -272,15 +281,26 @@ void lock_step(struct lock_table *t,
 {
     assert(!t->importing && t->n_touched == 0 && t->n_fresh == 0 && t->n_stirred == 0);
     effects_begin(t);
-    t->index = index > t->index ? index : t->index;
+    if (index > t->index) {
+        t->index = index;
+        t->n_expiries = 0;
+    }
     uint64_t stamp_ns = command->stamp_ns < LOCK_STAMP_MAX ? command->stamp_ns : LOCK_STAMP_MAX;
     t->stamp_ns = stamp_ns > t->stamp_ns ? stamp_ns : t->stamp_ns;
-    expire_until(t, t->stamp_ns);
+    bool changed = expire_due(t, command);
+    if (t->review_ns != 0 && t->review_ns <= t->stamp_ns)
+        waiters_review(t);
+    t->exceeded = (struct lock_exceeded){0};
     struct lock_result result = {.stamp_ns = t->stamp_ns};
     struct op o = {.t = t, .c = command, .r = &result, .unresolved = command};
     struct lock_resolved storage;
     dispatch(&o, lock_resolve(t, command, &storage, &o.c));
     settle(t);
-    assert(lock_next_deadline_ns(t) > t->stamp_ns); /* What was due has expired. */
+    if (changed || (command->op != LOCK_OP_TICK && command->op != LOCK_OP_SESSION_KEEPALIVE))
+        waiters_review_soon(t);
+    if (result.code == LOCK_LIMIT)
+        result.exceeded = t->exceeded;
+    accounts_sweep(t);
+    assert(table_is_fair(t) || lock_next_deadline_ns(t) > t->stamp_ns);
     *ret_effects = (struct lock_effects){result, t->effects, t->n_effects};
 }

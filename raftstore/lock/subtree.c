@@ -57,6 +57,8 @@ void covered_hold(struct lock_table *t, const struct hold *h, bool add)
         c->n_holds += step;
         c->n_exclusive += exclusive;
         c->n_lapsed += lapsed;
+        c->n_provisional += hold_is_provisional(h) ? step : 0;
+        c->n_provisional_exclusive += hold_is_provisional(h) ? exclusive : 0;
     }
     if (t->n_subtrees > 0)
         subtree_stir(t, h->node);
@@ -90,22 +92,34 @@ void covered_move(struct lock_table *t,
     for (struct path_node *d = to; d != NULL; d = d->parent) {
         d->directory->covered.n_holds += m->n_holds;
         d->directory->covered.n_exclusive += m->n_exclusive;
+        d->directory->covered.n_provisional += m->n_provisional;
+        d->directory->covered.n_provisional_exclusive += m->n_provisional_exclusive;
     }
     for (struct path_node *d = from; d != NULL; d = d->parent) {
         d->directory->covered.n_holds -= m->n_holds;
         d->directory->covered.n_exclusive -= m->n_exclusive;
+        d->directory->covered.n_provisional -= m->n_provisional;
+        d->directory->covered.n_provisional_exclusive -= m->n_provisional_exclusive;
     }
     subtree_stir_above(t, from); /* Some have left it. */
 }
 
 /* ---- Conflicts ---- */
 
+bool hold_blocks_tree(const struct hold *h, const struct claim *c)
+{
+    return (h->exclusive || c->exclusive) &&
+           !(hold_is_provisional(h) && table_is_fair(node_table(h->node)));
+}
+
 bool around_holds_conflict(const struct around *x, const struct claim *c)
 {
     struct claim all = claim_on_all(c);
     if (x->below != NULL) {
         const struct covered *b = &x->below->directory->covered;
-        if ((c->exclusive ? b->n_holds : b->n_exclusive) > 0)
+        size_t n_provisional = c->exclusive ? b->n_provisional : b->n_provisional_exclusive;
+        size_t n_ignored = table_is_fair(node_table(x->below)) ? n_provisional : 0;
+        if ((c->exclusive ? b->n_holds : b->n_exclusive) > n_ignored)
             return true;
     }
     for (const struct path_node *d = x->above; d != NULL; d = d->parent) {
@@ -125,7 +139,7 @@ static bool look_below(void *arg, const struct path_node *n)
 {
     struct first_below *f = arg;
     struct hold *h = n->is_directory ? NULL : n->holds;
-    while (h != NULL && !h->exclusive && !f->claim->exclusive)
+    while (h != NULL && !hold_blocks_tree(h, f->claim))
         h = h->next;
     f->found = h;
     return h == NULL && ++f->n_seen < LOCK_EDGES_MAX;
@@ -263,6 +277,8 @@ static void add(struct covered *to, const struct covered *c)
     to->n_holds += c->n_holds;
     to->n_exclusive += c->n_exclusive;
     to->n_lapsed += c->n_lapsed;
+    to->n_provisional += c->n_provisional;
+    to->n_provisional_exclusive += c->n_provisional_exclusive;
     to->n_delays += c->n_delays;
 }
 
@@ -273,6 +289,8 @@ static struct covered sum_lock(const struct path_node *lock)
         c.n_holds++;
         c.n_exclusive += h->exclusive;
         c.n_lapsed += is_lapsed(h);
+        c.n_provisional += hold_is_provisional(h);
+        c.n_provisional_exclusive += hold_is_provisional(h) && h->exclusive;
     }
     return c;
 }

@@ -9,7 +9,8 @@
  *    what he holds below: counters can't tell whose it is.
  *  - A lock-delay keeps out who asks for the other.
  *  - Earlier requests go first.  But nobody waits for one who waits for him: who holds or covers the
- *    lock already, or holds something else in the tree (WAITER_F_INSIDE), goes ahead.
+ *    lock already, or holds something else in the tree (WAITER_F_INSIDE), goes ahead.  From
+ *    LOCK_LEVEL_FAIRNESS on, the latter applies only to requests that cannot wait (overtake.c).
  *
  * The cost is that of the way up.  For that each directory counts what its tree lock covers
  * (struct covered), whether it has one or not, and lists where somebody waits (struct awaited).  Both
@@ -69,6 +70,9 @@ void covered_move(struct lock_table *t,
                   struct path_node *to,
                   const struct directory *moved);
 
+/* Does a hold in a tree conflict with a claim on that tree? */
+bool hold_blocks_tree(const struct hold *h, const struct claim *c);
+
 /* Is something held, above or below, in the way of a claim? */
 bool around_holds_conflict(const struct around *x, const struct claim *c);
 
@@ -113,11 +117,14 @@ RB_PROTOTYPE(hopeful_tree, waiter, hopeful_entry, numbers_order)
 void awaited_enter(struct path_node *lock);
 void awaited_leave(struct path_node *lock);
 
-/* What a request brings along on its arrival: WAITER_F_KNOWN, WAITER_F_INSIDE.
+/* WAITER_F_KNOWN if the request's owner holds or awaits a tree above the place, else 0. */
+uint32_t around_standing(const struct place *p, const struct acquisition *r);
+
+/* Does the caller appear to hold another lock in an awaited tree above the place?
  *
- * @own: a hold that whoever asks has by another owner's name; NULL: none. */
-uint32_t
-around_standing(const struct place *p, const struct acquisition *r, const struct hold *own);
+ * @own: a hold that the client names as the caller's; NULL: none. */
+bool around_is_inside(const struct place *p, const struct acquisition *r, const struct hold *own);
+
 /* Is somebody above in line? */
 bool around_is_awaited(const struct around *x);
 
@@ -140,7 +147,7 @@ around_judge(const struct around *x, const struct claim *c, uint32_t flags, uint
 /* For the search of deadlocks: whom a waiter waits for above and below a lock. */
 struct obstacles {
     bool (*hold)(void *arg, const struct hold *h); /* Both: false: stop. */
-    bool (*waiter)(void *arg, struct waiter *w);
+    bool (*waiter)(void *arg, struct waiter *w);   /* NULL: visit only holds. */
     void *arg;
     size_t *n_seen; /* Holds and waiters looked at; ends beyond LOCK_EDGES_MAX. */
 };

@@ -66,7 +66,8 @@ bool above_is_ahead(const struct link *l, const struct claim *c, uint32_t flags,
     struct claim ahead = waiter_claim(w), all = claim_on_all(c);
     if ((flags & (WAITER_F_FRONT | WAITER_F_INSIDE)) != 0 || !claims_conflict(&ahead, &all))
         return false;
-    return w->queue_number < number && !owner_blocks(l->node, c->owner, &ahead);
+    return w->queue_number < number && !waiter_yields(w) &&
+           !owner_blocks(l->node, c->owner, &ahead);
 }
 
 /* Does one of these go ahead?  They stand by their numbers, and none does from this one on. */
@@ -109,8 +110,8 @@ bool below_is_ahead(const struct link *l, const struct claim *c, uint32_t flags,
     struct claim ahead = waiter_claim(w), all = claim_on_all(&ahead);
     if ((flags & WAITER_F_FRONT) != 0 || !claims_conflict(&all, c))
         return false;
-    return w->queue_number < number && !owner_blocks(l->node, c->owner, &ahead) &&
-           !waiter_is_passed(l, flags);
+    return w->queue_number < number && !waiter_yields(w) &&
+           !owner_blocks(l->node, c->owner, &ahead) && !waiter_is_passed(l, flags);
 }
 
 static bool any_below_ahead(const struct path_node *directory,
@@ -167,7 +168,7 @@ visit_waiters(const struct way *way,
 {
     const struct waiter *w = way->waiter;
     const struct link *l;
-    for (int i = 0; i < 2 && lock->crowd != NULL; i++) {
+    for (int i = 0; i < 2 && lock->crowd != NULL && way->o->waiter != NULL; i++) {
         TAILQ_FOREACH(l, i == 0 ? &lock->crowd->front : &lock->crowd->line, entry)
         {
             if (!see(way))
@@ -190,7 +191,7 @@ static bool visit_below(void *arg, const struct path_node *n)
     for (const struct hold *h = n->holds; h != NULL; h = h->next) {
         if (!see(way))
             return false;
-        if ((h->exclusive || way->claim.exclusive) && !way->o->hold(way->o->arg, h))
+        if (hold_blocks_tree(h, &way->claim) && !way->o->hold(way->o->arg, h))
             return false;
     }
     return visit_waiters(way, n, below_is_ahead);
@@ -245,23 +246,28 @@ static bool is_of_tree(const struct path_node *directory, const struct hold *h)
     return d != NULL;
 }
 
-uint32_t around_standing(const struct place *p, const struct acquisition *r, const struct hold *own)
+uint32_t around_standing(const struct place *p, const struct acquisition *r)
 {
-    uint32_t flags = 0;
-    struct around x = place_around(p);
-    const struct path_node *top = NULL; /* The highest whose tree lock somebody awaits. */
-    for (const struct path_node *d = x.above; d != NULL; d = d->parent) {
+    for (const struct path_node *d = place_around(p).above; d != NULL; d = d->parent) {
         const struct path_node *n = d->directory->subtree;
         if (n == NULL)
             continue;
         struct owner_cursor same = owner_holds(n, r->claim.owner);
         if (owner_next(&same) != NULL || owner_waits(n, r->claim.owner))
-            flags |= WAITER_F_KNOWN;
-        if (n->crowd != NULL && n->crowd->n_links > 0)
+            return WAITER_F_KNOWN;
+    }
+    return 0;
+}
+
+bool around_is_inside(const struct place *p, const struct acquisition *r, const struct hold *own)
+{
+    const struct path_node *top = NULL; /* The highest directory whose tree lock has waiters. */
+    for (const struct path_node *d = place_around(p).above; d != NULL; d = d->parent) {
+        const struct path_node *n = d->directory->subtree;
+        if (n != NULL && n->crowd != NULL && n->crowd->n_links > 0)
             top = d;
     }
-    bool inside = top != NULL && (is_inside(top, r) || (own != NULL && is_of_tree(top, own)));
-    return inside ? flags | WAITER_F_KNOWN | WAITER_F_INSIDE : flags;
+    return top != NULL && (is_inside(top, r) || (own != NULL && is_of_tree(top, own)));
 }
 
 /* ---- Absent sessions ---- */
@@ -361,7 +367,7 @@ static void hope_at(struct lock_table *t, const struct path_node *lock)
         const struct waiter *w = l->waiter;
         hope(t, l->waiter);
         if (c->n_known == 0 && w->exclusive && w->limit == 0 && w->start == 0 &&
-            w->end == LOCK_RANGE_END)
+            w->end == LOCK_RANGE_END && !waiter_yields(w))
             return; /* Nobody behind it can go, as in settle(). */
     }
 }

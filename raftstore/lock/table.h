@@ -56,8 +56,12 @@ static inline uint64_t session_count(uint64_t session_id)
 #define WAITER_F_REMOVED  UINT32_C(0x04000000) /* LOCK_F_REMOVED. */
 #define WAITER_F_OF_FILE  (WAITER_F_IDENTITY | WAITER_F_FOLLOWS | WAITER_F_REMOVED)
 
+#define WAITER_F_ANY    UINT32_C(0x02000000) /* Needs only one of its paths.  pool.c */
+#define WAITER_F_YIELDS UINT32_C(0x01000000) /* Set later: see waiter_yields(). */
+
 #define LOCK_REMOVED_DIRECTORY_ID UINT64_C(0) /* removed.c */
 
+struct account;
 struct agent;
 struct alias;
 struct removed_file;
@@ -81,6 +85,7 @@ struct hold {
     struct hold *next;       /* On the node; NULL = last. */
     struct hold *prev;       /* On the node; the first one's is the last. */
     struct hold *token_next; /* Chain of the token index. */
+    struct account *account; /* Or NULL.  quota.h */
     uint32_t ttl_ms;         /* 0 = session hold. */
     uint32_t heap_index;     /* 0 = no deadline of its own. */
     uint32_t pid;
@@ -133,8 +138,10 @@ struct path_node {
 /* What the tree lock of a directory covers; follows from the rest.  subtree.h */
 struct covered {
     size_t n_holds;
-    size_t n_exclusive; /* Of the holds; semaphores count. */
-    size_t n_lapsed;    /* Of the holds: of absent sessions. */
+    size_t n_exclusive;   /* Of the holds; semaphores count. */
+    size_t n_lapsed;      /* Of the holds: of absent sessions. */
+    size_t n_provisional; /* Of the holds: see hold_is_provisional(). */
+    size_t n_provisional_exclusive;
     size_t n_delays;
 };
 
@@ -159,6 +166,7 @@ struct directory {
     struct awaited awaited;
     struct awaited_list awaited_in;
     const struct lock_table *table; /* The root's only. */
+    struct account *account;        /* Or NULL. */
     uint32_t uid;
     uint32_t gid;
     uint32_t perm;
@@ -243,6 +251,9 @@ struct waiter {
     uint64_t end;
     uint64_t convert_token; /* Not 0: a CONVERT of this hold. */
     uint64_t mark;          /* Without an agent: of the last search that came by. */
+    uint64_t blocker;       /* The token of the hold that its patience is measured against, or 0. */
+    uint64_t yield_ns;      /* When that patience runs out.  overtake.c */
+    struct account *account; /* Or NULL. */
     struct session *session;
     struct agent *agent;               /* Or NULL. */
     TAILQ_ENTRY(waiter) all_entry;     /* By queue number. */
@@ -260,6 +271,7 @@ struct waiter {
     uint32_t gid;
     uint32_t perm;
     uint32_t n_paths;
+    uint32_t n_yields; /* How often its patience has doubled. */
     uint16_t note_size;
     uint8_t owner_size;
     bool exclusive;
@@ -321,6 +333,7 @@ struct agent {
     uint64_t mark; /* Of the last search that came by. */
 };
 
+RB_HEAD(account_tree, account);
 RB_HEAD(agent_tree, agent);
 RB_HEAD(small_file_tree, small_file);
 RB_HEAD(directory_tree, directory);
@@ -360,6 +373,7 @@ struct lock_table {
     struct lapsed_tree lapsed;
     struct waiter_list waiters;
     struct agent_tree agents;
+    struct account_tree accounts;
     struct token_index tokens;
     struct small_file_tree files;
     LIST_HEAD(, small_file) linked;    /* Files with several names, in no defined order. */
@@ -382,6 +396,7 @@ struct lock_table {
     uint64_t next_session_id;
     uint64_t next_directory_id;
     uint64_t next_queue_number;
+    uint64_t review_ns; /* When the waiters are reviewed next; 0: not scheduled. */
     struct lock_limits limits;
     uint32_t level;
     bool mute;                /* lock_table_mute(). */
@@ -404,7 +419,12 @@ struct lock_table {
     char *scratch;                    /* Path of the last lock_find_token(). */
     uint64_t search;                  /* Mark of the last deadlock search. */
 
+    unsigned n_expiries; /* Deadlines processed for the log entry `index`. */
+
     /* Of the step that runs. */
+    struct account *payer; /* The account of the command, or of the row that is imported. */
+    SLIST_HEAD(, account) idle_accounts;
+    struct lock_exceeded exceeded;
     struct lock_effect *effects;
     size_t n_effects;
     size_t effects_alloc;
@@ -440,6 +460,7 @@ struct claim {
 /* An acquire, as asked now or taken up from the queue. */
 struct acquisition {
     struct session *session;
+    struct account *account;
     struct claim claim;
     struct bytes note;
     uint64_t agent_number; /* 0 = takes no part in deadlock detection. */
@@ -457,6 +478,16 @@ struct acquisition {
     bool no_less;  /* LOCK_F_NO_LESS. */
     enum lock_kind kind;
 };
+
+static inline bool table_is_fair(const struct lock_table *t)
+{
+    return t->level >= LOCK_LEVEL_FAIRNESS;
+}
+
+static inline bool command_is_pool(const struct lock_command *c)
+{
+    return c->op == LOCK_OP_ACQUIRE && (c->flags & LOCK_F_ANY) != 0;
+}
 
 /* Make room for one more element of an array that a table owns. */
 #define ARRAY_RESERVE(array, n, alloc)                                                             \
@@ -635,6 +666,12 @@ static inline bool kind_is_directory(enum lock_kind kind)
 {
     return kind == LOCK_KIND_MKDIR || kind == LOCK_KIND_DIRECTORY;
 }
+/* The lease of an empty directory that mkdir(2) created under an ordinary name.  Such a directory
+ * is rarely meant as a lock, so from LOCK_LEVEL_FAIRNESS on it does not block tree locks. */
+static inline bool hold_is_provisional(const struct hold *h)
+{
+    return h->kind == LOCK_KIND_DIRECTORY;
+}
 static inline bool node_is_leased(const struct path_node *lock)
 {
     return lock->crowd != NULL ? lock->crowd->n_leases > 0
@@ -773,6 +810,8 @@ struct claim waiter_claim(const struct waiter *w);
 bool node_holds_conflict(const struct path_node *n, const struct claim *c);
 struct hold *node_first_conflict(const struct path_node *n,
                                  const struct claim *c); /* By (start, token). */
+/* Is the lock held so that no other owner can be granted anything on it or on a tree above it? */
+bool node_is_saturated(const struct path_node *n);
 bool node_owner_blocks(const struct path_node *n, struct bytes owner, const struct claim *c);
 bool node_waiters_conflict(const struct path_node *n,
                            const struct claim *c,
@@ -780,6 +819,22 @@ bool node_waiters_conflict(const struct path_node *n,
                            const struct link *before);
 bool waiter_is_ahead(const struct link *l, const struct claim *c, uint32_t flags);
 bool claim_wants(const struct claim *c, const struct hold *h);
+
+/* overtake.c */
+
+/* May later requests overtake this waiter? */
+bool waiter_yields(const struct waiter *w);
+void waiters_review_soon(struct lock_table *t);      /* Holds or waiters may have changed. */
+void waiters_review(struct lock_table *t);           /* t->review_ns has passed. */
+void waiters_adopt_overtaking(struct lock_table *t); /* The level rose to LOCK_LEVEL_FAIRNESS. */
+bool waiter_patience_valid(const struct waiter *w);
+
+/* owner_user.c */
+
+/* Does another user hold the lock at this place, or a tree above it, under the request's owner? */
+bool owner_is_other_user(const struct lock_table *t,
+                         const struct place *p,
+                         const struct acquisition *r);
 
 /* waiter.c */
 struct waiter *
@@ -789,6 +844,7 @@ void waiter_step_out(struct lock_table *t, struct waiter *w, unsigned i);
 void waiter_enqueue(struct lock_table *t, struct waiter *w, struct path_node *const *nodes);
 void waiter_dequeue(struct lock_table *t, struct waiter *w);
 void waiter_refuse(struct lock_table *t, struct waiter *w, enum lock_code code);
+void waiter_touch(struct lock_table *t, const struct waiter *w); /* Reconsider all behind it. */
 struct waiter *waiter_find(const struct session *s, uint64_t seq);
 struct bytes waiter_owner(const struct waiter *w);
 struct bytes waiter_note(const struct waiter *w);
@@ -846,6 +902,7 @@ void result_of_hold(const struct hold *h, struct lock_result *ret);
 /* grant_waiting.c */
 void settle(struct lock_table *t);
 void settle_waiter(struct lock_table *t, struct waiter *w); /* It is grantable. */
+bool link_grantable(const struct lock_table *t, const struct link *l);
 bool waiter_grantable(const struct lock_table *t, const struct waiter *w);
 bool hold_is_wanted(const struct hold *h, const struct waiter *except);
 
@@ -858,6 +915,7 @@ bool hold_is_awaited(const struct hold *h);
 void session_expire(struct lock_table *t, struct session *s);
 void session_free(struct session *s);
 bool evict_lapsed(struct lock_table *t, struct path_node *n, const struct claim *c);
+RB_PROTOTYPE(account_tree, account, entry, account_order)
 RB_PROTOTYPE(directory_tree, directory, entry, directories_order)
 RB_PROTOTYPE(session_tree, session, id_entry, id_order)
 RB_PROTOTYPE(lapsed_tree, session, lapsed_entry, lapsed_order)
@@ -902,6 +960,7 @@ enum lock_code op_session_open(struct op *o);
 enum lock_code op_session_keepalive(struct op *o);
 enum lock_code op_session_close(struct op *o);
 enum lock_code op_acquire(struct op *o);
+enum lock_code op_acquire_any(struct op *o);
 enum lock_code op_cancel(struct op *o);
 enum lock_code op_renew(struct op *o);
 enum lock_code op_release(struct op *o);
@@ -932,16 +991,30 @@ enum lock_code find_own(struct op *o, struct hold **ret_hold);
 enum lock_code convert_hold(struct op *o, struct hold *h, bool exclusive);
 enum lock_code
 queue_up(struct op *o, struct acquisition *r, uint64_t convert_token, const struct place *places);
-bool room_for_holds(const struct lock_table *t, const struct session *s, uint64_t need, bool bound);
+/* Queue an ACQUIRE whose paths are known to be valid and busy. */
+enum lock_code acquire_enqueue(struct op *o, uint32_t waiter_flags);
+bool path_excludes(struct bytes path, struct bytes other);
 void conflict_show(struct op *o);
+bool conflict_show_path(struct op *o, struct bytes path);
 enum lock_code place_free(struct op *o, struct bytes path, unsigned n_more, struct place *ret);
 size_t info_position(const struct lock_table *t, uint64_t node_id);
+
+/* pool.c */
+
+/* Report the holder whose lock expires first. */
+void pool_show_conflict(struct op *o);
+/* Return: false if the hold with this token is not on one of the command's paths. */
+bool pool_find_grant(const struct op *o, uint64_t token, uint32_t *ret_index);
+/* Choose the path to grant to a grantable waiter.  Return: LOCK_OK, or the code to refuse it with. */
+enum lock_code pool_choose(const struct lock_table *t, const struct waiter *w, unsigned *ret_index);
 
 /* view.c */
 struct lock_file_view view_file(const struct file_name *name);
 struct lock_node_view view_node(const struct path_node *n, struct bytes path);
 
 /* expire.c */
-void expire_until(struct lock_table *t, uint64_t stamp_ns);
+
+/* Process the deadlines up to the table's stamp.  Return: true if there were any. */
+bool expire_due(struct lock_table *t, const struct lock_command *c);
 
 #endif

@@ -315,8 +315,19 @@ void lock_session_holds(const struct lock_table *t,
     }
 }
 
+struct lock_limits lock_configured_limits(const struct lock_table *t)
+{
+    return t->limits;
+}
+
 struct lock_counts lock_counts(const struct lock_table *t)
 {
+    struct lock_limits totals = t->limits;
+    totals.holds_max = quota_total(t, LOCK_RESOURCE_HOLDS);
+    totals.holds_per_session_max = quota_total(t, LOCK_RESOURCE_SESSION_HOLDS);
+    totals.files_max = quota_total(t, LOCK_RESOURCE_FILES);
+    totals.file_bytes_max = quota_total(t, LOCK_RESOURCE_FILE_BYTES);
+    totals.directories_max = quota_total(t, LOCK_RESOURCE_DIRECTORIES);
     return (struct lock_counts){
         .locks = t->n_locks,
         .holds = t->n_holds,
@@ -331,7 +342,7 @@ struct lock_counts lock_counts(const struct lock_table *t)
         .stamp_ns = t->stamp_ns,
         .index = t->index,
         .term = t->term,
-        .limits = t->limits,
+        .limits = totals,
     };
 }
 

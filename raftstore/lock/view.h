@@ -200,18 +200,36 @@ struct lock_counts {
     uint64_t locks; /* Paths with a hold or a waiter. */
     uint64_t holds;
     uint64_t waiters;
-    uint64_t sessions;    /* Lapsed ones included. */
-    uint64_t lapsed;      /* Sessions that ran out and are resumable. */
-    uint64_t directories; /* Without the root. */
-    uint64_t delays;      /* Running lock-delays. */
-    uint64_t files;       /* Names of small files. */
-    uint64_t file_bytes;  /* Of their texts. */
-    uint64_t last_token;  /* The one below the next: given out, unless a term began since. */
-    uint64_t stamp_ns;    /* Cluster time of the last step. */
-    uint64_t index;       /* Log index of the last step. */
-    uint64_t term;        /* Of the last TERM_START. */
-    struct lock_limits limits;
+    uint64_t sessions;         /* Lapsed ones included. */
+    uint64_t lapsed;           /* Sessions that ran out and are resumable. */
+    uint64_t directories;      /* Without the root. */
+    uint64_t delays;           /* Running lock-delays. */
+    uint64_t files;            /* Names of small files. */
+    uint64_t file_bytes;       /* Of their texts. */
+    uint64_t last_token;       /* The one below the next: given out, unless a term began since. */
+    uint64_t stamp_ns;         /* Cluster time of the last step. */
+    uint64_t index;            /* Log index of the last step. */
+    uint64_t term;             /* Of the last TERM_START. */
+    struct lock_limits limits; /* The totals; lock_quota() has the quotas of a user. */
 };
 struct lock_counts lock_counts(const struct lock_table *t);
+
+/* The limits as they were configured: from LOCK_LEVEL_FAIRNESS on, with the quotas of a user. */
+struct lock_limits lock_configured_limits(const struct lock_table *t);
+
+#define LOCK_TOP_USERS 3u
+
+struct lock_quota_view {
+    uint64_t quota; /* Of each user. */
+    uint64_t total; /* Of the cluster; for LOCK_RESOURCE_SESSION_HOLDS, of a session. */
+    unsigned n_users;
+    struct {
+        struct bytes name;
+        uint64_t used;
+    } users[LOCK_TOP_USERS]; /* The largest consumers, largest first. */
+};
+
+/* Cost: linear in the number of users. */
+struct lock_quota_view lock_quota(const struct lock_table *t, enum lock_resource resource);
 
 #endif

@@ -1,4 +1,5 @@
 /* Queued requests: their memory, their places in all indexes, and how they give up. */
+#include "raftstore/lock/quota.h"
 #include "raftstore/lock/subtree.h"
 
 #include <assert.h>
@@ -41,6 +42,7 @@ struct acquisition waiter_request(const struct waiter *w)
 {
     return (struct acquisition){
         .session = w->session,
+        .account = w->account,
         .claim = waiter_claim(w),
         .note = waiter_note(w),
         .agent_number = w->agent == NULL ? 0 : w->agent->number,
@@ -61,7 +63,7 @@ struct acquisition waiter_request(const struct waiter *w)
 struct waiter *waiter_new(const struct acquisition *r, uint64_t convert_token, uint64_t deadline_ns)
 {
     size_t fixed = sizeof(struct waiter) + r->n_paths * sizeof(struct link);
-    assert(r->n_paths >= 1 && r->n_paths <= LOCK_PATHS_MAX && r->claim.start <= r->claim.end);
+    assert(r->n_paths >= 1 && r->n_paths <= LOCK_POOL_MAX && r->claim.start <= r->claim.end);
     struct waiter *w = xmalloc(fixed + r->claim.owner.size + r->note.size);
     memset(w, 0, fixed);
     w->seq = r->seq;
@@ -72,6 +74,7 @@ struct waiter *waiter_new(const struct acquisition *r, uint64_t convert_token, u
     w->limit = r->claim.limit;
     w->convert_token = convert_token;
     w->session = r->session;
+    w->account = r->account;
     w->ttl_ms = r->ttl_ms;
     w->lock_delay_ms = r->lock_delay_ms;
     w->flags = r->flags;
@@ -101,6 +104,12 @@ void waiter_stand(struct lock_table *t, struct waiter *w, unsigned i, struct pat
     crowd_add_link(n, &w->links[i]);
 }
 
+static void charge(struct lock_table *t, const struct waiter *w, bool add)
+{
+    account_charge(t, w->account, LOCK_RESOURCE_HOLDS, waiter_need(w), add);
+    account_charge(t, w->account, LOCK_RESOURCE_SESSION_HOLDS, waiter_need(w), add);
+}
+
 /* Into every index, at the end of all queues, as number t->next_queue_number (which the caller
  * raises).  Nodes that are NULL come later, by waiter_stand(). */
 void waiter_enqueue(struct lock_table *t, struct waiter *w, struct path_node *const *nodes)
@@ -119,6 +128,7 @@ void waiter_enqueue(struct lock_table *t, struct waiter *w, struct path_node *co
     w->session->n_waiters++;
     t->n_reserved += waiter_need(w);
     w->session->n_reserved += waiter_need(w);
+    charge(t, w, true);
     if (w->deadline_ns != LOCK_DEADLINE_NEVER)
         heap_add(t, HEAP_WAITER, w);
     for (unsigned i = 0; i < w->n_paths; i++) {
@@ -150,6 +160,7 @@ void waiter_dequeue(struct lock_table *t, struct waiter *w)
     assert(t->n_waiters > 0 && w->session->n_reserved >= waiter_need(w));
     t->n_reserved -= waiter_need(w);
     w->session->n_reserved -= waiter_need(w);
+    charge(t, w, false);
     t->n_waiters--;
     w->session->n_waiters--;
     if (w->agent != NULL) {
@@ -160,6 +171,15 @@ void waiter_dequeue(struct lock_table *t, struct waiter *w)
     RB_REMOVE(waiter_tree, &w->session->waiters_by_seq, w);
     TAILQ_REMOVE(&w->session->waiters, w, session_entry);
     TAILQ_REMOVE(&t->waiters, w, all_entry);
+}
+
+void waiter_touch(struct lock_table *t, const struct waiter *w)
+{
+    for (unsigned i = 0; i < w->n_paths; i++) {
+        node_touch(t, w->links[i].node, w->start, w->end);
+        if (t->n_subtrees > 0)
+            subtree_stir(t, w->links[i].node);
+    }
 }
 
 /* It gives up: tell it, and look after those behind it. */
@@ -173,9 +193,11 @@ void waiter_refuse(struct lock_table *t, struct waiter *w, enum lock_code code)
         e->waited = true;
     }
     digest_waiter(t, w, false);
+    /* A waiter that yields has kept no other waiter back, so the queue needs no scan. */
+    bool yields = waiter_yields(w);
     waiter_dequeue(t, w);
     for (unsigned i = 0; i < w->n_paths; i++)
-        node_touch(t, w->links[i].node, w->start, w->end);
+        node_touch(t, w->links[i].node, yields ? 1 : w->start, yields ? 0 : w->end);
     result_update(t, w->session, w->seq, &r);
     free(w);
 }

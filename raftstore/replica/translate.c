@@ -14,12 +14,31 @@ static void translate_limits(const Hf__Limits *in, struct lock_limits *ret)
     ret->waiters_max = in->waiters_max;
     ret->sessions_max = in->sessions_max;
     ret->directories_max = in->directories_max;
+    ret->files_max = in->files_max;
+    ret->file_bytes_max = in->file_bytes_max;
+}
+
+unsigned translate_paths_max(uint32_t op, uint32_t flags)
+{
+    return op == LOCK_OP_ACQUIRE && (flags & LOCK_F_ANY) != 0 ? LOCK_POOL_MAX : LOCK_PATHS_MAX;
+}
+
+void translate_limits_out(const struct lock_limits *in, Hf__Limits *ret)
+{
+    hf__limits__init(ret);
+    ret->holds_max = in->holds_max;
+    ret->holds_per_session_max = in->holds_per_session_max;
+    ret->waiters_max = in->waiters_max;
+    ret->sessions_max = in->sessions_max;
+    ret->directories_max = in->directories_max;
+    ret->files_max = in->files_max;
+    ret->file_bytes_max = in->file_bytes_max;
 }
 
 int translate_command(const Hf__Command *command, struct lock_command *ret)
 {
     if (command->op < LOCK_OP_SESSION_OPEN || command->op > LOCK_OP_REMOVE ||
-        command->n_paths > LOCK_PATHS_MAX)
+        command->n_paths > translate_paths_max(command->op, command->flags))
         return -EINVAL;
     *ret = (struct lock_command){
         .op = (enum lock_op)command->op,
@@ -55,6 +74,7 @@ int translate_command(const Hf__Command *command, struct lock_command *ret)
         .parent2_id = command->parent2_id,
         .file_id = command->file_id,
         .replaced_token = command->replaced_token,
+        .subject = pack_bytes(command->subject),
     };
     for (size_t i = 0; i < command->n_paths; i++)
         ret->paths[i] = pack_bytes(command->paths[i]);

@@ -11,9 +11,15 @@
 
 /* Fill `ret` from a message; its bytes are borrowed from the message. stamp_ns is left 0.
  *
- * Return: 0; -EINVAL for an unknown op or more than LOCK_PATHS_MAX paths (everything else is judged
+ * Return: 0; -EINVAL for an unknown op or too many paths (everything else is judged
  * by lock_step()). */
 int translate_command(const Hf__Command *command, struct lock_command *ret);
+
+/* How many paths a command may have. */
+unsigned translate_paths_max(uint32_t op, uint32_t flags);
+
+/* Initialize a message from the limits of a table. */
+void translate_limits_out(const struct lock_limits *in, Hf__Limits *ret);
 
 /* The same from a packed Command, and cheaply; its bytes are borrowed from `in` or from the arena.
  *

@@ -23,7 +23,7 @@ enum member_type { MEMBER_NONE, MEMBER_U64, MEMBER_U32, MEMBER_BYTES, MEMBER_PAT
 static const struct command_member {
     uint8_t type;
     uint16_t at; /* Of the struct. */
-} members[35] = {
+} members[36] = {
     [1] = MEMBER(U32, op),
     [2] = MEMBER(U32, flags),
     [3] = MEMBER(U64, session_id),
@@ -57,6 +57,7 @@ static const struct command_member {
     [32] = MEMBER(U64, parent2_id),
     [33] = MEMBER(U64, file_id),
     [34] = MEMBER(U64, replaced_token),
+    [35] = MEMBER(BYTES, subject),
 };
 
 _Static_assert(sizeof(enum lock_op) == 4 && sizeof(enum lock_mode) == 4 &&
@@ -79,7 +80,7 @@ static bool put_bytes(struct lock_command *c, const struct command_member *m, st
 {
     if (m->type == MEMBER_BYTES)
         *(struct bytes *)(void *)((uint8_t *)c + m->at) = b;
-    else if (m->type == MEMBER_PATH && c->n_paths < LOCK_PATHS_MAX)
+    else if (m->type == MEMBER_PATH && c->n_paths < LOCK_POOL_MAX)
         c->paths[c->n_paths++] = b;
     else
         return false;
@@ -110,7 +111,8 @@ bool translate_parse_plain(struct bytes in, struct lock_command *ret)
         }
     }
     ret->end = UINT64_MAX - ret->end;
-    return ret->op >= LOCK_OP_SESSION_OPEN && ret->op <= LOCK_OP_REMOVE;
+    return ret->op >= LOCK_OP_SESSION_OPEN && ret->op <= LOCK_OP_REMOVE &&
+           ret->n_paths <= translate_paths_max(ret->op, ret->flags);
 }
 
 int translate_parse(struct arena *a, struct bytes in, struct lock_command *ret)

@@ -9,7 +9,7 @@
 
 #define NUMBER_BYTES_MAX 11u                      /* With its tag. */
 #define HEAD_BYTES_MAX   (2u * NUMBER_BYTES_MAX)  /* The frame's id; tag and size of the result. */
-#define RESULT_BYTES_MAX (12u * NUMBER_BYTES_MAX) /* Without the bytes of others' texts. */
+#define RESULT_BYTES_MAX (16u * NUMBER_BYTES_MAX) /* Without the bytes of others' texts. */
 
 static uint8_t *put_number(uint8_t *p, unsigned field, uint64_t value)
 {
@@ -22,8 +22,7 @@ static uint8_t *put_number(uint8_t *p, unsigned field, uint64_t value)
 /* The tag and size of bytes. */
 static uint8_t *put_size(uint8_t *p, unsigned field, size_t size)
 {
-    *p++ = (uint8_t)(field << 3 | 2);
-    return varint_write(p, size);
+    return varint_write(varint_write(p, field << 3 | 2), size);
 }
 
 static uint8_t *put_bytes(uint8_t *p, unsigned field, struct bytes b)
@@ -48,7 +47,11 @@ static uint8_t *put_result(uint8_t *p, const struct lock_result *r, uint64_t ind
     p = put_number(p, 9, r->repeated);
     p = put_number(p, 10, index);
     p = put_bytes(p, 11, r->holder_path);
-    return put_number(p, 12, r->file_id);
+    p = put_number(p, 12, r->file_id);
+    p = put_number(p, 13, r->path_index);
+    p = put_number(p, 14, r->exceeded.resource);
+    p = put_number(p, 15, r->exceeded.limit);
+    return put_bytes(p, 16, r->exceeded.user);
 }
 
 void translate_result(const struct lock_result *result,
@@ -58,7 +61,7 @@ void translate_result(const struct lock_result *result,
 {
     size_t mark = frame_begin(out);
     uint8_t *p = buf_reserve(out, HEAD_BYTES_MAX + RESULT_BYTES_MAX + result->holder.size +
-                                      result->holder_path.size);
+                                      result->holder_path.size + result->exceeded.user.size);
     uint8_t *body = p + HEAD_BYTES_MAX; /* Until its size is known. */
     size_t size = (size_t)(put_result(body, result, index) - body);
     p = put_size(put_number(p, 1, frame_id), 3, size);

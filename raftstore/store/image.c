@@ -47,6 +47,11 @@ unsigned image_meta_values(struct image_meta *m,
     }
     if (version >= 4)
         value(&at, &m->row.meta.level, "level");
+    if (version >= 7) {
+        value(&at, &m->row.meta.limits.files_max, "files_max");
+        value(&at, &m->row.meta.limits.file_bytes_max, "file_bytes_max");
+        value(&at, &m->row.meta.review_ns, "review_ns");
+    }
     return (unsigned)(at - ret);
 }
 
@@ -131,8 +136,9 @@ static int make_tables(struct writer *w)
                "PRAGMA user_version=%d; BEGIN; CREATE TABLE meta(key TEXT, value);",
                IMAGE_APPLICATION_ID, w->version);
     for (unsigned i = 0; i < image_n_tables(w->version); i++)
-        buf_printf(&sql, "CREATE TABLE %s(%s%s);", image_tables[i].name, image_tables[i].columns,
-                   w->version >= 6 ? image_tables[i].columns_6 : "");
+        buf_printf(&sql, "CREATE TABLE %s(%s%s%s);", image_tables[i].name, image_tables[i].columns,
+                   w->version >= 6 ? image_tables[i].columns_6 : "",
+                   w->version >= 7 ? image_tables[i].columns_7 : "");
     buf_add(&sql, "", 1);
     int error = sql_exec(w->db, w->path, (const char *)sql.data, &w->sentence);
     for (unsigned i = 0; i < image_n_tables(w->version) && error == 0; i++) {
@@ -155,6 +161,7 @@ static int write_database(struct writer *w, const struct lock_table *table, int6
     w->version = level == 0                    ? 3
                  : level == 1                  ? 4
                  : level < LOCK_LEVEL_IDENTITY ? 5
+                 : level < LOCK_LEVEL_FAIRNESS ? 6
                                                : IMAGE_FORMAT_VERSION;
     for (unsigned i = 0; i < IMAGE_TABLES; i++)
         w->cursors[i] = (struct image_cursor){

@@ -5,7 +5,8 @@
  * version: 2 has the column sem_limit (holders that a semaphore allows; 0 = none) in lock and
  * waiter; 3 has mtime_ns, file_token and twin (lock/table.h, struct hold_file) in lock; 4 has the
  * cluster's level in meta; 5 has the table file; 6 has the table token_alias and the columns of
- * file identity.  All are read; but no program of versions 1 and 2 ever made a hold that
+ * file identity; 7 has the user of each object, for quotas, and the patience of waiters.
+ * All are read; but no program of versions 1 and 2 ever made a hold that
  * is linked.  A table of level 0 is written as 3, so that programs of that level read it. expires_at, since,
  * renewed: for people, wall clock milliseconds computed from `wall_offset_ns`; what restores state
  * are the columns in cluster time. Each table ends with a row count and a checksum in meta; reading
@@ -17,7 +18,7 @@
 #include "raftstore/lock/lock.h"
 #include "raftstore/replica/replica.h"
 
-#define IMAGE_FORMAT_VERSION 6 /* Newest one. */
+#define IMAGE_FORMAT_VERSION 7 /* Newest one. */
 
 /* Write table and image identity to a new file (replaced if it exists), fsynced, without WAL files
  * left.

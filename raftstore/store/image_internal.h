@@ -11,7 +11,7 @@
 
 /* The meta table: pairs of key and value. All but `conf` are numbers, in the order of
  * image_meta_values(). */
-#define IMAGE_META_VALUES_MAX (18 + 2 * IMAGE_TABLES)
+#define IMAGE_META_VALUES_MAX (21 + 2 * IMAGE_TABLES)
 
 struct image_meta {
     struct replica_image image;

@@ -157,6 +157,8 @@ static void row_directory(struct image_cursor *c, struct lock_row *r)
         u64(c, &r->directory.mtime_ns);
         flag(c, &r->directory.abandoned);
     }
+    if (c->version >= 7)
+        bytes(c, &r->directory.user);
 }
 
 static void row_session(struct image_cursor *c, struct lock_row *r)
@@ -225,6 +227,8 @@ static void row_hold(struct image_cursor *c, struct lock_row *r)
     }
     if (c->version >= 6)
         flag(c, &r->hold.follows);
+    if (c->version >= 7)
+        bytes(c, &r->hold.user);
     c->bad = c->bad || linked != (r->hold.twin != 0);
 }
 
@@ -249,7 +253,7 @@ static void waiter_paths(struct image_cursor *c, struct lock_row *r)
     const char *at = rest.data, *end = at != NULL ? at + rest.size : NULL;
     while (at != NULL) {
         const char *slashes = memmem(at, (size_t)(end - at), "//", 2);
-        if (r->waiter.n_paths == LOCK_PATHS_MAX) {
+        if (r->waiter.n_paths == LOCK_POOL_MAX) {
             c->bad = true;
             return;
         }
@@ -285,6 +289,12 @@ static void row_waiter(struct image_cursor *c, struct lock_row *r)
     u32(c, &r->waiter.perm);
     if (c->version >= 2)
         u32(c, &r->waiter.limit);
+    if (c->version >= 7) {
+        bytes(c, &r->waiter.user);
+        u64(c, &r->waiter.blocker);
+        u64(c, &r->waiter.yield_ns);
+        u32(c, &r->waiter.n_yields);
+    }
 }
 
 static void row_delay(struct image_cursor *c, struct lock_row *r)
@@ -315,6 +325,8 @@ static void row_file(struct image_cursor *c, struct lock_row *r)
     wall(c, r->file.changed_ns);
     if (c->version >= 6)
         flag(c, &r->file.is_symlink);
+    if (c->version >= 7)
+        bytes(c, &r->file.user);
 }
 
 static void row_alias(struct image_cursor *c, struct lock_row *r)
@@ -330,21 +342,24 @@ const struct image_table image_tables[IMAGE_TABLES] = {
      "path, directory_id INTEGER, implicit INTEGER, uid INTEGER, gid INTEGER, perm INTEGER,"
      " changed_ns INTEGER, changed INTEGER",
      ", mtime_ns INTEGER, abandoned INTEGER",
-     {8, 8, 8, 8, 8, 10},
+     ", user",
+     {8, 8, 8, 8, 8, 10, 11},
      row_directory},
     {LOCK_ROW_SESSION,
      "session",
      "session_id INTEGER, host, expires_at INTEGER, deadline_ns INTEGER, ttl_ms INTEGER,"
      " opened_ns INTEGER, ack_seq INTEGER, lapsed INTEGER",
      "",
-     {8, 8, 8, 8, 8, 8},
+     "",
+     {8, 8, 8, 8, 8, 8, 8},
      row_session},
     {LOCK_ROW_RESULT,
      "result",
      "session_id INTEGER, seq INTEGER, code INTEGER, stamp_ns INTEGER, new_session_id INTEGER,"
      " token INTEGER, deadline_ns INTEGER, ttl_ms INTEGER, holder_deadline_ns INTEGER",
      ", file_id INTEGER",
-     {9, 9, 9, 9, 9, 10},
+     "",
+     {9, 9, 9, 9, 9, 10, 10},
      row_result},
     {LOCK_ROW_HOLD,
      "lock",
@@ -355,7 +370,8 @@ const struct image_table image_tables[IMAGE_TABLES] = {
      " pid INTEGER, uid INTEGER, gid INTEGER, perm INTEGER, sem_limit INTEGER,"
      " mtime_ns INTEGER, file_token INTEGER, twin INTEGER",
      ", follows_file INTEGER",
-     {24, 25, 28, 28, 28, 29},
+     ", user",
+     {24, 25, 28, 28, 28, 29, 30},
      row_hold},
     {LOCK_ROW_WAITER,
      "waiter",
@@ -365,27 +381,31 @@ const struct image_table image_tables[IMAGE_TABLES] = {
      " agent INTEGER, convert_token INTEGER, flags INTEGER, pid INTEGER, uid INTEGER,"
      " gid INTEGER, perm INTEGER, sem_limit INTEGER",
      "",
-     {23, 24, 24, 24, 24, 24},
+     ", user, blocker INTEGER, yield_ns INTEGER, n_yields INTEGER",
+     {23, 24, 24, 24, 24, 24, 28},
      row_waiter},
     {LOCK_ROW_DELAY,
      "delay",
      "lock_id, until INTEGER, until_ns INTEGER",
      "",
-     {3, 3, 3, 3, 3, 3},
+     "",
+     {3, 3, 3, 3, 3, 3, 3},
      row_delay},
-    {LOCK_ROW_NODE, "node", "node_id INTEGER, host", "", {2, 2, 2, 2, 2, 2}, row_node},
+    {LOCK_ROW_NODE, "node", "node_id INTEGER, host", "", "", {2, 2, 2, 2, 2, 2, 2}, row_node},
     {LOCK_ROW_FILE,
      "file",
      "path, text, file_id INTEGER, hold_token INTEGER, uid INTEGER, gid INTEGER, perm INTEGER,"
      " mtime_ns INTEGER, written_ns INTEGER, changed_ns INTEGER, changed INTEGER",
      ", symlink INTEGER",
-     {0, 0, 0, 0, 11, 12},
+     ", user",
+     {0, 0, 0, 0, 11, 12, 13},
      row_file},
     {LOCK_ROW_ALIAS,
      "token_alias",
      "token INTEGER, hold_token INTEGER",
      "",
-     {0, 0, 0, 0, 0, 2},
+     "",
+     {0, 0, 0, 0, 0, 2, 2},
      row_alias},
 };
 

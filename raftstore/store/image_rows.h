@@ -30,6 +30,7 @@ struct image_table {
     const char *name;
     const char *columns;                 /* For CREATE TABLE. */
     const char *columns_6;               /* Appended in version 6. */
+    const char *columns_7;               /* Appended in version 7. */
     int n_columns[IMAGE_FORMAT_VERSION]; /* In each version of the format. */
     void (*describe)(struct image_cursor *c, struct lock_row *row);
 };

@@ -67,6 +67,18 @@ const char *wire_code_name(uint32_t code)
     return name_of(names, sizeof names / sizeof names[0], code);
 }
 
+const char *wire_resource_name(uint32_t resource)
+{
+    static const char *const names[] = {
+        [WIRE_RESOURCE_HOLDS] = "holds",
+        [WIRE_RESOURCE_SESSION_HOLDS] = "session_holds",
+        [WIRE_RESOURCE_FILES] = "files",
+        [WIRE_RESOURCE_FILE_BYTES] = "file_bytes",
+        [WIRE_RESOURCE_DIRECTORIES] = "directories",
+    };
+    return name_of(names, sizeof names / sizeof names[0], resource);
+}
+
 const char *wire_mode_name(uint32_t mode)
 {
     static const char *const names[] = {

@@ -98,40 +98,54 @@ enum wire_effect {
     WIRE_EFFECT_REMOVED = 18,
 };
 
+/* Result.exceeded_resource, Quota.resource: enum lock_resource. */
+enum wire_resource {
+    WIRE_RESOURCE_HOLDS = 0,
+    WIRE_RESOURCE_SESSION_HOLDS = 1,
+    WIRE_RESOURCE_FILES = 2,
+    WIRE_RESOURCE_FILE_BYTES = 3,
+    WIRE_RESOURCE_DIRECTORIES = 4,
+    WIRE_RESOURCES
+};
+
 /* Node.type: enum lock_node_type. */
 enum wire_node_type { WIRE_NODE_NONE = 0, WIRE_NODE_LOCK = 1, WIRE_NODE_DIRECTORY = 2 };
 
-#define WIRE_F_PARENTS       UINT32_C(1)         /* Command.flags: LOCK_F_PARENTS. */
-#define WIRE_F_ANYWHERE      UINT32_C(2)         /* LOCK_F_ANYWHERE. */
-#define WIRE_F_UNTOUCHED     UINT32_C(4)         /* LOCK_F_UNTOUCHED. */
-#define WIRE_F_OWNER         UINT32_C(8)         /* LOCK_F_OWNER. */
-#define WIRE_F_NO_LESS       UINT32_C(16)        /* LOCK_F_NO_LESS. */
-#define WIRE_F_LEAVE         UINT32_C(32)        /* LOCK_F_LEAVE. */
-#define WIRE_F_APPEND        UINT32_C(64)        /* LOCK_F_APPEND. */
-#define WIRE_F_CUT           UINT32_C(128)       /* LOCK_F_CUT. */
-#define WIRE_F_FILE          UINT32_C(256)       /* LOCK_F_FILE. */
-#define WIRE_F_MAKE          UINT32_C(512)       /* LOCK_F_MAKE. */
-#define WIRE_F_REPLACE       UINT32_C(1024)      /* LOCK_F_REPLACE. */
-#define WIRE_F_OR_NAME       UINT32_C(2048)      /* LOCK_F_OR_NAME. */
-#define WIRE_F_REMOVED       UINT32_C(4096)      /* LOCK_F_REMOVED. */
-#define WIRE_F_CREATE        UINT32_C(8192)      /* LOCK_F_CREATE. */
-#define WIRE_F_SAME_TIME     UINT32_C(16384)     /* LOCK_F_SAME_TIME. */
-#define WIRE_LEVEL_IDENTITY  4u                  /* LOCK_LEVEL_IDENTITY. */
-#define WIRE_LEASE_DIRECTORY (UINT64_C(1) << 59) /* LOCK_LEASE_DIRECTORY. */
-#define WIRE_FILE_LINKS_MAX  256u                /* LOCK_FILE_LINKS_MAX. */
-#define WIRE_LINKS_MAX       8u                  /* LOCK_LINKS_MAX. */
-#define WIRE_WAIT_FOREVER    UINT64_MAX          /* Command.wait_ms: LOCK_WAIT_FOREVER. */
-#define WIRE_TTL_MS_MIN      UINT64_C(10)
-#define WIRE_TTL_MS_MAX      UINT64_C(2592000000)
-#define WIRE_SEMAPHORE_MAX   65535u               /* Command.limit: LOCK_SEMAPHORE_MAX. */
-#define WIRE_PATHS_MAX       16u                  /* Paths of one command: LOCK_PATHS_MAX. */
-#define WIRE_PATH_BYTES_MAX  1023u                /* LOCK_PATH_BYTES_MAX. */
-#define WIRE_OWNER_BYTES_MAX 128u                 /* LOCK_OWNER_BYTES_MAX. */
-#define WIRE_NOTE_BYTES_MAX  256u                 /* LOCK_NOTE_BYTES_MAX. */
-#define WIRE_FILE_BYTES_MAX  16384u               /* LOCK_FILE_BYTES_MAX. */
-#define WIRE_FILES_MAX       UINT64_C(65536)      /* LOCK_FILES_MAX. */
-#define WIRE_FILES_BYTES_MAX (UINT64_C(64) << 20) /* LOCK_FILES_BYTES_MAX. */
-#define WIRE_HOST_BYTES_MAX  64u                  /* LOCK_HOST_BYTES_MAX. */
+#define WIRE_F_PARENTS         UINT32_C(1)         /* Command.flags: LOCK_F_PARENTS. */
+#define WIRE_F_ANYWHERE        UINT32_C(2)         /* LOCK_F_ANYWHERE. */
+#define WIRE_F_UNTOUCHED       UINT32_C(4)         /* LOCK_F_UNTOUCHED. */
+#define WIRE_F_OWNER           UINT32_C(8)         /* LOCK_F_OWNER. */
+#define WIRE_F_NO_LESS         UINT32_C(16)        /* LOCK_F_NO_LESS. */
+#define WIRE_F_LEAVE           UINT32_C(32)        /* LOCK_F_LEAVE. */
+#define WIRE_F_APPEND          UINT32_C(64)        /* LOCK_F_APPEND. */
+#define WIRE_F_CUT             UINT32_C(128)       /* LOCK_F_CUT. */
+#define WIRE_F_FILE            UINT32_C(256)       /* LOCK_F_FILE. */
+#define WIRE_F_MAKE            UINT32_C(512)       /* LOCK_F_MAKE. */
+#define WIRE_F_REPLACE         UINT32_C(1024)      /* LOCK_F_REPLACE. */
+#define WIRE_F_OR_NAME         UINT32_C(2048)      /* LOCK_F_OR_NAME. */
+#define WIRE_F_REMOVED         UINT32_C(4096)      /* LOCK_F_REMOVED. */
+#define WIRE_F_CREATE          UINT32_C(8192)      /* LOCK_F_CREATE. */
+#define WIRE_F_SAME_TIME       UINT32_C(16384)     /* LOCK_F_SAME_TIME. */
+#define WIRE_F_ANY             UINT32_C(32768)     /* LOCK_F_ANY. */
+#define WIRE_LEVEL_FAIRNESS    5u                  /* LOCK_LEVEL_FAIRNESS. */
+#define WIRE_LEVEL_IDENTITY    4u                  /* LOCK_LEVEL_IDENTITY. */
+#define WIRE_LEASE_DIRECTORY   (UINT64_C(1) << 59) /* LOCK_LEASE_DIRECTORY. */
+#define WIRE_FILE_LINKS_MAX    256u                /* LOCK_FILE_LINKS_MAX. */
+#define WIRE_LINKS_MAX         8u                  /* LOCK_LINKS_MAX. */
+#define WIRE_WAIT_FOREVER      UINT64_MAX          /* Command.wait_ms: LOCK_WAIT_FOREVER. */
+#define WIRE_TTL_MS_MIN        UINT64_C(10)
+#define WIRE_TTL_MS_MAX        UINT64_C(2592000000)
+#define WIRE_SEMAPHORE_MAX     65535u               /* Command.limit: LOCK_SEMAPHORE_MAX. */
+#define WIRE_PATHS_MAX         16u                  /* Paths of one command: LOCK_PATHS_MAX. */
+#define WIRE_POOL_MAX          64u                  /* With WIRE_F_ANY: LOCK_POOL_MAX. */
+#define WIRE_SUBJECT_BYTES_MAX 128u                 /* LOCK_SUBJECT_BYTES_MAX. */
+#define WIRE_PATH_BYTES_MAX    1023u                /* LOCK_PATH_BYTES_MAX. */
+#define WIRE_OWNER_BYTES_MAX   128u                 /* LOCK_OWNER_BYTES_MAX. */
+#define WIRE_NOTE_BYTES_MAX    256u                 /* LOCK_NOTE_BYTES_MAX. */
+#define WIRE_FILE_BYTES_MAX    16384u               /* LOCK_FILE_BYTES_MAX. */
+#define WIRE_FILES_MAX         UINT64_C(65536)      /* LOCK_FILES_MAX. */
+#define WIRE_FILES_BYTES_MAX   (UINT64_C(64) << 20) /* LOCK_FILES_BYTES_MAX. */
+#define WIRE_HOST_BYTES_MAX    64u                  /* LOCK_HOST_BYTES_MAX. */
 
 /* The token to show for a Hold or an Event: a renamed hold has a newer one than `token`. */
 #define WIRE_SHOWN_TOKEN(m) ((m)->fencing_token != 0 ? (m)->fencing_token : (m)->token)
@@ -147,5 +161,7 @@ const char *wire_mode_name(uint32_t mode);
 /* The mode of a hold or a waiter with this limit: "semaphore" if it has one. */
 const char *wire_hold_mode_name(uint32_t mode, uint32_t limit);
 const char *wire_kind_name(uint32_t kind);
+/* The name of a quota in `holdfastd --quota`, status output and metrics. */
+const char *wire_resource_name(uint32_t resource);
 
 #endif

@@ -39,6 +39,7 @@ static const uint8_t flag_levels[] = {
     SINCE(4), /* REMOVED */
     SINCE(4), /* CREATE */
     SINCE(4), /* SAME_TIME */
+    SINCE(5), /* ANY */
 };
 
 static const uint8_t kind_levels[] = {
@@ -104,6 +105,7 @@ static const uint8_t field_levels[] = {
     [32] = SINCE(4), /* parent2_id */
     [33] = SINCE(4), /* file_id */
     [34] = SINCE(4), /* replaced_token */
+    [35] = SINCE(5), /* subject */
 };
 
 static uint32_t look_up(const uint8_t *levels, size_t n, uint64_t at)
@@ -218,7 +220,7 @@ static const struct {
     const char *version;  /* First release that knows it. */
     uint32_t clients_min; /* Oldest level that its clients must know. */
 } levels[LEVEL_NEWEST + 1] = {
-    {"0.1.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.3.0", 0},
+    {"0.1.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.3.0", 0}, {"0.3.0", 0},
 };
 
 const char *level_version(uint32_t level)

@@ -19,7 +19,7 @@
 
 #include <stdint.h>
 
-#define LEVEL_NEWEST  4u         /* That this program knows. */
+#define LEVEL_NEWEST  5u         /* That this program knows. */
 #define LEVEL_UNKNOWN UINT32_MAX /* Of what this program does not know. */
 
 /* The level of a packed Command: the highest of its op, flags, kind and fields.  LEVEL_UNKNOWN for

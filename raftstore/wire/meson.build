@@ -25,6 +25,7 @@ wire_lib = static_library(
     'message_read.c',
     'message_write.c',
     'pack.c',
+    'quota.c',
     'trace.c',
   ),
   holdfast_pb[1],

@@ -48,11 +48,13 @@ static const struct {
     {"file", LOCK_F_FILE},           {"make", LOCK_F_MAKE},
     {"replace", LOCK_F_REPLACE},     {"or_name", LOCK_F_OR_NAME},
     {"removed", LOCK_F_REMOVED},     {"create", LOCK_F_CREATE},
-    {"same_time", LOCK_F_SAME_TIME},
+    {"same_time", LOCK_F_SAME_TIME}, {"any", LOCK_F_ANY},
 };
 
 static const char *const kinds[] = {"api",   "excl",  "mkdir", "symlink",
                                     "flock", "posix", "ofd",   "directory"};
+
+static const char *const resources[] = {"holds", "persession", "files", "bytes", "dirs"};
 
 static const char *const effects[] = {"?",         "granted",    "queued",  "refused", "renewed",
                                       "converted", "ended",      "noted",   "renamed", "wanted",
@@ -119,6 +121,8 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
         {"waiters", &c->limits.waiters_max},
         {"sessions", &c->limits.sessions_max},
         {"dirs", &c->limits.directories_max},
+        {"files", &c->limits.files_max},
+        {"bytes", &c->limits.file_bytes_max},
         {"persession", &c->limits.holds_per_session_max},
     };
     for (unsigned i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
@@ -131,6 +135,8 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
         c->owner = bytes_str(value);
     else if (strcmp(name, "note") == 0 || strcmp(name, "text") == 0)
         c->note = bytes_str(value);
+    else if (strcmp(name, "subject") == 0)
+        c->subject = bytes_str(value);
     else if (strcmp(name, "host") == 0)
         c->host = bytes_str(value);
     else if (strcmp(name, "range") == 0)
@@ -233,6 +239,12 @@ static void put_result(struct buf *b, const struct lock_result *r)
         put_bytes(b, " holder=", r->holder);
     if (r->holder_path.size > 0)
         put_bytes(b, " at=", r->holder_path);
+    if (r->path_index != 0)
+        buf_printf(b, " index=%u", r->path_index);
+    if (r->exceeded.limit != 0 && r->exceeded.user.size > 0) {
+        buf_printf(b, " %s=%" PRIu64, resources[r->exceeded.resource], r->exceeded.limit);
+        put_bytes(b, " user=", r->exceeded.user);
+    }
     if (r->repeated)
         buf_printf(b, " again@%" PRIu64, r->stamp_ns / MS);
 }

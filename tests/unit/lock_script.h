@@ -13,6 +13,8 @@
  * File identity: in= (parent_id) | into= (parent2_id) | fd= (file_id) | replaced= | or_name |
  * removed | create | same_time.  The output shows a reissued token as "#first^newest".
  *
+ * Pools and quotas: any | subject= | files= bytes= (limits).
+ *
  * "see PATH" is no command: it tells what stands there, "ls PATH" the names in a directory.
  *
  * Each script runs twice: straight, and with the table exported and imported before each line;

@@ -1,0 +1,175 @@
+/* ACQUIRE with LOCK_F_ANY: one lock out of a pool.
+ *
+ * An owner gets at most one lock of the pool.  If it already holds one, the request is for that
+ * lock.  Otherwise the locks are tried in order, and then a single waiter queues on all of them.
+ * The waiter repeats the check for an existing hold when its turn comes, because a retry of the
+ * same request may have been granted in the meantime. */
+#include "raftstore/lock/subtree.h"
+
+static bool pool_valid(const struct lock_table *t, const struct lock_command *c)
+{
+    if (!table_is_fair(t) || c->n_paths < 1 || c->n_paths > LOCK_POOL_MAX ||
+        !owner_valid(c->owner) || c->kind != LOCK_KIND_API || c->agent != 0 || c->parent_id != 0 ||
+        c->start != 0 || c->end != LOCK_RANGE_END || (c->flags & LOCK_F_LEAVE) != 0)
+        return false;
+    for (unsigned i = 0; i < c->n_paths; i++) {
+        if (!path_valid(t, c->paths[i]) || ((const char *)c->paths[i].data)[0] == '/' ||
+            (c->limit != 0 && lock_name_is_tree(c->paths[i])))
+            return false;
+    }
+    return true;
+}
+
+static struct path_node *lock_at(const struct op *o, unsigned i)
+{
+    return node_lock(node_find(o->t, o->c->paths[i]));
+}
+
+/* Return: the index of the lock on which the owner has its oldest hold; `n` if there is none. */
+static unsigned find_owned(struct path_node *const *locks, unsigned n, struct bytes owner)
+{
+    const struct hold *oldest = NULL, *h;
+    unsigned index = n;
+    for (unsigned i = 0; i < n; i++) {
+        if (locks[i] == NULL)
+            continue;
+        struct owner_cursor own = owner_holds(locks[i], owner);
+        while ((h = owner_next(&own)) != NULL) {
+            if (oldest == NULL || h->token < oldest->token) {
+                oldest = h;
+                index = i;
+            }
+        }
+    }
+    return index;
+}
+
+/* Run a plain ACQUIRE for one lock of the pool. */
+static enum lock_code acquire_one(const struct op *o, unsigned i, uint64_t wait_ms)
+{
+    struct lock_command one = *o->c;
+    struct op single = {o->t, &one, o->s, o->r, &one};
+    one.flags &= ~LOCK_F_ANY;
+    one.paths[0] = o->c->paths[i];
+    one.n_paths = 1;
+    one.wait_ms = wait_ms;
+    *o->r = (struct lock_result){.stamp_ns = o->t->stamp_ns, .path_index = i};
+    return op_acquire(&single);
+}
+
+/* One waiter cannot queue twice on a lock, or on both a tree lock and a lock in that tree. */
+static void add_if_independent(struct lock_command *busy, struct bytes path)
+{
+    for (unsigned i = 0; i < busy->n_paths; i++) {
+        if (path_excludes(busy->paths[i], path) || path_excludes(path, busy->paths[i]))
+            return;
+    }
+    busy->paths[busy->n_paths++] = path;
+}
+
+/* Try each lock in order.  A path that cannot be a lock, such as a directory, is skipped.
+ *
+ * @busy: receives the paths that are worth waiting for.
+ * Return: LOCK_OK if one was granted, else the result that describes the pool best. */
+static enum lock_code try_each(const struct op *o, struct lock_command *busy)
+{
+    enum lock_code best = LOCK_OK;
+    unsigned best_index = 0;
+    busy->n_paths = 0;
+    for (unsigned i = 0; i < o->c->n_paths; i++) {
+        enum lock_code code = acquire_one(o, i, 0);
+        bool is_busy = code == LOCK_CONFLICT || code == LOCK_DELAYED;
+        if (!is_busy && code != LOCK_IS_DIR && code != LOCK_NOT_DIR && code != LOCK_NO_PARENT) {
+            busy->n_paths = 0;
+            return code;
+        }
+        if (i == 0 || code == LOCK_CONFLICT || (is_busy && busy->n_paths == 0)) {
+            best = code;
+            best_index = i;
+        }
+        if (is_busy)
+            add_if_independent(busy, o->c->paths[i]);
+    }
+    *o->r = (struct lock_result){.stamp_ns = o->t->stamp_ns, .path_index = best_index};
+    return best;
+}
+
+enum lock_code op_acquire_any(struct op *o)
+{
+    struct path_node *locks[LOCK_POOL_MAX];
+    const struct lock_command *c = o->c;
+    if (!pool_valid(o->t, c))
+        return LOCK_INVALID;
+    for (unsigned i = 0; i < c->n_paths; i++)
+        locks[i] = lock_at(o, i);
+    unsigned owned = find_owned(locks, c->n_paths, c->owner);
+    if (owned < c->n_paths)
+        return acquire_one(o, owned, c->wait_ms);
+    struct lock_command busy = *c;
+    enum lock_code code;
+    uint64_t n_sessions;
+    do { /* An attempt may end a lapsed session and so free a lock that was tried before. */
+        n_sessions = o->t->n_sessions;
+        code = try_each(o, &busy);
+    } while (busy.n_paths > 0 && o->t->n_sessions != n_sessions);
+    if (busy.n_paths > 0 && c->wait_ms != 0)
+        return acquire_enqueue(&(struct op){o->t, &busy, o->s, o->r, &busy}, WAITER_F_ANY);
+    if (code == LOCK_CONFLICT)
+        pool_show_conflict(o);
+    return code;
+}
+
+/* Is `a` more useful to a caller that wants to know when to try again? */
+static bool ends_sooner(const struct lock_result *a, const struct lock_result *b)
+{
+    if (a->holder_deadline_ns == 0)
+        return b->holder.size == 0 && a->holder.size > 0;
+    return b->holder_deadline_ns == 0 || a->holder_deadline_ns < b->holder_deadline_ns;
+}
+
+void pool_show_conflict(struct op *o)
+{
+    const struct lock_result empty = *o->r;
+    for (unsigned i = 0; i < o->c->n_paths; i++) {
+        struct lock_result shown = empty;
+        shown.path_index = i;
+        conflict_show_path(&(struct op){.t = o->t, .c = o->c, .r = &shown}, o->c->paths[i]);
+        if (ends_sooner(&shown, o->r))
+            *o->r = shown;
+    }
+}
+
+bool pool_find_grant(const struct op *o, uint64_t token, uint32_t *ret_index)
+{
+    const struct hold *h = tokens_find(&o->t->tokens, token);
+    for (unsigned i = 0; h != NULL && i < o->c->n_paths; i++) {
+        if (lock_at(o, i) == h->node) {
+            *ret_index = i;
+            return true;
+        }
+    }
+    return false;
+}
+
+enum lock_code pool_choose(const struct lock_table *t, const struct waiter *w, unsigned *ret_index)
+{
+    struct path_node *locks[LOCK_POOL_MAX];
+    for (unsigned i = 0; i < w->n_paths; i++)
+        locks[i] = w->links[i].node;
+    unsigned i = find_owned(locks, w->n_paths, waiter_owner(w));
+    bool is_owned = i < w->n_paths;
+    if (!is_owned) {
+        i = 0;
+        while (i + 1 < w->n_paths && !link_grantable(t, &w->links[i]))
+            i++;
+    }
+    *ret_index = i;
+    struct acquisition r = waiter_request(w);
+    struct hold *lease;
+    r.n_paths = 1;
+    /* A hold that gives less than this request needs cannot be upgraded without waiting again. */
+    return !is_owned || own_all_exact(&r, &locks[i]) ||
+                   own_lease(locks[i], &r, &lease) == OWN_LEASE_COVERS
+               ? LOCK_OK
+               : LOCK_EXISTS;
+}

@@ -1,0 +1,302 @@
+#include "raftstore/lock/quota.h"
+
+#include "raftstore/lock/small_file.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#define SUBJECT_PREFIX "http/"
+#define RESERVE_SHARE  4u /* The reserve is a quarter of a limit. */
+
+_Static_assert(sizeof SUBJECT_PREFIX - 1 + LOCK_SUBJECT_BYTES_MAX <= LOCK_USER_BYTES_MAX &&
+                   LOCK_HOST_BYTES_MAX + sizeof ":4294967295" <= LOCK_USER_BYTES_MAX,
+               "both forms of a user's name fit");
+
+/* ---- Accounts ---- */
+
+struct bytes account_name(const struct account *a)
+{
+    return a != NULL ? bytes_of(a->name, a->name_size) : bytes_of(NULL, 0);
+}
+
+static int account_order(const struct account *a, const struct account *b)
+{
+    return bytes_compare(account_name(a), account_name(b));
+}
+
+RB_GENERATE(account_tree, account, entry, account_order)
+
+static struct account_tree *accounts_of(const struct lock_table *t)
+{
+    return (struct account_tree *)(uintptr_t)&t->accounts; /* The tree macros take no const. */
+}
+
+static struct account *account_find(const struct lock_table *t, struct bytes name)
+{
+    struct account *a = RB_ROOT(&t->accounts);
+    int order;
+    while (a != NULL && (order = bytes_compare(name, account_name(a))) != 0)
+        a = order < 0 ? RB_LEFT(a, entry) : RB_RIGHT(a, entry);
+    return a;
+}
+
+static void mark_for_sweep(struct lock_table *t, struct account *a)
+{
+    if (!a->may_be_idle)
+        SLIST_INSERT_HEAD(&t->idle_accounts, a, idle_entry);
+    a->may_be_idle = true;
+}
+
+struct account *account_need(struct lock_table *t, struct bytes name)
+{
+    assert(name.size <= LOCK_USER_BYTES_MAX);
+    struct account *a = account_find(t, name);
+    if (a != NULL || name.size == 0)
+        return a;
+    a = xcalloc(1, sizeof *a + name.size);
+    a->name_size = (uint8_t)name.size;
+    memcpy(a->name, name.data, name.size);
+    RB_INSERT(account_tree, &t->accounts, a);
+    mark_for_sweep(t, a);
+    return a;
+}
+
+static char *prepend(char *p, struct bytes text)
+{
+    if (text.size > 0)
+        memcpy(p - text.size, text.data, text.size);
+    return p - text.size;
+}
+
+struct account *account_of_command(const struct op *o)
+{
+    const struct lock_command *c = o->c;
+    bool creates = c->op == LOCK_OP_ACQUIRE || c->op == LOCK_OP_MKDIR || c->op == LOCK_OP_WRITE ||
+                   c->op == LOCK_OP_LINK || c->op == LOCK_OP_RENAME;
+    if (!creates || !table_is_fair(o->t))
+        return NULL;
+    char name[LOCK_USER_BYTES_MAX], *end = name + sizeof name, *p = end;
+    if (c->subject.size > 0) {
+        p = prepend(prepend(p, c->subject), bytes_str(SUBJECT_PREFIX));
+    } else {
+        uint32_t uid = c->uid == UINT32_MAX ? 0 : c->uid; /* As for the owner of a new file. */
+        do {
+            *--p = (char)('0' + uid % 10);
+            uid /= 10;
+        } while (uid != 0);
+        *--p = ':';
+        p = prepend(p, bytes_of(o->s->host, o->s->host_size));
+    }
+    return account_need(o->t, bytes_of(p, (size_t)(end - p)));
+}
+
+void account_charge(
+    struct lock_table *t, struct account *a, enum lock_resource resource, uint64_t n, bool add)
+{
+    if (a == NULL)
+        return;
+    assert(add || a->used[resource] >= n);
+    a->used[resource] += add ? n : -n;
+    if (a->used[resource] == 0)
+        mark_for_sweep(t, a);
+}
+
+static bool account_is_idle(const struct account *a)
+{
+    uint64_t any = 0;
+    for (unsigned i = 0; i < LOCK_RESOURCES; i++)
+        any |= a->used[i];
+    return any == 0;
+}
+
+void accounts_sweep(struct lock_table *t)
+{
+    struct account *a;
+    t->payer = NULL;
+    while ((a = SLIST_FIRST(&t->idle_accounts)) != NULL) {
+        SLIST_REMOVE_HEAD(&t->idle_accounts, idle_entry);
+        a->may_be_idle = false;
+        if (account_is_idle(a)) {
+            RB_REMOVE(account_tree, &t->accounts, a);
+            free(a);
+        }
+    }
+}
+
+void accounts_free(struct lock_table *t)
+{
+    struct account *a;
+    while ((a = RB_ROOT(&t->accounts)) != NULL) {
+        RB_REMOVE(account_tree, &t->accounts, a);
+        free(a);
+    }
+}
+
+/* ---- Limits ---- */
+
+static uint64_t quota_of_user(const struct lock_limits *l, enum lock_resource resource)
+{
+    const uint64_t quotas[LOCK_RESOURCES] = {
+        [LOCK_RESOURCE_HOLDS] = l->holds_max,
+        [LOCK_RESOURCE_SESSION_HOLDS] = l->holds_per_session_max,
+        [LOCK_RESOURCE_FILES] = l->files_max,
+        [LOCK_RESOURCE_FILE_BYTES] = l->file_bytes_max,
+        [LOCK_RESOURCE_DIRECTORIES] = l->directories_max,
+    };
+    return quotas[resource];
+}
+
+uint64_t quota_total(const struct lock_table *t, enum lock_resource resource)
+{
+    uint64_t quota = quota_of_user(&t->limits, resource);
+    if (!table_is_fair(t))
+        return quota;
+    /* Holds get a smaller factor: they dominate memory, and a session ends in a single step. */
+    bool is_hold = resource == LOCK_RESOURCE_HOLDS || resource == LOCK_RESOURCE_SESSION_HOLDS;
+    const struct lock_limits defaults = lock_limits_default();
+    uint64_t base = quota_of_user(&defaults, resource);
+    base = quota > base ? quota : base; /* A low quota leaves room for more users. */
+    return (base < LOCK_QUOTA_MAX ? base : LOCK_QUOTA_MAX) * (is_hold ? 2 : 4);
+}
+
+static bool fits(const struct lock_table *t, uint64_t amount, uint64_t limit, bool for_lock)
+{
+    return amount <= limit ||
+           (for_lock && table_is_fair(t) && amount - limit <= limit / RESERVE_SHARE);
+}
+
+/* @used: in the whole cluster, or in the session for LOCK_RESOURCE_SESSION_HOLDS. */
+static bool has_room(struct lock_table *t,
+                     const struct account *a,
+                     enum lock_resource resource,
+                     uint64_t used,
+                     uint64_t n,
+                     bool for_lock)
+{
+    uint64_t quota = quota_of_user(&t->limits, resource);
+    /* An account's session holds are summed over all its sessions, and each session may have a
+     * full quota of them.  Below the quota there is therefore always room. */
+    if (fits(t, used + n, quota, for_lock))
+        return true;
+    if (a != NULL && !fits(t, a->used[resource] + n, quota, for_lock)) {
+        t->exceeded = (struct lock_exceeded){resource, quota, effects_keep(t, account_name(a))};
+        return false;
+    }
+    uint64_t total = quota_total(t, resource);
+    if (fits(t, used + n, total, for_lock))
+        return true;
+    t->exceeded = (struct lock_exceeded){.resource = resource, .limit = total};
+    return false;
+}
+
+bool room_for_holds(struct lock_table *t,
+                    const struct account *a,
+                    const struct session *s,
+                    uint64_t n)
+{
+    return has_room(t, a, LOCK_RESOURCE_HOLDS, t->n_holds + t->n_reserved, n, false) &&
+           (s == NULL ||
+            has_room(t, a, LOCK_RESOURCE_SESSION_HOLDS, s->n_holds + s->n_reserved, n, false));
+}
+
+bool room_for_files(struct lock_table *t, const struct account *a, uint64_t n, bool for_lock)
+{
+    return n == 0 || has_room(t, a, LOCK_RESOURCE_FILES, t->n_file_names, n, for_lock);
+}
+
+bool room_for_file_bytes(struct lock_table *t, const struct account *a, uint64_t n, bool for_lock)
+{
+    return n == 0 || has_room(t, a, LOCK_RESOURCE_FILE_BYTES, t->n_file_bytes, n, for_lock);
+}
+
+bool room_for_directories(struct lock_table *t, const struct account *a, uint64_t n, bool for_lock)
+{
+    return n == 0 || has_room(t, a, LOCK_RESOURCE_DIRECTORIES, t->n_directories, n, for_lock);
+}
+
+bool room_for_parents(struct lock_table *t, const struct place *p, uint64_t n, bool for_lock)
+{
+    if (p->parent->is_directory)
+        return room_for_directories(t, t->payer, n, for_lock);
+    /* The first directory replaces a mkdir lease and is charged to the lease's holder. */
+    const struct hold *lease = p->parent->holds;
+    return room_for_directories(t, lease->account, n, for_lock || lease->kind == LOCK_KIND_MKDIR) &&
+           (n <= 1 || room_for_directories(t, t->payer, n, for_lock));
+}
+
+/* ---- Reports ---- */
+
+struct lock_quota_view lock_quota(const struct lock_table *t, enum lock_resource resource)
+{
+    struct lock_quota_view v = {
+        .quota = quota_of_user(&t->limits, resource),
+        .total = quota_total(t, resource),
+    };
+    struct account *a;
+    RB_FOREACH(a, account_tree, accounts_of(t))
+    {
+        unsigned at = v.n_users;
+        while (at > 0 && v.users[at - 1].used < a->used[resource])
+            at--;
+        if (a->used[resource] == 0 || at == LOCK_TOP_USERS)
+            continue;
+        v.n_users += v.n_users < LOCK_TOP_USERS;
+        memmove(&v.users[at + 1], &v.users[at], (v.n_users - 1 - at) * sizeof v.users[0]);
+        v.users[at].name = account_name(a);
+        v.users[at].used = a->used[resource];
+    }
+    return v;
+}
+
+/* ---- Consistency ---- */
+
+/* `sum` is an otherwise empty table whose accounts collect the usage that the objects imply. */
+static void
+recount(struct lock_table *sum, const struct account *a, enum lock_resource resource, uint64_t n)
+{
+    account_charge(sum, account_need(sum, account_name(a)), resource, n, true);
+}
+
+static void recount_hold(void *arg, struct hold *h)
+{
+    recount(arg, h->account, LOCK_RESOURCE_HOLDS, 1);
+    recount(arg, h->account, LOCK_RESOURCE_SESSION_HOLDS, h->ttl_ms == 0);
+}
+
+static void recount_all(struct lock_table *sum, struct lock_table *t)
+{
+    struct waiter *w;
+    struct small_file *f;
+    struct directory *d;
+    tokens_visit(&t->tokens, recount_hold, sum);
+    TAILQ_FOREACH(w, &t->waiters, all_entry)
+    {
+        recount(sum, w->account, LOCK_RESOURCE_HOLDS, waiter_need(w));
+        recount(sum, w->account, LOCK_RESOURCE_SESSION_HOLDS, waiter_need(w));
+    }
+    RB_FOREACH(f, small_file_tree, &t->files)
+    {
+        recount(sum, f->account, LOCK_RESOURCE_FILES, f->n_names);
+        recount(sum, f->account, LOCK_RESOURCE_FILE_BYTES, f->size);
+    }
+    RB_FOREACH(d, directory_tree, &t->directories)
+    {
+        recount(sum, d->account, LOCK_RESOURCE_DIRECTORIES, 1);
+    }
+}
+
+const char *accounts_check(const struct lock_table *t)
+{
+    struct lock_table sum = {0};
+    const char *why = NULL;
+    struct account *a;
+    recount_all(&sum, (struct lock_table *)(uintptr_t)t);
+    RB_FOREACH(a, account_tree, accounts_of(t))
+    {
+        const struct account *counted = account_find(&sum, account_name(a));
+        if (counted == NULL || memcmp(counted->used, a->used, sizeof a->used) != 0)
+            why = "the usage of an account differs from the objects charged to it";
+    }
+    accounts_free(&sum);
+    return why;
+}

@@ -1,0 +1,61 @@
+/* Per-user quotas on the resources of the lock table, from LOCK_LEVEL_FAIRNESS on.
+ *
+ * Every hold, waiter, file and directory is charged to the account of the user who created it.  A
+ * user is a uid on a host ("web1:1000") or a subject of the gateway ("http/alice").  Objects that
+ * were created at an older level have no account and count only toward the totals.
+ *
+ * An account is derived state: snapshots store its name with each object, and import adds up the
+ * usage again.  Only raftstore/lock includes this header. */
+#ifndef HOLDFAST_LOCK_QUOTA_H
+#define HOLDFAST_LOCK_QUOTA_H
+
+#include "raftstore/lock/table.h"
+
+struct account {
+    RB_ENTRY(account) entry;         /* By name. */
+    SLIST_ENTRY(account) idle_entry; /* While may_be_idle. */
+    uint64_t used[LOCK_RESOURCES];
+    bool may_be_idle;
+    uint8_t name_size;
+    char name[];
+};
+
+/* The name of an account; empty for NULL. */
+struct bytes account_name(const struct account *a);
+
+/* Find or create an account; NULL for an empty name.  It lives at least until accounts_sweep(). */
+struct account *account_need(struct lock_table *t, struct bytes name);
+
+/* The account of the user who sent a command; NULL if the command creates nothing for that user. */
+struct account *account_of_command(const struct op *o);
+
+/* Add to or subtract from the usage of an account.  NULL is accepted. */
+void account_charge(
+    struct lock_table *t, struct account *a, enum lock_resource resource, uint64_t n, bool add);
+
+/* Free the accounts that own nothing.  Call this at the end of a step or an import. */
+void accounts_sweep(struct lock_table *t);
+void accounts_free(struct lock_table *t);
+const char *accounts_check(const struct lock_table *t);
+
+/* The limit of the whole cluster; for LOCK_RESOURCE_SESSION_HOLDS, that of one session. */
+uint64_t quota_total(const struct lock_table *t, enum lock_resource resource);
+
+/* The checks below return false if a quota would be exceeded, and record which in t->exceeded.
+ *
+ * @for_lock: the resource is needed by a lock, so the request may use the reserve above the quota
+ *            and above the total. */
+
+/* @s: the session that the holds are bound to or wait on; NULL for leases. */
+bool room_for_holds(struct lock_table *t,
+                    const struct account *a,
+                    const struct session *s,
+                    uint64_t n);
+bool room_for_files(struct lock_table *t, const struct account *a, uint64_t n, bool for_lock);
+bool room_for_file_bytes(struct lock_table *t, const struct account *a, uint64_t n, bool for_lock);
+bool room_for_directories(struct lock_table *t, const struct account *a, uint64_t n, bool for_lock);
+
+/* Can the current command create `n` directories on the way to a place? */
+bool room_for_parents(struct lock_table *t, const struct place *p, uint64_t n, bool for_lock);
+
+#endif

@@ -1,0 +1,31 @@
+#include "raftstore/wire/quota.h"
+
+#include "raftstore/wire/codes.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define USER_BYTES_SHOWN 140u
+
+void quota_message(const Hf__Result *result, char out[QUOTA_MESSAGE_BYTES])
+{
+    const char *resource = wire_resource_name(result->exceeded_resource);
+    char user[USER_BYTES_SHOWN + 1] = "";
+    for (size_t i = 0; i < result->exceeded_user.len && i < USER_BYTES_SHOWN; i++) {
+        uint8_t c = result->exceeded_user.data[i];
+        user[i] = (char)(c >= ' ' && c <= '~' ? c : '?');
+    }
+    if (result->exceeded_limit == 0)
+        (void)snprintf(out, QUOTA_MESSAGE_BYTES,
+                       "a limit of the cluster is reached (see holdfast status)");
+    else if (user[0] == '\0')
+        (void)snprintf(out, QUOTA_MESSAGE_BYTES,
+                       "the limit of %" PRIu64 " %s for all users is reached; "
+                       "'holdfast status' shows the largest consumers",
+                       result->exceeded_limit, resource);
+    else
+        (void)snprintf(out, QUOTA_MESSAGE_BYTES,
+                       "user %s has reached the quota %s=%" PRIu64
+                       "; free some, or raise it with 'holdfastd --quota'",
+                       user, resource, result->exceeded_limit);
+}

@@ -1,0 +1,159 @@
+/* Overtaking in the lock table: a place in a queue never causes a deadlock. */
+#include "tests/unit/lock_script.h"
+
+/* Requests are served in order while the holders make progress. */
+static void test_order(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"open ttl=900000 host=b", "ok s2 d900000"},
+           {"s1 acquire f by=r1 S", "ok #1 | granted f r1 S#1"},
+           {"s2 acquire f by=w X wait=inf", "queued | queued f w X; wanted f r1 S#1"},
+           {"s1 acquire f by=r2 S wait=inf", "queued | queued f r2 S"}, {"@500 tick", "ok"},
+           {"@1999 s1 acquire f by=r3 S", "conflict"},
+           {"s1 release f by=r1",
+            "ok | ended f r1 S#1 released; granted f w X#2 s2/1; wanted f w X#2"},
+           {"@9000 tick", "ok"},
+           {"s2 release f by=w", "ok | ended f w X#2 released; granted f r2 S#3 s1/2"});
+}
+
+/* A waiter yields to queued requests and to later ones until its blocker ends. */
+static void test_nested_shared(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"open ttl=900000 host=b", "ok s2 d900000"},
+           {"s1 acquire f by=outer S", "ok #1 | granted f outer S#1"},
+           {"s2 acquire f by=w X wait=inf", "queued | queued f w X; wanted f outer S#1"},
+           {"s1 acquire f by=inner S wait=inf", "queued | queued f inner S"}, {"@500 tick", "ok"},
+           {"@2000 tick", "ok | granted f inner S#2 s1/2; wanted f inner S#2"},
+           {"s1 release f by=inner", "ok | ended f inner S#2 released"},
+           {"s1 acquire f by=inner2 S", "ok #3 | granted f inner2 S#3; wanted f inner2 S#3"},
+           {"s1 release f by=outer", "ok | ended f outer S#1 released"},
+           {"s1 acquire f by=late S", "conflict"},
+           {"s1 release f by=inner2", "ok | ended f inner2 S#3 released; granted f w X#4 s2/1"});
+}
+
+/* After each time that it has yielded, a waiter keeps its place twice as long. */
+static void test_patience_doubles(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"open ttl=900000 host=b", "ok s2 d900000"},
+           {"s1 acquire f by=r1 S", "ok #1 | granted f r1 S#1"},
+           {"s2 acquire f by=w X wait=inf", "queued | queued f w X; wanted f r1 S#1"},
+           {"@500 tick", "ok"},
+           {"@2000 s1 acquire f by=r2 S", "ok #2 | granted f r2 S#2; wanted f r2 S#2"},
+           {"s1 release f by=r1", "ok | ended f r1 S#1 released"},
+           {"@2500 s1 acquire f by=r3 S wait=inf", "queued | queued f r3 S"}, {"@5000 tick", "ok"},
+           {"@5500 tick", "ok | granted f r3 S#3 s1/4; wanted f r3 S#3"},
+           {"s1 release f by=r2", "ok | ended f r2 S#2 released"},
+           {"@6000 s1 acquire f by=r4 S wait=inf", "queued | queued f r4 S"}, {"@11999 tick", "ok"},
+           {"s1 release f by=r3",
+            "ok | ended f r3 S#3 released; granted f w X#4 s2/1; wanted f w X#4"});
+}
+
+/* Two jobs that lock in a sound order complete although both trees are awaited. */
+static void test_two_tree_waiters(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"open ttl=900000 host=b", "ok s2 d900000"},
+           {"s1 acquire db/1 by=a1 X parents", "ok #1 | mkdir db; granted db/1 a1 X#1"},
+           {"s2 acquire web/2 by=b1 X parents", "ok #2 | mkdir web; granted web/2 b1 X#2"},
+           {"s1 acquire db/.holdfast by=t1 X wait=inf", "queued | queued db/.holdfast t1 X"},
+           {"s2 acquire web/.holdfast by=t2 X wait=inf", "queued | queued web/.holdfast t2 X"},
+           {"s1 acquire web/1 by=a2 X wait=inf", "queued | queued web/1 a2 X"},
+           {"s2 acquire db/2 by=b2 X wait=inf", "queued | queued db/2 b2 X"}, {"@500 tick", "ok"},
+           {"@2000 tick", "ok | granted web/1 a2 X#3 s1/3; granted db/2 b2 X#4 s2/3"});
+}
+
+/* A waiter for several locks does not keep a free one from the holder of another. */
+static void test_several_paths(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"open ttl=900000 host=b", "ok s2 d900000"},
+           {"s1 acquire a by=outer X", "ok #1 | granted a outer X#1"},
+           {"s2 acquire a,b by=w X wait=inf",
+            "queued | queued a w X; queued b w X; wanted a outer X#1"},
+           {"s1 acquire b by=inner X wait=inf", "queued | queued b inner X"}, {"@500 tick", "ok"},
+           {"@2000 tick", "ok | granted b inner X#2 s1/2; wanted b inner X#2"});
+}
+
+/* A waiter with a smaller limit does not keep a free slot from a holder of another. */
+static void test_semaphore(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"open ttl=900000 host=b", "ok s2 d900000"},
+           {"s1 acquire f by=outer X limit=3", "ok #1 | granted f outer K3#1"},
+           {"s2 acquire f by=w X limit=1 wait=inf", "queued | queued f w K1; wanted f outer K3#1"},
+           {"s1 acquire f by=inner X limit=3 wait=inf", "queued | queued f inner K3"},
+           {"@500 tick", "ok"},
+           {"@2000 tick", "ok | granted f inner K3#2 s1/2; wanted f inner K3#2"});
+}
+
+/* The blocker may hold a file of the tree under a name outside it. */
+static void test_hard_link(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"open ttl=900000 host=b", "ok s2 d900000"},
+           {"s1 write a make create in=1", "ok #1 | file a#1"}, {"s1 mkdir d", "ok | mkdir d"},
+           {"s1 link a,d/b file in=1 into=2", "ok | file d/b#1"},
+           {"s1 acquire a by=outer kind=flock X in=1 fd=1", "ok #2 | granted a outer X#2"},
+           {"s2 acquire d/.holdfast by=tree X wait=inf", "queued | queued d/.holdfast tree X"},
+           {"s1 acquire d/c by=inner X wait=inf", "queued | queued d/c inner X"},
+           {"@500 tick", "ok"}, {"@2000 tick", "ok | granted d/c inner X#3 s1/5"},
+           {"@2500 s1 acquire d/e by=late X", "conflict"});
+}
+
+/* Only holds close a cycle: a place in a queue is no reason for EDEADLK. */
+static void test_no_false_deadlock(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"open ttl=900000 host=b", "ok s2 d900000"},
+           {"s1 acquire a by=p1 X kind=posix agent=1", "ok #1 | granted a p1 X#1"},
+           {"s2 acquire b by=p2 S kind=posix agent=2", "ok #2 | granted b p2 S#2"},
+           {"s2 acquire b by=p3 X kind=posix agent=3 wait=inf",
+            "queued | queued b p3 X; wanted b p2 S#2"},
+           {"s2 acquire a by=p2 X kind=posix agent=2 wait=inf",
+            "queued | queued a p2 X; wanted a p1 X#1"},
+           {"s1 acquire b by=p1 S kind=posix agent=1 wait=inf", "queued | queued b p1 S"},
+           {"@500 tick", "ok"}, {"@2000 tick", "ok | granted b p1 S#3 s1/2; wanted b p1 S#3"},
+           {"s1 acquire b by=p1 X kind=posix agent=1 wait=inf", "deadlock"});
+}
+
+/* An empty directory blocks no tree lock, but a lock directory does. */
+static void test_provisional_directory(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=4", "ok"}, {"open ttl=900000", "ok s1 d900000"},
+           {"s1 acquire d/web by=shell X kind=directory ttl=9000 parents",
+            "ok #1 d9000 | mkdir d; granted d/web shell X#1"},
+           {"s1 acquire d/.holdfast by=tree X wait=inf", "queued | queued d/.holdfast tree X"},
+           {"level level=5", "ok | granted d/.holdfast tree X#2 s1/2"},
+           {"s1 link d/web,d/job token=1 kind=excl", "exists"},
+           {"s1 release d/.holdfast by=tree", "ok | ended d/.holdfast tree X#2 released"},
+           {"s1 acquire d/job.lock by=shell X kind=mkdir ttl=9000",
+            "ok #3 d9000 | granted d/job.lock shell X#3"},
+           {"s1 acquire d/.holdfast by=tree X", "conflict holder=shell at=d/job.lock"});
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_order),
+        cmocka_unit_test(test_nested_shared),
+        cmocka_unit_test(test_patience_doubles),
+        cmocka_unit_test(test_two_tree_waiters),
+        cmocka_unit_test(test_several_paths),
+        cmocka_unit_test(test_semaphore),
+        cmocka_unit_test(test_hard_link),
+        cmocka_unit_test(test_no_false_deadlock),
+        cmocka_unit_test(test_provisional_directory),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,95 @@
+/* Pools in the lock table, and owner names that two users share. */
+#include "tests/unit/lock_script.h"
+
+/* Locks are tried in order, and an owner that asks again gets the same one. */
+static void test_one_per_owner(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"open ttl=900000 host=b", "ok s2 d900000"},
+           {"s1 acquire a,b,c by=o1 X ttl=900 any", "ok #1 d900 | granted a o1 X#1"},
+           {"s1 acquire a,b,c by=o2 X ttl=500 any", "ok #2 d500 index=1 | granted b o2 X#2"},
+           {"s2 acquire c,b,a by=o2 X ttl=500 any", "ok #2 d500 index=1 | renewed b o2 X#2"},
+           {"s1 acquire a,b,c by=o2 X ttl=500 any seq=2", "ok #2 d500 index=1 again@0"},
+           {"s1 acquire a,b by=o3 X ttl=500 any", "conflict holder=o2 index=1"},
+           {"s1 acquire a,b by=o3 X ttl=500 any seq=3", "conflict holder=o2 index=1 again@0"});
+}
+
+/* Two waiting requests of one owner get one lock when all become free at once. */
+static void test_waiting_retry(void **state)
+{
+    (void)state;
+    SCRIPT(
+        {"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+        {"open ttl=900000 host=b", "ok s2 d900000"},
+        {"s1 acquire p/.holdfast by=other X ttl=100 parents",
+         "ok #1 d100 | mkdir p; granted p/.holdfast other X#1"},
+        {"s1 acquire p/a,p/b by=me X ttl=900 any wait=inf",
+         "queued index=1 | queued p/a me X; queued p/b me X"},
+        {"s2 acquire p/b,p/a by=me X ttl=900 any wait=inf",
+         "queued index=1 | queued p/b me X; queued p/a me X"},
+        {"s2 acquire p/a,p/b by=next X ttl=900 any wait=inf",
+         "queued index=1 | queued p/a next X; queued p/b next X"},
+        {"@100 tick",
+         "ok | ended p/.holdfast other X#1 expired; refused p/b me X canceled; granted p/a me X#2 "
+         "s1/2; refused p/b me X canceled; renewed p/a me X#2; granted p/a me X#2 s2/1; refused "
+         "p/a next X canceled; granted p/b next X#3 s2/2"},
+        {"s2 acquire p/b,p/a by=me X ttl=900 any wait=inf seq=1", "ok #2 d1000 index=1 again@100"});
+}
+
+/* Directories and repeated names do not spoil the rest of a pool. */
+static void test_unusable_paths(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"open ttl=900000 host=b", "ok s2 d900000"}, {"s1 mkdir d", "ok | mkdir d"},
+           {"s1 acquire d,a by=o1 X any", "ok #1 index=1 | granted a o1 X#1"},
+           {"s1 acquire d,a/x by=o2 X any", "is_dir"},
+           {"s1 acquire d,a,a by=o2 X any wait=inf",
+            "queued index=2 | queued a o2 X; wanted a o1 X#1"},
+           {"s1 release a by=o1", "ok | ended a o1 X#1 released; granted a o2 X#2 s1/4"},
+           {"s1 acquire d,a,a by=o2 X any wait=inf seq=4", "ok #2 index=1 again@0"},
+           {"s1 acquire b,c/../d by=o3 X any", "invalid"},
+           {"s1 acquire b,c by=o3 X any kind=flock", "invalid"});
+}
+
+/* Below level 5 the flag is refused instead of acquiring every lock. */
+static void test_older_level(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
+           {"s1 acquire a,b by=o1 X any", "invalid"});
+}
+
+/* A second uid is refused on the lock, in a tree and in the queue. */
+static void test_same_owner_two_users(void **state)
+{
+    (void)state;
+    SCRIPT(
+        {"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+        {"open ttl=900000 host=b", "ok s2 d900000"},
+        {"s1 acquire a by=backup X ttl=900 uid=1 pid=10", "ok #1 d900 | granted a backup X#1"},
+        {"s2 acquire a by=backup X ttl=900 uid=2 pid=20", "not_owner"},
+        {"s2 acquire a by=backup X ttl=900 uid=1 pid=30", "ok #1 d900 | renewed a backup X#1"},
+        {"s1 acquire d/.holdfast by=backup X ttl=900 uid=1 pid=10 parents",
+         "ok #2 d900 | mkdir d; granted d/.holdfast backup X#2"},
+        {"s2 acquire d/job by=backup X ttl=900 uid=2 pid=20", "not_owner"},
+        {"s1 acquire b by=other X ttl=100", "ok #3 d100 | granted b other X#3"},
+        {"s1 acquire b by=backup X ttl=900 uid=1 pid=10 wait=inf",
+         "queued | queued b backup X; wanted b other X#3"},
+        {"s2 acquire b by=backup X ttl=900 uid=2 pid=20 wait=inf", "queued | queued b backup X"},
+        {"@100 tick",
+         "ok | ended b other X#3 expired; granted b backup X#4 s1/4; refused b backup X not_owner"},
+        {"s1 acquire c by=gateway X ttl=900 uid=1", "ok #5 d1000 | granted c gateway X#5"},
+        {"s2 acquire c by=gateway X ttl=900 uid=2", "ok #5 d1000 | renewed c gateway X#5"});
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_one_per_owner),        cmocka_unit_test(test_waiting_retry),
+        cmocka_unit_test(test_unusable_paths),       cmocka_unit_test(test_older_level),
+        cmocka_unit_test(test_same_owner_two_users),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
