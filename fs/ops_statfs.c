@@ -26,7 +26,9 @@ static void on_counts(void *arg, const struct client_reply *reply)
                      (counts->holds < counts->holds_max ? counts->holds : counts->holds_max);
         st.f_favail = st.f_ffree;
         uint64_t used = (counts->file_bytes + st.f_bsize - 1) / st.f_bsize;
-        st.f_blocks = WIRE_FILES_BYTES_MAX / st.f_bsize;
+        uint64_t total = counts->limits != NULL ? counts->limits->file_bytes_max : 0;
+        st.f_blocks =
+            (total != 0 ? total : WIRE_FILES_BYTES_MAX) / st.f_bsize; /* 0: older nodes. */
         st.f_bfree = st.f_bavail = used < st.f_blocks ? st.f_blocks - used : 0;
         (void)fuse_reply_statfs(request, &st);
     }

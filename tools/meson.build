@@ -66,6 +66,7 @@ holdfast = executable(
     'cli/run_waiting.c',
     'cli/snapshot.c',
     'cli/status.c',
+    'cli/status_quotas.c',
     'cli/suggest.c',
     'cli/survey.c',
     'cli/terminal.c',

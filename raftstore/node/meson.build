@@ -1,5 +1,5 @@
 # Answers to queries, from the replica's table.
-query_sources = files('member_address.c', 'query.c')
+query_sources = files('member_address.c', 'query.c', 'status_quotas.c')
 
 # What nodes say to each other, over streams of any kind.
 peers_sources = files(
@@ -44,6 +44,7 @@ holdfastd = executable(
   'check.c',
   'main.c',
   'options.c',
+  'quota_option.c',
   dependencies: [node_dep, telemetry_otlp_dep],
   install: true,
   install_dir: get_option('sbindir'),

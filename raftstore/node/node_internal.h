@@ -268,6 +268,11 @@ void query_members(struct node *n, struct arena *arena, Hf__QueryReply *reply);
 /* status.c */
 Hf__Status *status_make(struct node *n, struct arena *arena);
 Hf__Counts *status_counts(struct node *n, struct arena *arena);
+/* @with_users: include the largest consumers of each quota. */
+void status_add_quotas(const struct lock_table *table,
+                       struct arena *arena,
+                       bool with_users,
+                       Hf__Counts *counts);
 
 /* admin.c */
 enum replica_status admin_begin(

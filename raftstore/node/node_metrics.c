@@ -1,5 +1,6 @@
 /* The metrics of a node.  Everything is counted where it happens; here it is only written down. */
 #include "raftstore/node/node_internal.h"
+#include "raftstore/wire/codes.h"
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/prometheus.h"
@@ -261,8 +262,29 @@ static void add_limits(const struct lock_limits *l, struct buf *out)
     prometheus_labelled(&p, "of", "waiters", l->waiters_max);
     prometheus_labelled(&p, "of", "sessions", l->sessions_max);
     prometheus_labelled(&p, "of", "directories", l->directories_max);
-    prometheus_labelled(&p, "of", "files", LOCK_FILES_MAX);
-    prometheus_labelled(&p, "of", "file_bytes", LOCK_FILES_BYTES_MAX);
+    prometheus_labelled(&p, "of", "files", l->files_max);
+    prometheus_labelled(&p, "of", "file_bytes", l->file_bytes_max);
+}
+
+static void add_quotas(const struct lock_table *table, struct buf *out)
+{
+    struct lock_quota_view views[LOCK_RESOURCES];
+    struct prometheus p =
+        prometheus_begin(out, "holdfast_node_quota", "gauge", "Quota of each user.");
+    for (unsigned i = 0; i < LOCK_RESOURCES; i++) {
+        views[i] = lock_quota(table, (enum lock_resource)i);
+        prometheus_labelled(&p, "of", wire_resource_name(i), views[i].quota);
+    }
+    p = prometheus_begin(out, "holdfast_node_quota_used", "gauge",
+                         "Usage of the three largest consumers of each quota.");
+    for (unsigned i = 0; i < LOCK_RESOURCES; i++) {
+        for (unsigned j = 0; j < views[i].n_users; j++) {
+            prometheus_sample(&p, "");
+            prometheus_label(&p, "of", bytes_str(wire_resource_name(i)));
+            prometheus_label(&p, "user", views[i].users[j].name);
+            prometheus_u64(&p, views[i].users[j].used);
+        }
+    }
 }
 
 static void add_table(const struct node *n, struct buf *out)
@@ -279,6 +301,7 @@ static void add_table(const struct node *n, struct buf *out)
     gauge(out, "holdfast_node_file_bytes", "Their texts, each counted once.", c.file_bytes);
     gauge(out, "holdfast_node_lock_delays", "Locks that are free and not grantable yet.", c.delays);
     add_limits(&c.limits, out);
+    add_quotas(replica_table(n->replica), out);
 }
 
 static void add_events(const struct node *n, struct buf *out)

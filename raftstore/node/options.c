@@ -1,4 +1,5 @@
 #include "raftstore/node/options.h"
+#include "raftstore/node/quota_option.h"
 
 #include "raftstore/base/duration.h"
 #include "raftstore/base/option_reader.h"
@@ -65,6 +66,7 @@ enum {
     OPT_SNAPSHOT_BYTES,
     OPT_SNAPSHOT_ENTRIES,
     OPT_LEVEL_WAIT,
+    OPT_QUOTA,
     OPT_CONFIG,
     OPT_CHECK,
     OPT_VERSION,
@@ -106,6 +108,7 @@ static const struct option_row rows[] = {
     {OPT_SNAPSHOT_BYTES, "snapshot-log-bytes", "N", "take a snapshot after so much log (33554432)"},
     {OPT_SNAPSHOT_ENTRIES, "snapshot-log-entries", "N", "or after so many entries (100000)"},
     {OPT_LEVEL_WAIT, "level-wait", "DURATION", "after an upgrade, keep the way back open (10m)"},
+    {OPT_QUOTA, "quota", "NAME=N", "set a quota of each user; may be repeated", OPTION_LIST},
     {OPT_VERSION, "version", NULL, "print the version", OPTION_TYPED},
     {OPT_HELP, "help", NULL, "print this text", OPTION_TYPED},
     {0},
@@ -193,6 +196,8 @@ static int one_option(int option, const char *value, struct node_config *c)
         return -1;
     case OPT_MEMBER:
         return member(value, c);
+    case OPT_QUOTA:
+        return quota_option_parse(value, &c->limits);
     case OPT_LISTEN:
         if (!address_pair(value, &c->listen_raft, &c->listen_client))
             return option_refuse("--listen %s: must be RAFTHOST:PORT,CLIENTHOST:PORT", value);

@@ -433,6 +433,11 @@ static void answer_body(struct node *n, struct gather *g, const Hf__Query *q, Hf
     switch (q->what) {
     case HF__QUERY__WHAT__STATUS:
         reply->status = status_make(n, g->arena);
+        /* The names of users are as private as the sessions of other clients. */
+        status_add_quotas(g->table, g->arena,
+                          g->access == NULL ||
+                              access_sees_session(g->access, &(struct lock_session_view){0}),
+                          reply->status->counts);
         query_members(n, g->arena, reply);
         break;
     case HF__QUERY__WHAT__SHOW:

@@ -4,6 +4,7 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/version.h"
 #include "raftstore/lock/view.h"
+#include "raftstore/replica/translate.h"
 #include "raftstore/wire/level.h"
 
 #include <assert.h>
@@ -52,12 +53,7 @@ Hf__Counts *status_counts(struct node *n, struct arena *arena)
     Hf__Counts *out = arena_alloc(arena, sizeof *out);
     Hf__Limits *limits = arena_alloc(arena, sizeof *limits);
     hf__counts__init(out);
-    hf__limits__init(limits);
-    limits->holds_max = c.limits.holds_max;
-    limits->holds_per_session_max = c.limits.holds_per_session_max;
-    limits->waiters_max = c.limits.waiters_max;
-    limits->sessions_max = c.limits.sessions_max;
-    limits->directories_max = c.limits.directories_max;
+    translate_limits_out(&c.limits, limits);
     out->locks = c.locks;
     out->holds = c.holds;
     out->waiters = c.waiters;

@@ -66,6 +66,11 @@ int cli_fail_code(const struct cli_result *r, const char *what, const char *path
     case WIRE_CODE_NOT_HELD:
         return cli_fail(EXIT_REFUSED, "%s: %s is not held", what, path);
     case WIRE_CODE_NOT_OWNER:
+        if (strcmp(what, "acquire") == 0)
+            return cli_fail(EXIT_REFUSED,
+                            "acquire %s: another user holds it under the same owner name; choose a "
+                            "different --owner",
+                            path);
         return cli_fail(EXIT_REFUSED, "%s: %s is held, but not by that owner or token", what, path);
     case WIRE_CODE_NOT_DIR:
         return cli_fail(EXIT_REFUSED, "%s: a part of %s is a lock, not a directory", what, path);
@@ -76,8 +81,7 @@ int cli_fail_code(const struct cli_result *r, const char *what, const char *path
                         "%s is free, but in the lock-delay of a holder that expired; try later",
                         path);
     case WIRE_CODE_LIMIT:
-        return cli_fail(EXIT_REFUSED, "%s: a limit of the cluster is reached (see holdfast status)",
-                        what);
+        return cli_fail(EXIT_REFUSED, "%s %s: %s", what, path, r->text);
     case WIRE_CODE_INVALID:
         if (lock_name_is_tree(bytes_str(path)))
             return cli_fail(

@@ -3,6 +3,7 @@
 
 #include "raftstore/base/lock_name.h"
 #include "raftstore/base/random.h"
+#include "raftstore/wire/quota.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -92,6 +93,8 @@ void cli_result_set(struct cli_result *ret, const struct client_result *r)
     uint64_t now = clock_boot_ns(clock_system());
     cli_add_holder(&holder, pack_bytes(r->result->holder), pack_bytes(r->result->holder_path));
     ret->code = r->result->code;
+    if (ret->code == WIRE_CODE_LIMIT)
+        quota_message(r->result, ret->text);
     ret->token = r->result->token;
     ret->ttl_ms = r->result->ttl_ms;
     ret->remaining_ms = r->deadline_boot_ns > now ? (r->deadline_boot_ns - now) / NS_PER_MS : 0;

@@ -1,4 +1,5 @@
 /* status: what the nodes of the cluster say of themselves, for people, programs and monitoring. */
+#include "status_quotas.h"
 #include "survey.h"
 
 #include "raftstore/base/text_file.h"
@@ -160,6 +161,7 @@ static json_t *status_json(const struct cli *cli, const struct survey *s, json_t
         number(o, "files", c->files);
         number(o, "file_bytes", c->file_bytes);
         number(o, "last_token", c->last_token);
+        (void)json_object_set_new(o, "quotas", status_quotas_json(c));
     }
     (void)json_object_set_new(o, "nodes", nodes);
     add_mount(cli, o);
@@ -224,6 +226,7 @@ static void print_counts(const Hf__Counts *c)
     if (c->files > 0)
         (void)printf(", files: %" PRIu64 " (%" PRIu64 " bytes)", c->files, c->file_bytes);
     (void)printf(", last token: %" PRIu64 "\n", c->last_token);
+    status_quotas_print(c);
 }
 
 static void print_status_text(const struct cli *cli, const struct survey *s)
