@@ -48,6 +48,12 @@ static int ask(uint32_t op, client_result_cb on_result, client_reply_cb on_reply
     return 0;
 }
 
+uint32_t client_level(const struct client *c)
+{
+    (void)c;
+    return WIRE_LEVEL_FAIRNESS;
+}
+
 int client_command_traced(struct client *c,
                           const Hf__Command *command,
                           const struct trace_context *trace,
@@ -59,8 +65,12 @@ int client_command_traced(struct client *c,
     (void)c;
     (void)trace;
     (void)timeout_ms;
-    fuzz_require(command->n_paths == 1 && lockid_problem(pack_bytes(command->paths[0])) == NULL,
-                 "the cluster is asked about a path that can't be");
+    bool is_pool = (command->flags & WIRE_F_ANY) != 0;
+    fuzz_require(command->n_paths >= 1 && command->n_paths <= (is_pool ? WIRE_POOL_MAX : 1),
+                 "a command has %zu paths", command->n_paths);
+    for (size_t i = 0; i < command->n_paths; i++)
+        fuzz_require(lockid_problem(pack_bytes(command->paths[i])) == NULL,
+                     "a command has an invalid path");
     fuzz_require(command->owner.len <= WIRE_OWNER_BYTES_MAX &&
                      (command->owner.len > 0 || command->token != 0),
                  "an owner of %zu bytes", command->owner.len);

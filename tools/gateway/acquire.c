@@ -24,6 +24,7 @@
 #include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
+#include "raftstore/wire/quota.h"
 #include "tools/gateway/access.h"
 #include "tools/gateway/blocker.h"
 #include "tools/gateway/common.h"
@@ -33,6 +34,7 @@
 #include "tools/gateway/owner.h"
 #include "tools/gateway/taken.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -47,12 +49,21 @@ struct acquire {
     struct boot_timer give_up; /* When an answer that should have come has not. */
     uint64_t handle;           /* Of the command. */
     uint64_t wait_end_ns;      /* 0 = does not wait. */
-    struct buf path, owner, note;
+    struct buf owner, note;
     struct acquire_terms terms; /* Its note is the one above. */
     acquire_refuse refuse;      /* NULL: as the API does. */
     bool renews;                /* The owner has it, by another limit. */
     unsigned n_asked;
+    bool is_pool;    /* The request is acquire-any, and its response names the lock. */
+    unsigned chosen; /* The path that the last result was about. */
+    unsigned n_paths;
+    struct buf paths[];
 };
+
+static struct bytes path_of(const struct acquire *a)
+{
+    return buf_bytes(&a->paths[a->chosen]);
+}
 
 static void on_result(void *arg, const struct client_result *r);
 
@@ -61,7 +72,8 @@ static void acquire_free(struct acquire *a)
     struct gateway *gw = a->gw;
     boot_timer_stop(&gw->timers, &a->give_up);
     TAILQ_REMOVE(&gw->acquires, a, link);
-    buf_deinit(&a->path);
+    for (unsigned i = 0; i < a->n_paths; i++)
+        buf_deinit(&a->paths[i]);
     buf_deinit(&a->owner);
     buf_deinit(&a->note);
     free(a);
@@ -136,14 +148,14 @@ void acquire_undo(struct gateway *gw, struct bytes path, uint64_t token)
 
 static void undo(const struct acquire *a, uint64_t token)
 {
-    acquire_undo(a->gw, buf_bytes(&a->path), token);
+    acquire_undo(a->gw, path_of(a), token);
 }
 
 /* ---- Asking ---------------------------------------------------------------------------- */
 
-int acquire_send(struct gateway *gw,
-                 const struct call *call,
-                 struct bytes path,
+int acquire_send(const struct call *call,
+                 const struct buf *paths,
+                 unsigned n_paths,
                  struct bytes owner,
                  const struct acquire_terms *terms,
                  uint64_t wait_ms,
@@ -151,12 +163,20 @@ int acquire_send(struct gateway *gw,
                  void *arg,
                  uint64_t *ret_handle)
 {
+    struct gateway *gw = call->gw;
     Hf__Command c = HF__COMMAND__INIT;
-    ProtobufCBinaryData packed = pack_binary(path);
+    ProtobufCBinaryData packed[WIRE_POOL_MAX];
+    struct buf subject = BUF_INIT;
+    assert(n_paths <= WIRE_POOL_MAX);
+    for (unsigned i = 0; i < n_paths; i++)
+        packed[i] = pack_binary(buf_bytes(&paths[i]));
+    if (client_level(gw->client) >= WIRE_LEVEL_FAIRNESS)
+        owner_subject(call_subject(call), &subject);
     c.op = WIRE_OP_ACQUIRE;
-    c.flags = WIRE_F_PARENTS | WIRE_F_NO_LESS;
-    c.paths = &packed;
-    c.n_paths = 1;
+    c.flags = WIRE_F_PARENTS | WIRE_F_NO_LESS | (n_paths > 1 ? WIRE_F_ANY : 0);
+    c.paths = packed;
+    c.n_paths = n_paths;
+    c.subject = pack_binary(buf_bytes(&subject));
     c.owner = pack_binary(owner);
     c.note = pack_binary(terms->note);
     c.mode = terms->mode;
@@ -168,14 +188,16 @@ int acquire_send(struct gateway *gw,
     c.uid = gw->uid;
     c.gid = gw->gid;
     c.perm = LOCK_PERM;
-    return client_command_traced(gw->client, &c, &call->trace, gw->options->timeout_ms, cb, arg,
-                                 ret_handle);
+    int rv = client_command_traced(gw->client, &c, &call->trace, gw->options->timeout_ms, cb, arg,
+                                   ret_handle);
+    buf_deinit(&subject);
+    return rv;
 }
 
 static int send_renewal(struct acquire *a)
 {
     Hf__Command c = HF__COMMAND__INIT;
-    ProtobufCBinaryData path = pack_binary(buf_bytes(&a->path));
+    ProtobufCBinaryData path = pack_binary(path_of(a));
     c.op = WIRE_OP_RENEW;
     c.flags = WIRE_F_NO_LESS;
     c.paths = &path;
@@ -194,8 +216,8 @@ static int ask(struct acquire *a)
     a->n_asked++;
     if (a->renews)
         return send_renewal(a);
-    int rv = acquire_send(gw, a->call, buf_bytes(&a->path), buf_bytes(&a->owner), &a->terms,
-                          wait_ms, on_result, a, &a->handle);
+    int rv = acquire_send(a->call, a->paths, a->n_paths, buf_bytes(&a->owner), &a->terms, wait_ms,
+                          on_result, a, &a->handle);
     /* While it waits no answer may come for long; but not for longer than this. */
     if (rv == 0 && a->wait_end_ns != 0)
         boot_timer_set(&gw->timers, &a->give_up,
@@ -231,22 +253,39 @@ bool acquire_check(struct call *call, const struct fields *f)
     return false;
 }
 
-/* @wait_ms: 0 = does not wait. */
+/* The request could not be sent, or got no result.  The caller frees `a`. */
+static void fail(struct acquire *a, int status)
+{
+    struct call *call = take_call(a);
+    if (a->n_paths > 1 && (status == -EOPNOTSUPP || status == -EMSGSIZE))
+        acquire_any_compat(call, a->paths, a->n_paths, buf_bytes(&a->owner), &a->terms,
+                           a->wait_end_ns);
+    else
+        call_problem_status(call, status);
+}
+
+/* @lock_ids: one lock, or with `is_pool` the locks of which any one will do.
+ * @wait_ms: 0 = does not wait. */
 static void begin(struct call *call,
-                  struct bytes lock_id,
+                  const struct bytes *lock_ids,
+                  unsigned n_lock_ids,
+                  bool is_pool,
                   struct bytes owner_id,
                   const struct acquire_terms *terms,
                   uint64_t wait_ms,
                   acquire_refuse refuse)
 {
     struct gateway *gw = call->gw;
-    struct acquire *a = xcalloc(1, sizeof *a);
+    struct acquire *a = xcalloc(1, sizeof *a + n_lock_ids * sizeof a->paths[0]);
     a->gw = gw;
     a->call = call;
     a->give_up = (struct boot_timer){.cb = on_give_up, .arg = a};
     a->wait_end_ns = wait_ms != 0 ? call->boot_ns + wait_ms * NS_PER_MS : 0;
     a->refuse = refuse;
-    buf_set(&a->path, lock_id);
+    a->is_pool = is_pool;
+    a->n_paths = n_lock_ids;
+    for (unsigned i = 0; i < n_lock_ids; i++)
+        buf_set(&a->paths[i], lock_ids[i]);
     buf_set(&a->note, terms->note);
     a->terms = *terms;
     a->terms.note = buf_bytes(&a->note);
@@ -255,7 +294,7 @@ static void begin(struct call *call,
     gw->metrics->waiting += a->wait_end_ns != 0;
     int rv = ask(a);
     if (rv < 0) {
-        call_problem_status(take_call(a), rv);
+        fail(a, rv);
         acquire_free(a);
         return;
     }
@@ -269,7 +308,13 @@ void acquire_begin(struct call *call,
                    const struct acquire_terms *terms,
                    acquire_refuse refuse)
 {
-    begin(call, lock_id, owner_id, terms, 0, refuse);
+    begin(call, &lock_id, 1, false, owner_id, terms, 0, refuse);
+}
+
+void acquire_pool_begin(struct call *call, const struct fields *f)
+{
+    const struct acquire_terms terms = acquire_terms_of(f, f->note);
+    begin(call, f->lock_ids, f->n_lock_ids, true, f->owner_id, &terms, f->wait_ms, NULL);
 }
 
 void handle_acquire(struct call *call)
@@ -281,7 +326,7 @@ void handle_acquire(struct call *call)
         return;
     if (acquire_check(call, &f) && access_may_change(call, f.lock_id, f.owner_id)) {
         const struct acquire_terms terms = acquire_terms_of(&f, f.note);
-        begin(call, f.lock_id, f.owner_id, &terms, f.wait_ms, NULL);
+        begin(call, &f.lock_id, 1, false, f.owner_id, &terms, f.wait_ms, NULL);
     }
     fields_deinit(&f);
 }
@@ -292,9 +337,11 @@ static void answer_granted(struct acquire *a, const struct client_result *r)
 {
     struct buf o = json_begin();
     json_add_bool(&o, "lock_acquired", true);
+    if (a->is_pool)
+        (void)json_add_bytes(&o, "lock_id", path_of(a));
     json_add_u64(&o, "token", r->result->token);
     if (add_validity(&o, a->call, r->deadline_boot_ns)) {
-        grants_add(&a->gw->grants, buf_bytes(&a->path), buf_bytes(&a->owner), r->result->token);
+        grants_add(&a->gw->grants, path_of(a), buf_bytes(&a->owner), r->result->token);
         call_answer_json(take_call(a), 200, &o);
         return;
     }
@@ -317,7 +364,7 @@ static void answer_holder(struct acquire *a, const Hf__QueryReply *q, const Hf__
         free(why);
         return;
     }
-    struct taken taken = {.lock_id = buf_bytes(&a->path)};
+    struct taken taken = {.lock_id = path_of(a), .names_lock = a->is_pool};
     if (h == NULL && blocker != NULL) {
         h = blocker->holds[0];
         taken.blocker = pack_bytes(blocker->path);
@@ -354,6 +401,8 @@ static const char *why_not(uint32_t code)
         return "a part of this name is a lock: there can't be one below it";
     case WIRE_CODE_EXISTS:
         return "this owner holds it already with another limit: release it first";
+    case WIRE_CODE_NOT_OWNER:
+        return "a local user holds it under the same owner name: choose another owner_id";
     case WIRE_CODE_DEADLOCK:
         return "this owner shares the lock and wants it for itself, and so does another one: "
                "neither "
@@ -384,8 +433,13 @@ static const char *why_invalid(struct bytes lock_id)
                                       : "the cluster calls it malformed";
 }
 
-void acquire_answer_code(struct call *call, uint32_t code, struct bytes lock_id, bool names_lock)
+void acquire_answer_code(struct call *call,
+                         const Hf__Result *result,
+                         struct bytes lock_id,
+                         bool names_lock)
 {
+    char message[QUOTA_MESSAGE_BYTES];
+    uint32_t code = result->code;
     if (why_not(code) != NULL) {
         answer_not(call, code, lock_id, names_lock);
         return;
@@ -395,8 +449,8 @@ void acquire_answer_code(struct call *call, uint32_t code, struct bytes lock_id,
         call_problem(call, &PROBLEM_BAD_REQUEST, "%s", why_invalid(lock_id));
         break;
     case WIRE_CODE_LIMIT:
-        call_problem(call, &PROBLEM_LIMIT,
-                     "the cluster has as many holds, waiters or directories as it may");
+        quota_message(result, message);
+        call_problem(call, &PROBLEM_LIMIT, "%s", message);
         break;
     case WIRE_CODE_NO_SESSION:
     case WIRE_CODE_SESSION_ENDED:
@@ -433,26 +487,36 @@ static void on_abandoned(struct acquire *a, const struct client_result *r)
 static void on_result(void *arg, const struct client_result *r)
 {
     struct acquire *a = arg;
+    if (r->status == 0 && r->result->path_index < a->n_paths)
+        a->chosen = r->result->path_index;
     if (a->call == NULL) {
         on_abandoned(a, r);
         return;
     }
     boot_timer_stop(&a->gw->timers, &a->give_up);
-    if (r->status < 0) {
-        call_problem_status(take_call(a), r->status);
+    if (r->status == 0 && r->result->code == WIRE_CODE_TIMEOUT && a->n_paths > 1) {
+        a->gw->metrics->waiting--; /* One last attempt finds the lock that expires first. */
+        a->wait_end_ns = 0;
+        int rv = ask(a);
+        if (rv == 0)
+            return;
+        fail(a, rv);
+    } else if (r->status < 0) {
+        fail(a, r->status);
     } else if (r->result->code == WIRE_CODE_OK) {
         answer_granted(a, r);
     } else if (r->result->code == WIRE_CODE_CONFLICT && r->result->holder.len > 0 &&
                a->refuse == NULL) {
         const struct taken taken = {
-            .lock_id = buf_bytes(&a->path),
+            .lock_id = path_of(a),
             .holder = pack_bytes(r->result->holder),
             .holder_deadline_ns = r->result->holder_deadline_ns,
             .blocker = pack_bytes(r->result->holder_path),
+            .names_lock = a->is_pool,
         };
         taken_answer(take_call(a), &taken);
     } else if (r->result->code == WIRE_CODE_TIMEOUT || r->result->code == WIRE_CODE_CONFLICT) {
-        int rv = query_lock(a->call, buf_bytes(&a->path), on_explained, a);
+        int rv = query_lock(a->call, path_of(a), on_explained, a);
         if (rv == 0)
             return;
         call_problem_status(take_call(a), rv);
@@ -462,7 +526,7 @@ static void on_result(void *arg, const struct client_result *r)
     } else if (a->refuse != NULL && why_not(r->result->code) != NULL) {
         a->refuse(take_call(a), NULL, why_not(r->result->code));
     } else {
-        acquire_answer_code(take_call(a), r->result->code, buf_bytes(&a->path), false);
+        acquire_answer_code(take_call(a), r->result, path_of(a), a->is_pool);
     }
     acquire_free(a);
 }

@@ -38,10 +38,23 @@ void acquire_begin(struct call *call,
                    const struct acquire_terms *terms,
                    acquire_refuse refuse);
 
-/* Ask for one lock.  @call: whose trace it belongs to.  Return: as client_command(). */
-int acquire_send(struct gateway *gw,
-                 const struct call *call,
-                 struct bytes path,
+/* Acquire one of `f->lock_ids` and answer the call.  The caller has checked the permissions. */
+void acquire_pool_begin(struct call *call, const struct fields *f);
+
+/* The same with a command for each lock, for clusters below feature level 5.
+ *
+ * @wait_end_ns: 0 if the request does not wait. */
+void acquire_any_compat(struct call *call,
+                        const struct buf *pool,
+                        unsigned n,
+                        struct bytes owner,
+                        const struct acquire_terms *terms,
+                        uint64_t wait_end_ns);
+
+/* Request one lock, or any one of several.  Return: as client_command(). */
+int acquire_send(const struct call *call,
+                 const struct buf *paths,
+                 unsigned n_paths,
                  struct bytes owner,
                  const struct acquire_terms *terms,
                  uint64_t wait_ms,
@@ -55,7 +68,10 @@ void acquire_undo(struct gateway *gw, struct bytes path, uint64_t token);
 /* Answer with what the cluster said of a lock; for all codes that don't tell of another holder.
  *
  * @names_lock: the answer has to say which lock it is about. */
-void acquire_answer_code(struct call *call, uint32_t code, struct bytes lock_id, bool names_lock);
+void acquire_answer_code(struct call *call,
+                         const Hf__Result *result,
+                         struct bytes lock_id,
+                         bool names_lock);
 
 /* The gateway stops: answer everybody who waits for a lock with 503, and stop waiting for it. */
 void acquire_stop_all(struct gateway *gw);

@@ -36,6 +36,7 @@ gateway_call_files = files(
   'access.c',
   'acquire.c',
   'acquire_any.c',
+    'acquire_any_compat.c',
   'blocker.c',
   'break.c',
   'call.c',

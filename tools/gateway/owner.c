@@ -96,6 +96,11 @@ void owner_make(struct bytes subject, struct bytes owner_id, struct buf *out)
     buf_deinit(&id);
 }
 
+void owner_subject(struct bytes subject, struct buf *out)
+{
+    add_part(out, subject, WIRE_SUBJECT_BYTES_MAX);
+}
+
 /* The part behind the subject; false: not made here. */
 static bool id_part(struct bytes owner, struct bytes *ret)
 {

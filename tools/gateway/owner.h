@@ -15,6 +15,9 @@
 /* Make the text; 1..WIRE_OWNER_BYTES_MAX bytes are appended to `out`. */
 void owner_make(struct bytes subject, struct bytes owner_id, struct buf *out);
 
+/* Append the subject in the form under which the cluster charges its quotas. */
+void owner_subject(struct bytes subject, struct buf *out);
+
 /* The owner_id of an owner text, as a caller of the API may see it: for a text that was made here,
  * what owner_make() was given (shortened if it was too long); for any other owner its whole text.
  * Appended to `out`; need not be UTF-8. */
