@@ -271,9 +271,11 @@ bool relay_offers_query(const Hf__Query *q)
 
 bool relay_offers(const Hf__Command *c, const char **ret_why)
 {
-    const uint32_t flags =
-        WIRE_F_PARENTS | WIRE_F_ANYWHERE | WIRE_F_UNTOUCHED | WIRE_F_OWNER | WIRE_F_NO_LESS;
-    bool known = c->base.n_unknown_fields == 0 && (c->flags & ~flags) == 0 && names_only_paths(c);
+    const uint32_t flags = WIRE_F_PARENTS | WIRE_F_ANYWHERE | WIRE_F_UNTOUCHED | WIRE_F_OWNER |
+                           WIRE_F_NO_LESS | WIRE_F_ANY;
+    size_t n_paths_max = (c->flags & WIRE_F_ANY) != 0 ? WIRE_POOL_MAX : WIRE_PATHS_MAX;
+    bool known = c->base.n_unknown_fields == 0 && (c->flags & ~flags) == 0 && names_only_paths(c) &&
+                 c->subject.len == 0;
     *ret_why = "only root can do that through a mount";
     switch (c->op) {
     case WIRE_OP_SESSION_OPEN:
@@ -282,7 +284,7 @@ bool relay_offers(const Hf__Command *c, const char **ret_why)
     case WIRE_OP_CANCEL:
         return known;
     case WIRE_OP_ACQUIRE:
-        return known && c->kind == WIRE_KIND_API && c->n_paths > 0 && c->n_paths <= WIRE_PATHS_MAX;
+        return known && c->kind == WIRE_KIND_API && c->n_paths > 0 && c->n_paths <= n_paths_max;
     case WIRE_OP_RENEW:
     case WIRE_OP_RELEASE:
     case WIRE_OP_CONVERT:

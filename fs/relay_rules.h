@@ -59,7 +59,7 @@ enum relay_question {
 };
 
 /* Of each path of a command: its directories, itself, and its owner. */
-#define RELAY_FACTS_MAX (WIRE_PATHS_MAX * 18u)
+#define RELAY_FACTS_MAX (WIRE_POOL_MAX * 18u)
 
 struct relay_ask {
     enum relay_question question;

@@ -24,6 +24,7 @@ struct request {
     void *arg;
     uint64_t wait_ms;
     unsigned lock, n; /* The first one, and how many. */
+    bool is_pool;
     bool canceled;
     char owner[CLI_OWNER_BYTES];
 };
@@ -38,6 +39,7 @@ static struct {
     char owners[2][CLI_OWNER_BYTES]; /* Of the first and the last request. */
     int holds_fail;                  /* run_hold_begin() does, so many times. */
     bool leases;
+    bool has_pools; /* The cluster is at level 5 or above. */
 } fake;
 
 static void say(const char *format, unsigned lock)
@@ -55,14 +57,17 @@ int client_command(struct client *c,
                    void *arg,
                    uint64_t *ret_handle)
 {
-    struct request *q = &fake.requests[fake.n++];
     (void)c;
     (void)timeout_ms;
+    if (command->flags == WIRE_F_ANY && !fake.has_pools)
+        return -EOPNOTSUPP;
+    struct request *q = &fake.requests[fake.n++];
     assert_true(fake.n <= REQUESTS_MAX);
     assert_int_equal(command->ttl_ms, fake.leases ? 10000 : 0);
     *q = (struct request){cb, arg, command->wait_ms};
     q->lock = (unsigned)(command->paths[0].data[0] - '0');
     q->n = (unsigned)command->n_paths;
+    q->is_pool = command->flags == WIRE_F_ANY;
     *ret_handle = (uint64_t)(uintptr_t)arg;
     (void)snprintf(q->owner, sizeof q->owner, "%.*s", (int)command->owner.len,
                    (const char *)command->owner.data);
@@ -94,7 +99,8 @@ void cli_make_owner(char out[CLI_OWNER_BYTES])
 static void answer(unsigned lock, uint32_t code)
 {
     unsigned i = 0;
-    while (i < fake.n && lock != LOCKS && fake.requests[i].lock != lock)
+    while (i < fake.n && lock != LOCKS && fake.requests[i].lock != lock &&
+           !fake.requests[i].is_pool)
         i++;
     if (i == fake.n)
         return;
@@ -102,6 +108,10 @@ static void answer(unsigned lock, uint32_t code)
     Hf__Result result = HF__RESULT__INIT;
     memmove(&fake.requests[i], &fake.requests[i + 1], (--fake.n - i) * sizeof q);
     result.code = code;
+    if (code == WIRE_CODE_OK && q.is_pool) {
+        result.path_index = q.lock = lock;
+        q.n = 1;
+    }
     if (code == WIRE_CODE_OK) {
         result.token = ++fake.token;
         for (unsigned k = 0; k < q.n; k++)
@@ -133,7 +143,10 @@ bool cli_run(struct cli *cli, const bool *done)
         bool taken = false;
         for (unsigned k = 0; k < q->n; k++)
             taken |= fake.taken[q->lock + k];
-        if (q->wait_ms == 0 || !taken)
+        const bool *first_free = memchr(fake.taken, false, sizeof fake.taken);
+        if (q->is_pool && first_free != NULL)
+            answer((unsigned)(first_free - fake.taken), WIRE_CODE_OK);
+        else if (q->wait_ms == 0 || !taken)
             answer(q->lock, taken ? WIRE_CODE_CONFLICT : WIRE_CODE_OK);
         else
             happen(cli, *fake.events++);
@@ -212,7 +225,7 @@ void run_release(struct run *r)
 struct trial {
     const char *taken; /* "110": the first two locks are. */
     enum event events[4];
-    bool all, no_wait, leases, shares_above;
+    bool all, no_wait, leases, has_pools;
     int holds_fail;
     int code;
     int first; /* The lock that it gets; -1 = none. */
@@ -230,12 +243,12 @@ static void check_trial(const struct trial *c)
                       .quiet = true,
                       .session_ttl_ms = 10000};
     struct run r = {.cli = &cli, .words = words, .n_words = LOCKS, .n = LOCKS, .stop_signal = 2};
-    r.shares_above = c->shares_above;
     char paths[LOCKS][2] = {"0", "1", "2"};
     memset(&fake, 0, sizeof fake);
     cli.busy_status = busy_status;
     fake.events = c->events;
     fake.leases = c->leases;
+    fake.has_pools = c->has_pools;
     fake.holds_fail = c->holds_fail;
     TAILQ_INIT(&r.requests);
     for (unsigned i = 0; i < LOCKS; i++) {
@@ -281,9 +294,10 @@ static void any_one_is_taken(void **state)
         /* Two at a time: the first that is told counts. */
         {"111", {FREE_BOTH}, .first = 1, .said = "?0 ?1 ?2 w0 w1 w2 -0 "},
         {"111", {SESSION_ENDS, FREE_1}, .first = 1, .said = "?0 ?1 ?2 w0 w1 w2 ?0 ?1 ?2 w0 w1 w2 "},
-        /* Whoever is in the way waits for the runs above. */
-        {"111", {0}, .shares_above = true, .code = 75, .first = -1, .said = "?0 ?1 ?2 "},
-        {"110", {0}, .shares_above = true, .first = 2, .said = "?0 ?1 ?2 "},
+        /* A current cluster needs one request. */
+        {"110", {0}, .has_pools = true, .first = 2, .said = "w0 "},
+        {"111", {0}, .has_pools = true, .no_wait = true, .code = 75, .first = -1, .said = "?0 "},
+        {"111", {SESSION_ENDS, FREE_1}, .has_pools = true, .first = 1, .said = "w0 w0 "},
         /* Granted while we slept. */
         {"011", {0}, .holds_fail = 1, .first = 0, .said = "?0 release ?0 "},
     };
@@ -307,7 +321,6 @@ static void all_are_taken(void **state)
     static const struct trial trials[] = {
         {"000", {0}, .all = true, .first = 0, .said = "w0 "},
         {"010", {0}, .all = true, .no_wait = true, .code = 75, .first = -1, .said = "?0 "},
-        {"010", {0}, .all = true, .shares_above = true, .code = 75, .first = -1, .said = "?0 "},
         {"010", {FREE_0}, .all = true, .first = 0, .said = "w0 "},
         {"010", {SESSION_ENDS, FREE_0}, .all = true, .first = 0, .said = "w0 w0 "},
     };

@@ -19,8 +19,8 @@
 
 /* What is left of a lock for those below. */
 struct rest {
-    bool none;        /* It is free when they have ended, and not before. */
-    bool shared;      /* It can be shared. */
+    bool none; /* It is free when they have ended, and not before. */
+
     uint64_t n_slots; /* So many places of a semaphore are taken, */
     uint64_t limit;   /* of so many. */
 };
@@ -83,9 +83,9 @@ void run_tell_below(const struct run *r)
 /* @same: it is held itself, and not a directory above or a lock below. */
 static void take(struct rest *rest, const struct cli *cli, const Hf__Hold *h, bool same)
 {
-    if (h->mode == WIRE_MODE_SHARED && cli->shared) {
-        rest->shared = true;
-    } else if (same && h->limit != 0 && cli->limit != 0) {
+    if (h->mode == WIRE_MODE_SHARED && cli->shared)
+        return;
+    if (same && h->limit != 0 && cli->limit != 0) {
         uint64_t limit = h->limit < cli->limit ? h->limit : cli->limit;
         rest->limit = rest->limit == 0 || limit < rest->limit ? limit : rest->limit;
         rest->none |= ++rest->n_slots >= rest->limit;
@@ -133,12 +133,9 @@ static int judge(struct above *a)
 {
     struct run *r = a->run;
     const struct cli *cli = r->cli;
-    unsigned n_none = 0, n_shared = 0;
-    for (unsigned i = 0; i < r->n_words; i++) {
+    unsigned n_none = 0;
+    for (unsigned i = 0; i < r->n_words; i++)
         n_none += a->rests[i].none;
-        n_shared += !a->rests[i].none && a->rests[i].shared;
-    }
-    r->shares_above = n_none + n_shared == r->n_words;
     if (n_none == 0 || (cli->any && n_none < r->n_words))
         return EXIT_DONE;
     /* With a time limit it is the answer that would come at its end. */

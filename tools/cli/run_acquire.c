@@ -1,9 +1,8 @@
 /* run: getting the locks.
  *
  *     all of them:    one request, which waits in all lines and holds nothing meanwhile
- *     any one:        one after the other, as long as they are taken --> a request for each of them,
- *                     all waiting; the first that is granted counts, the others leave their lines,
- *                     and what they were granted at the same moment is given back
+ *     any one:        one request, and the lock table chooses.  Below feature level 5 the locks are
+ *                     tried in turn and then awaited by a request each; surplus grants are released.
  *
  * A waiting request ends with our session.  So does what it is granted; but not a lease, which for
  * that reason begins with the session's ttl, whatever --at-least says: who waits and is killed keeps
@@ -23,6 +22,7 @@ struct run_request {
     struct run *run;
     uint64_t handle;
     unsigned first, n; /* Of its places. */
+    bool is_pool;      /* It asks for any one of them. */
     bool unwanted;     /* Something else was decided: what it gets is given back. */
 };
 
@@ -48,6 +48,11 @@ static void on_answer(void *arg, const struct client_result *result)
     struct cli_result answer;
     cli_result_set(&answer, result);
     TAILQ_REMOVE(&r->requests, q, entry);
+    if (q->is_pool && result->status == 0 && result->result->path_index < q->n &&
+        !is_taken(&answer)) {
+        q->first += result->result->path_index;
+        q->n = 1;
+    }
     if (q->unwanted || r->answered) {
         if (is_granted(&answer))
             run_give_back(r, q->first, q->n, answer.token);
@@ -74,13 +79,14 @@ static void ask(struct run *r, unsigned first, unsigned n, uint64_t wait_ms)
 {
     struct cli *cli = r->cli;
     Hf__Command command = HF__COMMAND__INIT;
-    ProtobufCBinaryData paths[WIRE_PATHS_MAX];
+    ProtobufCBinaryData paths[WIRE_POOL_MAX];
     const char *note = run_note(r);
     size_t note_bytes = strlen(note);
     for (unsigned i = 0; i < n; i++)
         paths[i] = pack_binary(bytes_str(r->places[first + i].path));
     command.op = WIRE_OP_ACQUIRE;
-    command.token = r->beside;
+    command.flags = cli->any && n > 1 ? WIRE_F_ANY : 0;
+    command.token = wait_ms == 0 ? r->beside : 0;
     command.paths = paths;
     command.n_paths = n;
     command.owner = pack_binary(bytes_str(r->owner));
@@ -95,7 +101,8 @@ static void ask(struct run *r, unsigned first, unsigned n, uint64_t wait_ms)
     command.gid = (uint32_t)getgid();
     command.perm = 0644;
     struct run_request *q = xcalloc(1, sizeof *q);
-    *q = (struct run_request){.run = r, .first = first, .n = n};
+    *q = (struct run_request){
+        .run = r, .first = first, .n = n, .is_pool = command.flags == WIRE_F_ANY};
     int rc = client_command(cli->client, &command, cli->timeout_ms, on_answer, q, &q->handle);
     if (rc == 0) {
         TAILQ_INSERT_TAIL(&r->requests, q, entry);
@@ -128,8 +135,7 @@ static uint64_t wait_left(const struct run *r, uint64_t begin_ns)
 {
     const struct cli *cli = r->cli;
     uint64_t gone_ms = (clock_boot_ns(clock_system()) - begin_ns) / NS_PER_MS;
-    if (r->shares_above)
-        return 0;
+
     if (!cli->wait_given)
         return WIRE_WAIT_FOREVER;
     return gone_ms < cli->wait_ms ? cli->wait_ms - gone_ms : 0;
@@ -144,7 +150,7 @@ static void ask_for_all(struct run *r, uint64_t begin_ns)
 
 /* One at a time, as long as none is waited for: several at once could all be granted, and others who
  * look for one at that moment would find none. */
-static void ask_for_any(struct run *r, uint64_t begin_ns)
+static void ask_for_each(struct run *r, uint64_t begin_ns)
 {
     for (unsigned i = 0; i < r->n_words; i++) {
         r->answered = false;
@@ -155,7 +161,7 @@ static void ask_for_any(struct run *r, uint64_t begin_ns)
     }
     uint64_t wait_ms = wait_left(r, begin_ns);
     if (wait_ms == 0) {
-        if (r->cli->wait_ms > 0 && !r->shares_above) /* The questions took all of it. */
+        if (r->cli->wait_ms > 0) /* The questions took all of it. */
             r->answer.code = WIRE_CODE_TIMEOUT;
         return;
     }
@@ -163,6 +169,16 @@ static void ask_for_any(struct run *r, uint64_t begin_ns)
     for (unsigned i = 0; i < r->n_words; i++)
         ask(r, i, 1, wait_ms);
     await(r);
+}
+
+/* The cluster, or the mount through which the request goes, may be too old for a pool.  A policy
+ * may also allow only some of the locks. */
+static void ask_for_any(struct run *r, uint64_t begin_ns)
+{
+    ask_for_all(r, begin_ns);
+    int status = r->answer.status;
+    if (r->n_words > 1 && (status == -EOPNOTSUPP || status == -EPERM || status == -EMSGSIZE))
+        ask_for_each(r, begin_ns);
 }
 
 /* ---- What it came to -------------------------------------------------------------------- */
@@ -179,11 +195,6 @@ static int fail_taken(const struct run *r, const char *names)
     const struct cli_result *answer = &r->answer;
     if (cli->quiet)
         return cli->busy_status;
-    if (r->shares_above && answer->code == WIRE_CODE_CONFLICT)
-        return cli_fail(cli->busy_status,
-                        "%s: others wait for it, and they wait for the 'holdfast run' that this "
-                        "command runs under",
-                        names);
     if (run_is_pool(r) && answer->code == WIRE_CODE_TIMEOUT)
         return cli_fail(cli->busy_status, "%s: none of them became free in time", names);
     if (run_is_pool(r))
