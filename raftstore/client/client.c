@@ -197,6 +197,8 @@ int client_new(const struct client_config *config, struct client **ret_client)
     uint64_t ttl_ms = config->session_ttl_ms;
     if (ttl_ms != 0 && (ttl_ms < WIRE_TTL_MS_MIN || ttl_ms > WIRE_TTL_MS_MAX))
         return -EINVAL;
+    if (config->grace_ms > CLIENT_GRACE_MS_MAX)
+        return -EINVAL;
     if (config->records != NULL && client_check_records(config->records) < 0)
         return -EBADMSG;
     struct client *c = xcalloc(1, sizeof *c);
@@ -311,6 +313,11 @@ void client_abandon(struct client *c, void (*cb)(void *arg), void *arg)
 uint64_t client_deadline_boot_ns(const struct client *c, uint64_t deadline_ns)
 {
     return deadline_boot_ns(&c->pair, deadline_ns);
+}
+
+struct boot_timers *client_timers(struct client *c)
+{
+    return &c->timers;
 }
 
 struct client_info client_info(const struct client *c)

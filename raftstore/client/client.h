@@ -15,7 +15,11 @@
  * machine's own clock, less what clocks may drift in that time: (D - stamp)/128 + 5 ms.  The
  * library keeps the best pair (L, stamp) and offers client_deadline_boot_ns().  A waiter's grant
  * is covered as well: its stamp is later than that of the pair, and cluster time never runs ahead
- * of real time. */
+ * of real time.
+ *
+ * Grace period.  With client_config.grace_ms, the client requests a session of ttl + grace, but
+ * sends keepalives and reports the loss by the ttl alone.  The holder then has the grace period to
+ * stop before the cluster can grant its locks to another client. */
 #ifndef HOLDFAST_CLIENT_CLIENT_H
 #define HOLDFAST_CLIENT_CLIENT_H
 
@@ -36,6 +40,9 @@
 #define CLIENT_PREFIXES_MAX  256        /* Of one subscription; the node's own bound. */
 #define CLIENT_NO_TIMEOUT    UINT64_MAX /* timeout_ms: repeat until it is answered. */
 
+#define CLIENT_GRACE_MS_MAX UINT64_C(86400000) /* One day. */
+
+struct boot_timers;
 struct client;
 struct records;
 
@@ -58,6 +65,7 @@ struct client_config {
     const char *agent;           /* Program and version, for the node's log. */
     const char *host;            /* Host that the session speaks for; NULL = the host's name. */
     uint64_t session_ttl_ms;     /* 0 = no session: only queries and admin requests. */
+    uint64_t grace_ms;           /* Grace period; at most CLIENT_GRACE_MS_MAX. */
     uint64_t connect_timeout_ms; /* 0 = 1000. */
     struct tls_context *tls;     /* Speak TLS (not on Unix sockets); a reference is taken. NULL = in
                                     the clear. */
@@ -99,8 +107,8 @@ struct client_config {
 
 /* Make a client and start connecting.
  *
- * Return: 0; -EINVAL bad addresses or session ttl; -EBADMSG the records can't be gone on with; other
- *         negative errno. */
+ * Return: 0; -EINVAL invalid addresses, session ttl or grace period; -EBADMSG the records cannot be
+ *         resumed; other negative errno. */
 int client_new(const struct client_config *config, struct client **ret_client);
 
 /* New connections use these certificates from now on (NULL = in the clear); those that are open go
@@ -231,6 +239,13 @@ uint32_t client_level(const struct client *c);
  * to CLIENT_SESSION_LOST may be late.) */
 bool client_session_live(const struct client *c);
 
+/* Return the CLOCK_BOOTTIME by which the holder of a session hold that is lost now must have
+ * stopped.  The result is in the past if the loss is noticed after the grace period. */
+uint64_t client_session_grace_end_boot_ns(const struct client *c);
+
+/* Return the client's CLOCK_BOOTTIME timers.  Stop any timer set on them before closing the client. */
+struct boot_timers *client_timers(struct client *c);
+
 /* Has no keepalive been acknowledged for half the session's ttl?  (Also when there is none.) */
 bool client_session_jeopardy(const struct client *c);
 
@@ -250,7 +265,7 @@ struct client_info {
     uint64_t session_deadline_boot_ns; /* Own deadline of the session; 0 = none. */
     uint64_t session_acked_boot_ns; /* When the last acknowledged keepalive was sent; 0 = none. */
     bool session_lost;              /* By our own deadline; the cluster may have kept it. */
-    uint64_t session_ttl_ms;
+    uint64_t session_ttl_ms;        /* Without the grace period. */
     bool jeopardy;
     bool connected;
     uint64_t leader_id;    /* 0 = unknown. */

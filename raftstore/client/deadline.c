@@ -2,6 +2,8 @@
 
 #include "raftstore/base/clock.h"
 
+#include <stdbool.h>
+
 #define DRIFT_DIVISOR  128u
 #define DRIFT_FIXED_NS (5 * NS_PER_MS)
 
@@ -31,4 +33,23 @@ uint64_t deadline_boot_ns(const struct deadline_pair *pair, uint64_t deadline_ns
     if (__builtin_add_overflow(pair->sent_boot_ns, span, &sum))
         sum = UINT64_MAX;
     return sum > drift ? sum - drift : 1;
+}
+
+static uint64_t grace_ns(uint64_t grace_ms)
+{
+    uint64_t span = grace_ms * NS_PER_MS;
+    return span - (span + DRIFT_DIVISOR - 1) / DRIFT_DIVISOR;
+}
+
+uint64_t deadline_before_grace(uint64_t end_boot_ns, uint64_t grace_ms)
+{
+    if (end_boot_ns == 0)
+        return 0;
+    return end_boot_ns > grace_ns(grace_ms) ? end_boot_ns - grace_ns(grace_ms) : 1;
+}
+
+uint64_t deadline_grace_end(uint64_t deadline_boot_ns, uint64_t now_boot_ns, uint64_t grace_ms)
+{
+    bool late = deadline_boot_ns != 0 && deadline_boot_ns < now_boot_ns;
+    return (late ? deadline_boot_ns : now_boot_ns) + grace_ns(grace_ms);
 }

@@ -112,7 +112,8 @@ struct client_session {
     uint64_t id;               /* 0 = none. */
     uint64_t seq_next;         /* Next sequence number. */
     uint64_t seq_end;          /* So far a successor takes them for used. */
-    uint64_t granted_ttl_ms;   /* What the cluster said. */
+    uint64_t granted_ttl_ms;   /* As granted, without the grace period. */
+    uint64_t grace_ms;         /* Of this session; an inherited one may differ from the config. */
     uint64_t acked_boot_ns;    /* When the last acknowledged keepalive was sent. */
     uint64_t deadline_boot_ns; /* Own deadline. */
     bool lost;                 /* Own deadline passed. */

@@ -12,6 +12,7 @@ struct client_lease {
     size_t path_bytes;
     uint64_t token;
     uint64_t ttl_ms;
+    uint64_t grace_ms;         /* Already subtracted from ttl_ms and the deadlines. */
     uint64_t deadline_boot_ns; /* The earlier one of `until` and `cap`; 0 = lost. */
     uint64_t until_boot_ns;    /* By the newest news of it. */
     uint64_t stamp_ns;         /* Cluster time of the renewal that gave it; 0 = the grant. */
@@ -52,6 +53,8 @@ static void give_back(struct client *c, struct bytes path, uint64_t token)
 {
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData packed = pack_binary(path);
+    if (c->config.grace_ms != 0)
+        return; /* A release would hand the lock on during the holder's grace period. */
     command.op = WIRE_OP_RELEASE;
     command.flags = WIRE_F_ANYWHERE;
     command.paths = &packed;
@@ -114,10 +117,15 @@ is_old(const struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_
            (same ? deadline_boot_ns < l->until_boot_ns : deadline_boot_ns > l->until_boot_ns);
 }
 
-static void set_deadline(struct client_lease *l)
+static uint64_t capped_deadline(const struct client_lease *l)
 {
     bool capped = l->cap_boot_ns != 0 && l->cap_boot_ns < l->until_boot_ns;
-    l->deadline_boot_ns = capped ? l->cap_boot_ns : l->until_boot_ns;
+    return capped ? l->cap_boot_ns : l->until_boot_ns;
+}
+
+static void set_deadline(struct client_lease *l)
+{
+    l->deadline_boot_ns = capped_deadline(l);
     boot_timer_set(&l->client->timers, &l->end, l->deadline_boot_ns);
     if (l->on_change != NULL)
         l->on_change(l->arg);
@@ -126,6 +134,8 @@ static void set_deadline(struct client_lease *l)
 static void
 extend(struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t deadline_boot_ns)
 {
+    ttl_ms -= ttl_ms > l->grace_ms ? l->grace_ms : 0;
+    deadline_boot_ns = deadline_before_grace(deadline_boot_ns, l->grace_ms);
     if (is_old(l, stamp_ns, ttl_ms, deadline_boot_ns)) {
         plan(l, l->ttl_ms / 3);
         return;
@@ -242,6 +252,17 @@ client_lease_new(struct client *c,
     l->renew = (struct boot_timer){.cb = on_renew, .arg = l};
     extend(l, 0, ttl_ms, deadline_boot_ns != 0 ? deadline_boot_ns : 1);
     return l;
+}
+
+void client_lease_reserve_grace(struct client_lease *l)
+{
+    l->grace_ms = l->client->config.grace_ms;
+    extend(l, 0, l->ttl_ms, l->until_boot_ns);
+}
+
+uint64_t client_lease_grace_end_boot_ns(const struct client_lease *l, uint64_t grace_ms)
+{
+    return deadline_grace_end(capped_deadline(l), clock_boot_ns(l->client->config.clock), grace_ms);
 }
 
 struct client_lease_state client_lease_state(const struct client_lease *l)

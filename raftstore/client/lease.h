@@ -3,8 +3,9 @@
  * The owner of a lease must stop relying on it at its own deadline, without being told.  This
  * object runs the timer, renews at a third of the ttl if asked to, and calls `on_lost` at the
  * deadline or as soon as the cluster says that the hold has ended, whichever comes first: exactly
- * once.  What a renewal may do after that is taken back: nobody relies on the hold any more.  It
- * uses the client: free it before that is gone. */
+ * once.  What a renewal may do after that is taken back: nobody relies on the hold any more.  A
+ * client with a grace period lets the lease expire instead, because its holder may still be
+ * running.  The object uses the client: free it first. */
 #ifndef HOLDFAST_CLIENT_LEASE_H
 #define HOLDFAST_CLIENT_LEASE_H
 
@@ -27,6 +28,17 @@ client_lease_new(struct client *c,
                  bool keep,
                  void (*on_lost)(void *arg, struct client_lease *l, uint32_t reason),
                  void *arg);
+
+/* Treat the last client_config.grace_ms of the lease's ttl as the grace period: renew the lease and
+ * report its loss that much earlier.  Call once, right after client_lease_new().  A lease that was
+ * acquired with a lock-delay does not need this. */
+void client_lease_reserve_grace(struct client_lease *l);
+
+/* Return the CLOCK_BOOTTIME by which the holder must have stopped if the lease is lost now.  Also
+ * valid after the loss.
+ *
+ * @grace_ms: the reserved grace period, or the lease's lock-delay. */
+uint64_t client_lease_grace_end_boot_ns(const struct client_lease *l, uint64_t grace_ms);
 
 /* What another client must know to go on following it. */
 struct client_lease_state {

@@ -36,6 +36,7 @@ void client_record_session(struct client *c)
     m.lost = s->told_lost;
     m.seq_end = s->seq_end;
     m.ttl_ms = s->granted_ttl_ms;
+    m.grace_ms = s->grace_ms;
     m.acked_boot_ns = s->acked_boot_ns;
     m.deadline_boot_ns = s->deadline_boot_ns;
     m.stamp_ns = s->stamp_ns;

@@ -185,6 +185,7 @@ static void take_session(struct client *c, const Resume__Session *m)
     s->over = m->ended;
     s->seq_end = m->seq_end;
     s->granted_ttl_ms = m->ttl_ms;
+    s->grace_ms = m->grace_ms;
     s->acked_boot_ns = m->acked_boot_ns;
     /* Who has told of a loss may not have told of what follows: both are told again. */
     s->deadline_boot_ns = m->ended || m->lost ? 1 : m->deadline_boot_ns;

@@ -87,7 +87,7 @@ static void send_open(struct client *c)
     Hf__Command command = HF__COMMAND__INIT;
     uint64_t now = now_boot(c);
     command.op = WIRE_OP_SESSION_OPEN;
-    command.ttl_ms = s->ttl_ms;
+    command.ttl_ms = s->ttl_ms + c->config.grace_ms;
     command.agent = random_next(&c->random); /* Makes the id one of this cluster only. */
     command.host = pack_binary(bytes_str(c->host));
     s->state = SESSION_OPENING;
@@ -171,14 +171,14 @@ static void acknowledge(struct client *c, uint64_t sent_ns, const Hf__Result *r)
 {
     struct client_session *s = &c->session;
     struct deadline_pair own = {sent_ns, r->stamp_ns};
-    uint64_t deadline = deadline_boot_ns(&own, r->deadline_ns);
+    uint64_t deadline = deadline_before_grace(deadline_boot_ns(&own, r->deadline_ns), s->grace_ms);
     deadline_learn(&c->pair, sent_ns, r->stamp_ns);
     if (deadline > s->deadline_boot_ns)
         s->deadline_boot_ns = deadline;
     if (sent_ns > s->acked_boot_ns)
         s->acked_boot_ns = sent_ns;
-    if (r->ttl_ms != 0)
-        s->granted_ttl_ms = r->ttl_ms;
+    if (r->ttl_ms > s->grace_ms)
+        s->granted_ttl_ms = r->ttl_ms - s->grace_ms;
 }
 
 static void on_opened(struct client *c, uint64_t sent_ns, const Hf__Result *r)
@@ -188,6 +188,7 @@ static void on_opened(struct client *c, uint64_t sent_ns, const Hf__Result *r)
     s->id = r->session_id;
     s->seq_next = s->seq_end = 1;
     s->granted_ttl_ms = s->ttl_ms;
+    s->grace_ms = c->config.grace_ms;
     s->deadline_boot_ns = s->acked_boot_ns = 0;
     s->lost = s->jeopardy = false;
     s->failures = 0;
@@ -283,6 +284,11 @@ bool client_session_live(const struct client *c)
     return s->id != 0 && !s->lost && now_boot(c) < s->deadline_boot_ns;
 }
 
+uint64_t client_session_grace_end_boot_ns(const struct client *c)
+{
+    return deadline_grace_end(c->session.deadline_boot_ns, now_boot(c), c->session.grace_ms);
+}
+
 bool client_session_jeopardy(const struct client *c)
 {
     const struct client_session *s = &c->session;
@@ -343,7 +349,8 @@ void session_on_primary_lost(struct client *c)
 void session_init(struct client *c, uint64_t ttl_ms)
 {
     struct client_session *s = &c->session;
-    s->ttl_ms = ttl_ms;
+    uint64_t max_ms = WIRE_TTL_MS_MAX - c->config.grace_ms; /* The cluster limits the sum. */
+    s->ttl_ms = ttl_ms < max_ms ? ttl_ms : max_ms;
     s->keepalive.cb = on_keepalive;
     s->keepalive.arg = c;
     s->watch.cb = on_watch;

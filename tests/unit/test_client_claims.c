@@ -480,6 +480,29 @@ static void a_lease_that_is_lost_is_not_renewed(void **state)
     lives_end(&h);
 }
 
+/* A release would hand the lock on while its holder is still stopping. */
+static void a_lost_lease_is_not_released_in_its_grace_period(void **state)
+{
+    struct harness h;
+    struct outcome o;
+    int n_lost = 0;
+    (void)state;
+    lives_begin(&h);
+    harness_client_with(&h, 1,
+                        (struct client_config){.session_ttl_ms = 5 * LEASE_MS, .grace_ms = 5000});
+    harness_acquire(&h, LEASE_MS, 0, 5000, &o);
+    RUN_UNTIL(&h, o.n == 1);
+    struct client_lease *l = follow(&h, o.token, o.deadline_boot_ns, &n_lost);
+    client_lease_shorten(l, LEASE_MS);
+    client_lease_shortened(l, CLIENT_LEASE_UNKNOWN);
+    client_lease_ended(l, WIRE_CODE_EXPIRED);
+    assert_int_equal(n_lost, 1);
+    lives_catch_up(&h);
+    assert_int_equal(lives_n_executed(&h, WIRE_OP_RELEASE), 0);
+    client_lease_free(l);
+    lives_end(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -499,6 +522,7 @@ int main(void)
         cmocka_unit_test(a_claim_keeps_it_going),
         cmocka_unit_test(renewals_of_leases_are_not_claimed),
         cmocka_unit_test(a_lease_that_is_lost_is_not_renewed),
+        cmocka_unit_test(a_lost_lease_is_not_released_in_its_grace_period),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

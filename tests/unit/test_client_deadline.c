@@ -59,6 +59,28 @@ static void best_pair_is_kept(void **state)
     }
 }
 
+static void grace_period_does_not_move_the_loss(void **state)
+{
+    struct deadline_pair pair = {100 * NS_PER_S, NS_PER_S};
+    (void)state;
+    uint64_t plain = deadline_boot_ns(&pair, 11 * NS_PER_S);
+    uint64_t end = deadline_boot_ns(&pair, 16 * NS_PER_S);
+    assert_in_range(deadline_before_grace(end, 5000), plain - 1, plain + 1);
+    assert_int_equal(deadline_before_grace(end, 0), end);
+    assert_int_equal(deadline_before_grace(0, 5000), 0);
+    assert_int_equal(deadline_before_grace(NS_PER_S, 5000), 1);
+}
+
+static void grace_period_starts_at_the_deadline_at_the_latest(void **state)
+{
+    uint64_t end = 100 * NS_PER_S, lost = deadline_before_grace(end, 5000);
+    (void)state;
+    assert_int_equal(deadline_grace_end(lost, lost, 5000), end);
+    assert_int_equal(deadline_grace_end(lost, lost + 60 * NS_PER_S, 5000), end);
+    assert_int_equal(deadline_grace_end(lost, lost - NS_PER_S, 5000), end - NS_PER_S);
+    assert_int_equal(deadline_grace_end(0, lost, 5000), end);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -66,6 +88,8 @@ int main(void)
         cmocka_unit_test(allowance_is_a_128th_and_5_ms),
         cmocka_unit_test(edges_saturate),
         cmocka_unit_test(best_pair_is_kept),
+        cmocka_unit_test(grace_period_does_not_move_the_loss),
+        cmocka_unit_test(grace_period_starts_at_the_deadline_at_the_latest),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,6 +5,27 @@
 
 /* ---- The session ------------------------------------------------------------------------- */
 
+static void a_session_keeps_its_grace_period(void **state)
+{
+    struct harness h;
+    (void)state;
+    lives_begin(&h);
+    harness_client_with(&h, 1,
+                        (struct client_config){
+                            .session_ttl_ms = 5000, .grace_ms = 60000, .records = lives_records});
+    RUN_UNTIL(&h, client_session_live(h.client));
+    lives_kill(&h);
+    lives_start(&h, 5000); /* Without a grace period. */
+    uint64_t before = client_info(h.client).session_deadline_boot_ns;
+    RUN_UNTIL(&h, client_info(h.client).session_deadline_boot_ns > before);
+    struct client_info info = client_info(h.client);
+    assert_int_equal(info.session_ttl_ms, 5000);
+    assert_true(info.session_deadline_boot_ns < info.session_acked_boot_ns + 5 * NS_PER_S);
+    assert_true(client_session_grace_end_boot_ns(h.client) >
+                info.session_acked_boot_ns + 59 * NS_PER_S);
+    lives_end(&h);
+}
+
 static void the_session_goes_on(void **state)
 {
     struct harness h;
@@ -228,6 +249,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_session_goes_on),
+        cmocka_unit_test(a_session_keeps_its_grace_period),
         cmocka_unit_test(a_loss_is_told_before_anything_else),
         cmocka_unit_test(a_session_that_ended_meanwhile_is_told_of),
         cmocka_unit_test(a_session_that_is_being_closed_is_not_used),
