@@ -131,10 +131,11 @@ static int read_source(uv_loop_t *loop, const char *source, struct remains *r, c
 static int visit_ttl(void *arg, const struct lock_row *row)
 {
     uint64_t *longest = arg;
-    uint64_t ttl_ms = row->type == LOCK_ROW_SESSION  ? row->session.ttl_ms
-                      : row->type == LOCK_ROW_HOLD   ? row->hold.ttl_ms
-                      : row->type == LOCK_ROW_WAITER ? row->waiter.ttl_ms
-                                                     : 0;
+    uint64_t ttl_ms = row->type == LOCK_ROW_SESSION ? row->session.ttl_ms
+                      : row->type == LOCK_ROW_HOLD  ? row->hold.ttl_ms + row->hold.lock_delay_ms
+                      : row->type == LOCK_ROW_WAITER
+                          ? row->waiter.ttl_ms + row->waiter.lock_delay_ms
+                          : 0;
     *longest = ttl_ms > *longest ? ttl_ms : *longest;
     return 0;
 }

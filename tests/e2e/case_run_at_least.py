@@ -61,7 +61,8 @@ def taker(mount, name):
 def killed(bench):
     """kill -9 of run, as the last thing that its command does: the lock stays for its time, from the grant on."""
     before = boot_ns()
-    p = bench.start("--ttl", "3s", "--at-least", "5s", bench.a.path("killed"), "--", "sh", "-c", "kill -9 $PPID")
+    p = bench.start("--ttl", "3s", "--grace", "0", "--at-least", "5s", bench.a.path("killed"), "--", "sh", "-c",
+                    "kill -9 $PPID")
     equal(p.wait(SECONDS), -signal.SIGKILL, "run")
     other = taker(bench.b, "killed")
     taken = int(other.stdout.readline())
@@ -69,7 +70,7 @@ def killed(bench):
     equal(other.wait(SECONDS), 0, "the other")
     # One that is killed while it waits keeps nobody from the lock for that long.
     held = bench.listener(bench.a.path("killed"))
-    p = bench.start("--ttl", "3s", "--at-least", "1h", bench.b.path("killed"), "--", "true")
+    p = bench.start("--ttl", "3s", "--grace", "0", "--at-least", "1h", bench.b.path("killed"), "--", "true")
     bench.wait_waiters("killed", 1)
     p.kill()
     p.wait(SECONDS)
@@ -79,12 +80,12 @@ def killed(bench):
 
 def long_job(bench):
     """It takes longer than --at-least: the lock is kept, and free as soon as it ends, or soon after its death."""
-    line = ["--ttl", "3s", "--at-least", "3500ms"]
+    line = ["--ttl", "3s", "--grace", "1s", "--at-least", "3500ms"]
     for end in (bench.end, lambda p: (p.kill(), p.wait(SECONDS))):
         p = bench.listener(*line, bench.a.path("long"))
         time.sleep(5.5)  # Longer than --at-least plus the first renewal.
         held = bench.show("long")["holds"][0]
-        equal((held["token"], held["ttl_ms"]), (int(p.token), 3000), "the hold that is kept")
+        equal((held["token"], held["ttl_ms"]), (int(p.token), 4000), "the hold that is kept")
         other = taker(bench.b, "long")
         bench.wait_waiters("long", 1)
         end(p)
@@ -95,7 +96,7 @@ def long_job(bench):
 def lost(bench):
     """Cut off, or broken: the command is told, and in time."""
     for least in ("2s", "4s"):
-        p = bench.listener("--ttl", "3s", "--at-least", least, bench.a.path("lost"), host="cut-off")
+        p = bench.listener("--ttl", "3s", "--grace", "0", "--at-least", least, bench.a.path("lost"), host="cut-off")
         realtime(p.pid, p.command)
         other = taker(bench.b, "lost")
         bench.wait_waiters("lost", 1)

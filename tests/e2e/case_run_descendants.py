@@ -219,11 +219,11 @@ def strangers(bench):
 def lost(bench):
     """All are told of a loss, also who was stopped; run does not wait for ever for those who can't or won't end."""
     libc = ctypes.CDLL(None, use_errno=True)
-    frozen = bench.start("frozen", "sh", "-c", "echo $$; exec sleep 1000")
+    frozen = bench.start("frozen", "sh", "-c", "echo $$; exec sleep 1000", options=["--grace", "0"])
     pid = int(frozen.stdout.readline())
     equal(libc.ptrace(16, pid, None, None), 0, "PTRACE_ATTACH")  # It hears nothing from now on.
     os.waitpid(pid, 0)
-    deaf, log, pids = bench.family("deaf")
+    deaf, log, pids = bench.family("deaf", ["--grace", "0"])
     os.kill(pids["daemon"], signal.SIGSTOP)
     wait_for("the daemon to stop", SECONDS, lambda: state(pids["daemon"]) == "T")
     for name in ("frozen", "deaf"):
@@ -246,7 +246,7 @@ def command_only(bench):
     equal(p.wait(SECONDS), 3, "exit code")
     check(bench.is_free("only"), "the lock when the command has ended")
     os.kill(int(p.stdout.read()), signal.SIGKILL)
-    p, log, pids = bench.family("only", options=only)
+    p, log, pids = bench.family("only", options=[*only, "--grace", "0"])
     p.send_signal(signal.SIGHUP)
     log.wait("command SIGHUP")
     bench.cluster.cli("break", "only", "--token", bench.a.token("only"))
@@ -293,4 +293,5 @@ def main(t):
         part(bench)
 
 
-run_case(main)
+if __name__ == "__main__":
+    run_case(main)

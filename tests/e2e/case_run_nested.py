@@ -108,7 +108,8 @@ def not_above(bench):
 
     # It has lost the lock: to those below it is as free as to anybody.
     inner = bench.argv(job, "--", "echo", "ran")
-    outer = bench.start("--kill-after-loss", "CONT", job, "--", "sh", "-c", 'echo; read line; "$@"', "sh", *inner)
+    outer = bench.start("--kill-after-loss", "CONT", "--grace", "1h", job, "--", "sh", "-c",
+                        'echo; read line; "$@"', "sh", *inner)
     equal(outer.stdout.readline(), "\n", "the outer command's first line")
     bench.cluster.cli("break", "left", "--token", bench.show("left")["holds"][0]["token"])
     check("SIGCONT" in outer.stderr.readline(), "the outer run does not report the loss")

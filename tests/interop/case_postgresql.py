@@ -267,7 +267,7 @@ def frozen(t, server, cluster):
     a, b = cluster.mount("a"), cluster.mount("b")
     run = [t.program("holdfast"), "run", "--pgoptions"]
     table(server)
-    old = Session(server, [*run, "--ttl", "5s", a.path("job"), "--", "env", "--ignore-signal=TERM"])
+    old = Session(server, [*run, "--ttl", "5s", "--grace", "0", a.path("job"), "--", "env", "--ignore-signal=TERM"])
     old.ok(write("before"))
     old.ok("BEGIN")
     old.ok(write("old"))

@@ -27,9 +27,10 @@ static const int changed[] = {SIGCHLD, SIGPIPE, SIGTTIN, SIGTTOU};
 /* ---- Signals of ours -------------------------------------------------------------------- */
 
 /* SIGSTOP comes back when we are continued; SIGCONT is then read like any other signal. */
-static void stop_self(void)
+static void stop_self(const struct child *c)
 {
-    (void)raise(SIGSTOP);
+    if (!c->in_grace)
+        (void)raise(SIGSTOP);
 }
 
 static bool is_terminal_stop(int number)
@@ -52,7 +53,7 @@ static void reap(struct child *c)
         bool is_command = pid == c->pid && !c->ended; /* Afterwards its number may be another's. */
         if (WIFSTOPPED(status)) {
             if (is_command && is_terminal_stop(WSTOPSIG(status)))
-                stop_self();
+                stop_self(c);
             continue;
         }
         descendants_reaped(&c->descendants, pid);
@@ -100,7 +101,7 @@ static void on_one(struct child *c, const struct signalfd_siginfo *info)
         if (runs)
             (void)kill(c->pid, SIGCONT);
     } else if (number == SIGTSTP && !runs) {
-        stop_self();
+        stop_self(c);
     } else if (c->pid != 0 && !c->over) {
         pass_on(c, info);
     } else {
@@ -210,6 +211,12 @@ int child_exec_error(const struct child *c)
 int child_exit_code(int status)
 {
     return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+}
+
+void child_begin_grace(struct child *c)
+{
+    c->in_grace = true;
+    c->command_only = false;
 }
 
 void child_stop(const struct child *c, int number)

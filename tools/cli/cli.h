@@ -39,6 +39,7 @@ enum cli_exit {
 
 #define CLI_ROLES_MAX      64
 #define CLI_SESSION_TTL_MS 10000
+#define CLI_RUN_GRACE_MS   5000
 
 struct cli {
     uv_loop_t loop;
@@ -80,8 +81,10 @@ struct cli {
     unsigned n_roles;
     bool certificate; /* The subject is a certificate's name. */
     /* Of run. */
-    char **command;            /* Behind "--", ended by NULL; NULL = none. */
-    int loss_signal;           /* 0 = not given. */
+    char **command;    /* Behind "--", ended by NULL; NULL = none. */
+    int loss_signal;   /* 0 = not given. */
+    uint64_t grace_ms; /* --grace; 0 for every other subcommand. */
+    bool grace_given;
     bool command_only;         /* Its descendants don't matter. */
     bool tree;                 /* The paths are directories, with all that is in them. */
     bool pgoptions;            /* It gets the tokens in $PGOPTIONS, too. */
@@ -327,6 +330,9 @@ void file_table_add(struct table *t, const Hf__Node *node);
 
 /* One sentence on stderr, "holdfast: " before it.  Return: `code`. */
 int cli_fail(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Print a message like cli_fail(), but drop it rather than block if standard error is full. */
+void cli_report(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* From now on it is only kept, or printed again.  Return: what was said before; owned. */
 char *cli_fail_quietly(bool on);

@@ -54,7 +54,8 @@ static const struct option_row run_options[] = {
     {OPTION_LIMIT, "limit", "K", "semaphores: up to K hold each at once"},
     {OPTION_N, "n", "K", "the same as --limit"},
     {OPTION_TREE, "tree", NULL, "the PATHs are directories: lock all that is in them"},
-    {OPTION_TTL, "ttl", "DURATION", "they end so long after 'run' fell silent (10s)"},
+    {OPTION_TTL, "ttl", "DURATION", "the locks are lost after an outage this long (10s)"},
+    {OPTION_GRACE, "grace", "DURATION", "time for CMD to stop after a loss, then KILL (5s)"},
     {OPTION_LOSS, "kill-after-loss", "SIGNAL", "sent to CMD if the locks are lost (TERM)"},
     {OPTION_COMMAND_ONLY, "command-only", NULL, "what CMD leaves running is not waited for"},
     {OPTION_PGOPTIONS, "pgoptions", NULL, "give PostgreSQL the tokens, to refuse old ones"},
@@ -258,6 +259,9 @@ const struct command_row commands[] = {
             "the locks are kept for so long from their grant on, also if CMD fails, or 'run' or "
             "its "
             "host dies.\n"
+            "If the locks are lost, CMD and its descendants receive SIGTERM, and SIGKILL when the "
+            "grace period ends.  The cluster grants an expired lock only after that, so a failover "
+            "takes --ttl plus --grace.  With '--grace 0' there is no delay and no SIGKILL.\n"
             "'HOLDFAST_LOCK' in the environment of CMD is the PATH of the lock, and "
             "'HOLDFAST_TOKEN' its fencing token.  Of several locks these are about the first; "
             "'HOLDFAST_TOKENS' has the tokens of all, in the order given.",

@@ -33,6 +33,7 @@ enum option_id {
     OPTION_N,
     OPTION_TREE,
     OPTION_LOSS,
+    OPTION_GRACE,
     OPTION_COMMAND_ONLY,
     OPTION_PGOPTIONS,
     OPTION_ANY,

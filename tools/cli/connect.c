@@ -185,6 +185,7 @@ int cli_connect(struct cli *cli, bool with_session)
     config.agent = version_agent("holdfast", agent);
     if (with_session)
         config.session_ttl_ms = cli->session_ttl_ms != 0 ? cli->session_ttl_ms : CLI_SESSION_TTL_MS;
+    config.grace_ms = cli->grace_ms;
     config.events_session = with_session && cli->on_event != NULL;
     /* A mount's socket refuses WIRE_F_SAME_TIME from ordinary users. */
     config.renewals_touch = true;

@@ -41,6 +41,15 @@ static int set_busy_status(struct cli *cli)
     return EXIT_DONE;
 }
 
+static int set_grace(struct cli *cli)
+{
+    cli->grace_given = true;
+    if (text_duration(optarg, &cli->grace_ms) < 0 || cli->grace_ms > CLIENT_GRACE_MS_MAX)
+        return cli_fail(EXIT_USAGE, "--grace %s: not a duration from 0 to 1d (500ms, 90s, 5m, ...)",
+                        optarg);
+    return EXIT_DONE;
+}
+
 /* Those of cluster create, join, invite and take-over. */
 static int set_joining_option(struct cli *cli, int id)
 {
@@ -131,6 +140,8 @@ static int set_option(struct cli *cli, int id)
         if (cli->loss_signal < 0)
             return cli_fail(EXIT_USAGE, "--kill-after-loss %s: not a signal", optarg);
         return EXIT_DONE;
+    case OPTION_GRACE:
+        return set_grace(cli);
     case OPTION_COMMAND_ONLY:
         cli->command_only = true;
         return EXIT_DONE;

@@ -2,10 +2,9 @@
  *
  * The locks hang on a session of this process's own, kept alive while it lives.  By this machine's
  * clock it knows until when they can be relied on; when that moment comes without an answer of the
- * cluster, or when a lock is taken away, the command is signalled. */
+ * cluster, or when a lock is taken away, the command is signalled.  It is killed when the grace
+ * period ends, and the cluster grants an expired lock only after that. */
 #include "run.h"
-
-#include "raftstore/base/log_out.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -15,7 +14,7 @@
 
 #define AGAIN_MS 500   /* From a question that was refused for load to the next. */
 #define LEFT_MS  5000  /* From the command's end to a word about who goes on. */
-#define LATE_MS  10000 /* From the locks' loss to a look at who does not end. */
+#define LATE_MS  10000 /* From the last signal to a check for processes that are still running. */
 
 char *run_names(const struct run *r)
 {
@@ -42,6 +41,25 @@ static int loss_signal(const struct run *r)
 
 static void on_late(uv_timer_t *timer);
 
+static void on_grace_end(struct boot_timer *timer)
+{
+    struct run *r = timer->arg;
+    if (r->child.over)
+        return;
+    child_stop(&r->child, SIGKILL);
+    (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Never fails. */
+    cli_report("the grace period has ended; SIGKILL sent to %s%s",
+               r->child.ended ? "the descendants of " : "", r->cli->command[0]);
+}
+
+static void begin_grace(struct run *r)
+{
+    child_begin_grace(&r->child);
+    (void)uv_timer_stop(&r->patience);
+    r->grace = (struct boot_timer){.cb = on_grace_end, .arg = r};
+    boot_timer_set(client_timers(r->cli->client), &r->grace, run_hold_grace_end_boot_ns(r));
+}
+
 void run_lose(struct run *r, const char *why)
 {
     int number = loss_signal(r);
@@ -51,14 +69,17 @@ void run_lose(struct run *r, const char *why)
         return;
     r->lost = true;
     child_stop(&r->child, number);
-    (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Never fails. */
+    if (r->cli->grace_ms != 0)
+        begin_grace(r);
+    else
+        (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Never fails. */
     char *names = run_names(r);
     if (known != NULL)
         (void)snprintf(name, sizeof name, "SIG%s", known);
     else
         (void)snprintf(name, sizeof name, "signal %d", number);
-    (void)cli_fail(EXIT_LOST, "%s: lost: %s; %s sent to %s%s", names, why, name,
-                   r->child.ended ? "what is left of " : "", r->cli->command[0]);
+    cli_report("%s: lost: %s; %s sent to %s%s", names, why, name,
+               r->child.ended ? "what is left of " : "", r->cli->command[0]);
     free(names);
 }
 
@@ -228,16 +249,14 @@ static void set_environment(const struct run *r)
     free(options);
 }
 
-/* Nobody may read standard error now, and who waits for that loses the locks. */
+/* A blocking write to standard error would hold up the keepalives. */
 static void on_left(uv_timer_t *timer)
 {
     const struct run *r = timer->data;
     char *left = descendants_text(&r->child.descendants);
-    char *line = xasprintf("holdfast: %s has ended; the locks are kept for what it left: %s\n",
-                           r->cli->command[0], left != NULL ? left : "");
     if (left != NULL)
-        (void)log_out(bytes_str(line));
-    free(line);
+        cli_report("%s has ended; the locks are kept for what it left: %s", r->cli->command[0],
+                   left);
     free(left);
 }
 
@@ -245,7 +264,8 @@ static void on_left(uv_timer_t *timer)
 static void on_late(uv_timer_t *timer)
 {
     struct run *r = timer->data;
-    if (!r->child.ended && !process_awaits(r->child.pid, loss_signal(r)))
+    int last_signal = r->child.in_grace ? SIGKILL : loss_signal(r);
+    if (!r->child.ended && !process_awaits(r->child.pid, last_signal))
         return; /* It got that, and what it does about it may take its time. */
     char *left = descendants_text(&r->child.descendants);
     if (left != NULL)
@@ -274,6 +294,7 @@ static int run_it(struct run *r, bool *ret_ran)
     while (!r->child.over && !r->gave_up)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
     (void)uv_timer_stop(&r->patience);
+    boot_timer_stop(client_timers(cli->client), &r->grace);
     return child_exit_code(r->child.status);
 }
 
@@ -362,6 +383,7 @@ int cli_run_command(struct cli *cli, int n, char **words)
         r.child.command_only = cli->command_only;
         cli->own_signals = true;
         cli->session_ttl_ms = cli->ttl_ms != 0 ? cli->ttl_ms : CLI_SESSION_TTL_MS;
+        cli->grace_ms = cli->grace_given ? cli->grace_ms : CLI_RUN_GRACE_MS;
         cli->on_session = on_session;
         cli->on_event = on_event;
         cli->on_gap = on_gap;

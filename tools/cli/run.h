@@ -15,6 +15,7 @@
 
 #include "cli.h"
 
+#include "raftstore/client/boot_timer.h"
 #include "raftstore/client/lease.h"
 
 #include <bsd/sys/queue.h>
@@ -125,6 +126,7 @@ struct child {
     sigset_t old_mask;
     struct sigaction old[4]; /* Of what this process changes for itself. */
     bool command_only;       /* Its descendants don't matter, unless the locks are lost. */
+    bool in_grace;           /* The locks are lost, and SIGKILL is due or was sent. */
     pid_t pid;               /* 0: not started yet. */
     int error_fd;            /* Says why it could not be executed. */
     int ending;              /* The last signal to end by; 0 = none came. */
@@ -152,6 +154,10 @@ int child_exec_error(const struct child *c);
 
 /* The locks are lost: signal it and all its descendants. */
 void child_stop(const struct child *c, int number);
+
+/* Begin the grace period.  From now on this process waits for all descendants, also with
+ * --command-only, and ignores job control stops so that it can send SIGKILL on time. */
+void child_begin_grace(struct child *c);
 
 /* Close.  If it was started and has not ended, it is killed with this process. */
 void child_deinit(struct child *c);
@@ -185,12 +191,13 @@ struct run {
     struct child child;
     uint64_t token;   /* Of the first lock that is held; the others' follow it.  0 = nothing is. */
     uv_timer_t again; /* Runs: what became of them is to be asked once more. */
-    uv_timer_t patience; /* Runs: somebody is expected to end. */
-    bool held;           /* They were granted: the command may run. */
-    unsigned n_ended;    /* Sessions that were ended. */
-    bool lost;           /* What was held is, before the end. */
-    bool gave_up;        /* Somebody was told, and goes on: without us. */
-    int stop_signal;     /* Came before the command was started. */
+    uv_timer_t patience;     /* Runs: somebody is expected to end. */
+    struct boot_timer grace; /* Fires when the grace period ends. */
+    bool held;               /* They were granted: the command may run. */
+    unsigned n_ended;        /* Sessions that were ended. */
+    bool lost;               /* What was held is, before the end. */
+    bool gave_up;            /* Somebody was told, and goes on: without us. */
+    int stop_signal;         /* Came before the command was started. */
     /* run_acquire.c */
     struct run_requests requests; /* Without an answer yet. */
     struct cli_result answer;     /* The one that counts, of those since the last question. */
@@ -260,6 +267,9 @@ int run_hold_begin(struct run *r);
 
 /* Can they be relied on at this very moment? */
 bool run_hold_is_live(const struct run *r);
+
+/* Return the CLOCK_BOOTTIME by which the command must have stopped if the locks are lost now. */
+uint64_t run_hold_grace_end_boot_ns(const struct run *r);
 
 /* Give back what a request was granted, without waiting for the answer. */
 void run_give_back(struct run *r, unsigned first, unsigned n, uint64_t token);

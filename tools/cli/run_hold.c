@@ -9,8 +9,12 @@
  *         --> the command ends --> released, or what is left of --at-least stays as their ttl
  *
  * Whatever dies on the way, there is no moment in which a lock is free too early, and none is kept for
- * longer than --at-least or, after the last sign of life, --ttl. */
+ * longer than --at-least or, after the last sign of life, --ttl.  While the command runs, each lease
+ * has the grace period added to its ttl.  A lock-delay would not do: it would also apply when
+ * --at-least expires after the command has exited. */
 #include "run.h"
+
+#include "raftstore/client/deadline.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -27,6 +31,21 @@ bool run_leases(const struct run *r)
 static uint64_t now_boot_ns(void)
 {
     return clock_boot_ns(clock_system());
+}
+
+/* Return the ttl to request for a lease that the command can rely on for `ttl_ms`. */
+static uint64_t with_grace(const struct run *r, uint64_t ttl_ms)
+{
+    uint64_t sum_ms = ttl_ms + r->cli->grace_ms;
+    return sum_ms < WIRE_TTL_MS_MAX ? sum_ms : WIRE_TTL_MS_MAX;
+}
+
+/* Return the longest time that the cluster keeps the locks without a renewal. */
+static uint64_t longest_ttl_ms(const struct run *r)
+{
+    const struct cli *cli = r->cli;
+    return with_grace(r, cli->at_least_ms > cli->session_ttl_ms ? cli->at_least_ms
+                                                                : cli->session_ttl_ms);
 }
 
 /* ---- One command for each lock ---------------------------------------------------------- */
@@ -109,9 +128,9 @@ static void keep(struct run_hold *h, unsigned i)
     command.paths = &path;
     command.n_paths = 1;
     command.token = r->token + i;
-    command.ttl_ms = r->cli->session_ttl_ms;
-    h->asked =
-        client_command(r->cli->client, &command, command.ttl_ms / 3 + 1, on_kept, h, NULL) == 0;
+    command.ttl_ms = with_grace(r, r->cli->session_ttl_ms);
+    uint64_t timeout_ms = r->cli->session_ttl_ms / 3 + 1;
+    h->asked = client_command(r->cli->client, &command, timeout_ms, on_kept, h, NULL) == 0;
 }
 
 static void on_look(uv_timer_t *timer)
@@ -138,10 +157,10 @@ static void forget(struct run *r)
 
 static int begin_leases(struct run *r)
 {
-    uint64_t ttl_ms = r->cli->session_ttl_ms, look_ms = ttl_ms / 10 + 1;
+    uint64_t look_ms = r->cli->session_ttl_ms / 10 + 1;
     Hf__Command command = HF__COMMAND__INIT;
     command.op = WIRE_OP_RENEW;
-    command.ttl_ms = r->cli->at_least_ms > ttl_ms ? r->cli->at_least_ms : ttl_ms;
+    command.ttl_ms = longest_ttl_ms(r);
     bool ordered = order(r, &command);
     if (r->cli->interrupted) /* Perhaps in the moment of the answer. */
         return -EINTR;
@@ -149,7 +168,7 @@ static int begin_leases(struct run *r)
         return -ETIMEDOUT;
     r->least_boot_ns = now_boot_ns() + r->cli->at_least_ms * NS_PER_MS;
     for (unsigned i = 0; i < r->n; i++)
-        if (r->holds[i].deadline_boot_ns <= now_boot_ns())
+        if (deadline_before_grace(r->holds[i].deadline_boot_ns, r->cli->grace_ms) <= now_boot_ns())
             return -ESTALE;
     for (unsigned i = 0; i < r->n; i++) {
         struct run_hold *h = &r->holds[i];
@@ -157,6 +176,7 @@ static int begin_leases(struct run *r)
         h->lease =
             client_lease_new(r->cli->client, bytes_str(r->places[r->first + i].path), r->token + i,
                              command.ttl_ms, h->deadline_boot_ns, false, on_lost, h);
+        client_lease_reserve_grace(h->lease);
     }
     look_ms = look_ms < LOOK_MS ? look_ms : LOOK_MS;
     (void)uv_timer_start(&r->keeper, on_look, look_ms, look_ms); /* Never fails. */
@@ -183,23 +203,32 @@ bool run_hold_is_live(const struct run *r)
     return live;
 }
 
+uint64_t run_hold_grace_end_boot_ns(const struct run *r)
+{
+    uint64_t first_ns = UINT64_MAX;
+    if (!run_leases(r))
+        return client_session_grace_end_boot_ns(r->cli->client);
+    for (unsigned i = 0; i < r->n; i++) {
+        uint64_t end_ns = client_lease_grace_end_boot_ns(r->holds[i].lease, r->cli->grace_ms);
+        first_ns = end_ns < first_ns ? end_ns : first_ns;
+    }
+    return first_ns;
+}
+
 /* ---- The end ---------------------------------------------------------------------------- */
 
 void run_release(struct run *r)
 {
     Hf__Command command = HF__COMMAND__INIT;
-    uint64_t ttl_ms = r->cli->session_ttl_ms;
     command.op = WIRE_OP_RELEASE;
     forget(r);
     if (run_leases(r))
         r->cli->interrupted = false; /* Without a session to end with they need it more. */
     (void)order(r, &command);        /* Interrupted: they end with the session. */
-    if (run_leases(r) && r->cli->at_least_ms > ttl_ms)
-        ttl_ms = r->cli->at_least_ms;
     if (r->timed_out)
         (void)cli_fail(0,
                        "the cluster does not answer; what was locked becomes free within %llu ms",
-                       (unsigned long long)ttl_ms);
+                       (unsigned long long)longest_ttl_ms(r));
 }
 
 /* Whoever asks why the lock is held is told that nobody works any more. */

@@ -3,6 +3,7 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/duration.h"
+#include "raftstore/base/log_out.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -17,9 +18,10 @@ static bool quiet;
 
 /* Names in it may be another user's, and a terminal takes some characters for commands.  Others were
  * escaped before: backslashes stay. */
-static void say(const char *sentence)
+static void say(const char *sentence, bool may_block)
 {
     struct buf out = BUF_INIT;
+    buf_printf(&out, "holdfast: ");
     for (const char *at = sentence; *at != '\0';) {
         size_t n = strcspn(at, "\\\n");
         cells_escape(&out, bytes_of(at, n));
@@ -27,9 +29,22 @@ static void say(const char *sentence)
         if (*at != '\0')
             buf_add(&out, at++, 1);
     }
-    (void)fprintf(stderr, "holdfast: %.*s\n", (int)out.size,
-                  out.size > 0 ? (const char *)out.data : "");
+    buf_add(&out, "\n", 1);
+    if (may_block)
+        (void)fwrite(out.data, 1, out.size, stderr);
+    else
+        (void)log_out(bytes_of(out.data, out.size));
     buf_deinit(&out);
+}
+
+void cli_report(const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    char *message = xvasprintf(format, args);
+    va_end(args);
+    say(message, false);
+    free(message);
 }
 
 int cli_fail(int code, const char *format, ...)
@@ -39,7 +54,7 @@ int cli_fail(int code, const char *format, ...)
     char *sentence = xvasprintf(format, args);
     va_end(args);
     if (!quiet)
-        say(sentence);
+        say(sentence, true);
     size_t n = strlen(failure);
     if (n > 0 && n < sizeof failure - 1)
         failure[n++] = '\n';
