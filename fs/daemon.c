@@ -172,6 +172,7 @@ static void daemon_stop(struct daemon *d)
         endpoint_close(d->endpoint, NULL, NULL);
     d->endpoint = NULL;
     relay_close(d->relay);
+    grace_finish(&d->fs);
     if (d->client != NULL)
         client_close(d->client, CLOSE_GRACE_MS, on_client_closed, d);
     else
@@ -472,6 +473,7 @@ static void start_client(struct daemon *d)
         .tls = d->tls,
         .spans = d->spans,
         .session_ttl_ms = o->session_ttl_ms,
+        .grace_ms = o->grace_ms,
         .events_session = true,
         .on_session = on_session,
         .on_event = on_event,
@@ -517,6 +519,7 @@ static void on_node_failed(void *arg, const char *sentence)
     tell(d, false, sentence);
     lock_lost_close(&d->fs);
     keeper_link_over(d->config->inherited->link);
+    grace_finish(&d->fs);
     exit(d->channel.mounted ? DAEMON_EXIT_FAILED : DAEMON_EXIT_MOUNT);
 }
 

@@ -111,6 +111,7 @@ void fs_init(struct fs *fs,
     *fs = (struct fs){.loop = loop, .options = options, .cluster = cluster};
     saved_init(&fs->saved, records);
     LIST_INIT(&fs->frozen);
+    fs->grace.on_session_end = lock_lost_grace_ended;
     fs->processes = process_table_new();
     fs->control = control_new(fs);
     inode_table_init(&fs->inodes, &fs->saved);
@@ -138,6 +139,7 @@ void fs_deinit(struct fs *fs)
     handle_free_all(fs);
     user_rate_free(fs->rate);
     frozen_free(fs);
+    grace_free(fs);
     dir_handle_free_all(fs);
     inherited_end(fs);
     half_done_free(fs);

@@ -6,6 +6,7 @@
 
 #include "fs/frozen.h"
 #include "fs/fuse_stats.h"
+#include "fs/grace.h"
 #include "fs/inode.h"
 #include "fs/lease_keeper.h"
 #include "fs/leases.h"
@@ -80,6 +81,7 @@ struct fs {
     struct user_rate *rate; /* user_rate.h; NULL = no limit. */
     struct name_searches name_searches;
     struct frozen_list frozen;
+    struct grace grace;
     struct process_id signaled; /* Who got the last signal for a lost lock. */
     bool closed;                /* fs_close(): the client goes, the kernel is told no more. */
     bool failed;                /* The embedded store can't go on: everything is EIO. */

@@ -79,6 +79,7 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
                                  r->result->ttl_ms, r->deadline_boot_ns);
     l->is_draft = a->kind == WIRE_KIND_DIRECTORY;
     l->is_private = (a->perm & 077u) == 0;
+    l->grace_ms = fs->options->grace_ms;
     leases_end_earlier(l);
     struct inode *inode = inode_hold(&fs->inodes, token, a->path);
     inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->parent), a->path);
@@ -154,6 +155,7 @@ void lease_acquire_start(struct lease_acquire *a)
     command.mode = WIRE_MODE_EXCLUSIVE;
     command.kind = a->kind;
     command.ttl_ms = fs->options->ttl_ms;
+    command.lock_delay_ms = fs->options->grace_ms;
     command.note = pack_binary(a->note);
     command.mtime_ns = a->mtime_ns;
     command.pid = process.pid != 0 ? process.pid : (uint32_t)a->request.caller.pid;

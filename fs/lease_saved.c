@@ -40,6 +40,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.file_id = h->file_id != h->token ? h->file_id : 0;
     m.is_published = h->is_published;
     m.is_private = h->is_private;
+    m.grace_ms = h->grace_ms;
     m.uid = h->uid;
     m.moved_index = h->moved_index;
     saved_heirs_fill(&heirs, h->heirs, h->n_heirs);
@@ -93,6 +94,7 @@ static void take_in(struct lease_table *t, const struct found_lease *f)
     h->file_id = m->file_id != 0 ? m->file_id : m->token;
     h->is_published = m->is_published;
     h->is_private = m->is_private;
+    h->grace_ms = m->grace_ms;
     h->uid = m->uid;
     h->moved_index = m->moved_index;
     h->heirs = saved_heirs_take(m->heir_pids, m->n_heir_pids, m->heir_starts, &h->n_heirs);

@@ -46,6 +46,7 @@ struct lease {
     bool holder_killed; /* Set for on_keeper_gone(). */
     uint64_t file_id;   /* The file that it is, or becomes. */
     uint64_t made_boot_ns; /* Not saved: 0 after a restart of the daemon. */
+    uint64_t grace_ms;     /* Its lock-delay; 0 if it has none or another mount acquired it. */
     unsigned n_adopters;   /* Lock owners that rely on it; it must not end while there are any. */
     bool remembered;       /* ENDED, lost and without references: in lease_table.ended. */
     uid_t uid;             /* Of the process that acquired. */

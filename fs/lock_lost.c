@@ -3,6 +3,7 @@
 #include "fs/cluster.h"
 #include "fs/control.h"
 #include "fs/frozen.h"
+#include "fs/grace.h"
 #include "fs/lock_recheck.h"
 #include "fs/locking.h"
 #include "fs/poller.h"
@@ -85,18 +86,26 @@ static void on_lost(struct fs *fs, struct locker *l)
         fs->signaled = process; /* One signal is enough for the many locks of one process. */
         lock_lost_signal(process, o->lost_signal);
     }
+    grace_begin(fs, process, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
+}
+
+static void release_if_told(struct fs *fs, struct locker *l)
+{
+    (void)fs;
+    if (!l->told)
+        return;
+    lose(l);
+    locking_release(l);
 }
 
 /* The cluster has kept everything. */
 static void on_resumed(struct fs *fs, struct locker *l)
 {
-    (void)fs;
-    if (l->told) {
-        lose(l);
-        locking_release(l);
-    } else {
+    if (!l->told) {
         l->lost = false;
         locker_changed(l);
+    } else if (!grace_session_pending(fs)) {
+        release_if_told(fs, l);
     }
 }
 
@@ -115,6 +124,8 @@ void lock_lost_session(struct fs *fs, enum client_session_event event)
     if (event == CLIENT_SESSION_LOST) {
         each(fs, on_lost);
     } else if (event == CLIENT_SESSION_RESUMED) {
+        if (fs->options->lost_freeze)
+            grace_session_cancel(fs);
         each(fs, on_resumed);
         frozen_signal(fs, SIGCONT);
         locking_session_kept(fs);
@@ -123,6 +134,12 @@ void lock_lost_session(struct fs *fs, enum client_session_event event)
         frozen_signal(fs, SIGKILL);
         locking_session_ended(fs);
     }
+}
+
+void lock_lost_grace_ended(struct fs *fs)
+{
+    if (client_session_live(fs->client)) /* Otherwise the next session event releases them. */
+        each(fs, release_if_told);
 }
 
 void lock_lost_restored(struct fs *fs)
@@ -146,6 +163,7 @@ void lock_lost(struct fs *fs, struct locker *l)
         lock_lost_signal(process, SIGKILL); /* There is nothing to be resumed. */
     else if (o->lost_signal != 0)
         lock_lost_signal(process, o->lost_signal);
+    grace_begin(fs, process, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
 }
 
 /* The end of a hold that was released: by an unlock of ours, which has been answered before, or by
@@ -200,8 +218,12 @@ void lease_lost(struct fs *fs, struct lease *h)
     control_lease_lost(fs, h);
     if (o->lost_signal == 0 && !o->lost_freeze)
         return;
+    struct process_id process = leases_heir(&fs->leases, h);
     /* A lease is never resumed, so there is nothing to freeze for. */
-    lock_lost_signal(leases_heir(&fs->leases, h), o->lost_freeze ? SIGKILL : o->lost_signal);
+    lock_lost_signal(process, o->lost_freeze ? SIGKILL : o->lost_signal);
+    if (h->deadline != NULL) /* Otherwise the lease ended earlier. */
+        grace_begin(fs, process, GRACE_LOCK,
+                    client_lease_grace_end_boot_ns(h->deadline, h->grace_ms));
 }
 
 void lock_lost_close(struct fs *fs)

@@ -4,7 +4,10 @@
  * doubt.  Handles answer ESTALE; `lost=SIGNAL` tells the process that locked, `lost=freeze` stops
  * it.  When the session is resumed, the cluster has kept all its holds: locks whose program was
  * not told are as good as before, and frozen processes go on; the others' are given back.  When it
- * ended, all is lost for ever; frozen processes are killed. */
+ * ended, all is lost for ever; frozen processes are killed.
+ *
+ * With `grace=`, a process that was signalled is killed when the grace period ends (grace.h), and a
+ * resumed session keeps its locks until then. */
 #ifndef HOLDFAST_FS_LOCK_LOST_H
 #define HOLDFAST_FS_LOCK_LOST_H
 
@@ -15,6 +18,9 @@ void lock_lost_session(struct fs *fs, enum client_session_event event);
 /* In the place of another daemon, as soon as everything is there: what became of the session while there was
  * none?  Before anybody is answered. */
 void lock_lost_restored(struct fs *fs);
+
+/* The grace period of a lost session has ended: release the locks that were kept for it. */
+void lock_lost_grace_ended(struct fs *fs);
 
 /* A signal about a lost lock.  @process: pid 0: nobody. */
 void lock_lost_signal(struct process_id process, int number);

@@ -211,7 +211,9 @@ void lock_request_granted(struct lock_request *r)
     } else if (r->orphan) {
         lock_request_undo(r);
     } else if (l->lost) {
-        locking_send_release(l, r->want.start, r->want.end);
+        /* The range may overlap a hold that must last until the grace period ends. */
+        if (!locker_holds(l) || !grace_session_pending(lock_request_fs(r)))
+            locking_send_release(l, r->want.start, r->want.end);
         lock_request_finish(r, ESTALE);
     } else if (!client_session_live(lock_request_fs(r)->client)) {
         r->step = STEP_SESSION;

@@ -65,6 +65,7 @@ fs_logic_sources = files(
     'permission.c',
     'target.c',
   'frozen.c',
+  'grace.c',
   'fs.c',
   'fuse_request.c',
   'half_done.c',

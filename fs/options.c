@@ -222,6 +222,8 @@ static int options_check(struct options *o, const struct config_file *config, ch
         r = options_refuse(ret_sentence, "data= is for SOURCE local only");
     if (o->otlp == NULL && (o->otlp_headers != NULL || o->trace_ratio > 0) && !otel_wants_spans())
         r = options_refuse(ret_sentence, "otlp_headers= and trace_ratio= belong to otlp=");
+    if (o->grace_ms != 0 && o->lost_signal == 0 && !o->lost_freeze)
+        r = options_refuse(ret_sentence, "grace= requires lost=: add lost=TERM, or remove grace=");
     if (o->is_local && o->tls != NULL)
         r = options_refuse(ret_sentence,
                            "tls= is for the nodes of a cluster; SOURCE local has none");

@@ -53,6 +53,7 @@ struct options {
     uint64_t dircache_ms; /* How long the kernel may keep a directory's attributes. */
     int lost_signal;      /* To the process whose hold was lost; 0 = none. */
     bool lost_freeze;     /* Stop it instead, and go on if nothing was lost after all. */
+    uint64_t grace_ms;    /* From the loss of a hold to SIGKILL; 0 = no SIGKILL. */
     char *data;           /* `local`: data directory; NULL = default. */
     char *host;           /* Host that the mount speaks for; NULL = this machine's name. */
     char *tls;            /* Directory of certificates; NULL = the cluster speaks in the clear. */

@@ -4,6 +4,7 @@
 #include "raftstore/base/duration.h"
 #include "raftstore/base/option_table.h"
 #include "raftstore/base/trace.h"
+#include "raftstore/client/client.h"
 #include "raftstore/wire/codes.h"
 
 #include <errno.h>
@@ -29,6 +30,7 @@ enum {
     OPT_RATE,
     OPT_RELEASE,
     OPT_LOST,
+    OPT_GRACE,
     OPT_DIRWATCH,
     OPT_DIRCACHE,
     OPT_HTTP,
@@ -65,6 +67,7 @@ static const struct option_row rows[] = {
     {OPT_RATE, "rate", "RATE", "locks that each user may ask for, such as 600/m:50"},
     {OPT_RELEASE, "release", "sync|async", "does rm wait until the release is durable? (sync)"},
     {OPT_LOST, "lost", "SIGNAL", "sent to a process whose lock was lost; or 'freeze'"},
+    {OPT_GRACE, "grace", "TIME", "with lost: time to stop, then KILL (0: no KILL)"},
     {OPT_DIRWATCH, "dirwatch", NULL, "inotify on directories hears of other mounts, too"},
     {OPT_DIRCACHE, "dircache", "TIME", "how long the kernel keeps directories' modes (10ms)"},
     {OPT_HTTP, "http", "HOST:PORT", "serve /metrics, /healthz and /readyz, in the clear"},
@@ -276,6 +279,8 @@ parse_value(struct options *o, const struct option_row *row, const char *value, 
         return parse_time(name, value, WIRE_TTL_MS_MIN, WIRE_TTL_MS_MAX, &o->ttl_ms, ret_sentence);
     case OPT_SESSION_TTL:
         return parse_time(name, value, 100, WIRE_TTL_MS_MAX, &o->session_ttl_ms, ret_sentence);
+    case OPT_GRACE:
+        return parse_time(name, value, 0, CLIENT_GRACE_MS_MAX, &o->grace_ms, ret_sentence);
     case OPT_TIMEOUT:
         return parse_time(name, value, 1, UINT64_C(86400000), &o->timeout_ms, ret_sentence);
     case OPT_DIRCACHE:

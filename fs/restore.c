@@ -2,6 +2,7 @@
 
 #include "fs/control.h"
 #include "fs/dir_handle.h"
+#include "fs/grace.h"
 #include "fs/half_done.h"
 #include "fs/handle.h"
 #include "fs/inherited.h"
@@ -28,8 +29,9 @@ int fs_restore(struct fs *fs)
 {
     /* Each of these may refer to what those before it have made, and what is lost is told in `.holdfast/events`. */
     static int (*const parts[])(struct fs * fs) = {
-        mount_life_restore, half_done_restore,   control_restore, inodes_restore,   leases_restore,
-        handles_restore,    dir_handles_restore, lockers_restore, watchers_restore,
+        mount_life_restore, half_done_restore, grace_restore,   control_restore,
+        inodes_restore,     leases_restore,    handles_restore, dir_handles_restore,
+        lockers_restore,    watchers_restore,
     };
     int r = 0;
     for (size_t i = 0; r == 0 && i < sizeof parts / sizeof parts[0]; i++)

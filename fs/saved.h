@@ -56,10 +56,11 @@ enum saved_kind {
     SAVED_CONTROL_VIEW, /* What the kernel knows below `.holdfast/locks`. */
     SAVED_CONTROL_FILE, /* An open file of `.holdfast`. */
     SAVED_CONTROL_EVENTS,
-    SAVED_WATCHERS,  /* One: what watchers were told. */
-    SAVED_TOLD_PATH, /* Likewise, of one path. */
-    SAVED_HALF_DONE, /* A request whose first step is done. */
-    SAVED_KINDS_END, /* No kind: one more than the last one. */
+    SAVED_WATCHERS,     /* One: what watchers were told. */
+    SAVED_TOLD_PATH,    /* Likewise, of one path. */
+    SAVED_HALF_DONE,    /* A request whose first step is done. */
+    SAVED_PENDING_KILL, /* A process to kill when its grace period ends. */
+    SAVED_KINDS_END,    /* No kind: one more than the last one. */
 };
 
 /* @records: may be NULL; lives as long. */

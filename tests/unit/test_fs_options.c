@@ -85,7 +85,10 @@ static void test_as_mount_passes_them(void **state)
     assert_int_equal(parse("local /m -s -o unheard_of,other=1", true, &o, &sentence), 0);
     options_deinit(&o);
     assert_int_equal(parse("local /m -o lost=SIGTERM", true, &o, &sentence), 0);
-    assert_true(o.lost_signal == SIGTERM && !o.lost_freeze);
+    assert_true(o.lost_signal == SIGTERM && !o.lost_freeze && o.grace_ms == 0);
+    options_deinit(&o);
+    assert_int_equal(parse("local /m -o grace=5s,lost=TERM", true, &o, &sentence), 0);
+    assert_int_equal(o.grace_ms, 5000);
     options_deinit(&o);
     assert_int_equal(parse("local /m -o lost=USR1,lost=freeze", true, &o, &sentence), 0);
     assert_true(o.lost_signal == 0 && o.lost_freeze);
@@ -137,6 +140,8 @@ static void test_refused(void **state)
         {"local /m -o log_level=loud", "log_level"},
         {"local /m -o lost=", "lost"},
         {"local /m -o lost=NOSUCH", "lost"},
+        {"local /m -o grace=5s", "lost="},
+        {"local /m -o lost=TERM,grace=25h", "grace"},
         {"local /m -o host=a/b", "host"},
         {"local /m -o host=:", "host"},
         {"local /m -o take_over", "-f"},
