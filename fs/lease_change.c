@@ -106,8 +106,8 @@ static int lease_change_renewed(struct lease_change *a, const struct client_resu
         return r->deadline_boot_ns > clock_boot_ns(clock_system()) ? 0 : ESTALE;
     leases_renewed(a->lease, r->result->stamp_ns, ttl_ms, r->deadline_boot_ns);
     if (a->lease->state != LEASE_LIVE) {
-        /* We gave it up while the renewal was under way; so nobody may rely on it.  With a
-         * grace period it must expire instead, because its holder may still be running. */
+        /* The lease ended here while the renewal was in flight, so release it.  With a grace
+         * period it must expire instead, because its holder may still be running. */
         if (a->lease->state == LEASE_ENDED && a->lease->grace_ms == 0)
             cluster_release(fs, a->path, a->token);
         return ESTALE;

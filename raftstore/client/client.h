@@ -243,7 +243,7 @@ bool client_session_live(const struct client *c);
  * stopped.  The result is in the past if the loss is noticed after the grace period. */
 uint64_t client_session_grace_end_boot_ns(const struct client *c);
 
-/* Return the client's CLOCK_BOOTTIME timers.  Stop any timer set on them before closing the client. */
+/* Return the client's CLOCK_BOOTTIME timers.  Stop any added timer before closing the client. */
 struct boot_timers *client_timers(struct client *c);
 
 /* Has no keepalive been acknowledged for half the session's ttl?  (Also when there is none.) */

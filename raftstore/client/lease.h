@@ -3,7 +3,7 @@
  * The owner of a lease must stop relying on it at its own deadline, without being told.  This
  * object runs the timer, renews at a third of the ttl if asked to, and calls `on_lost` at the
  * deadline or as soon as the cluster says that the hold has ended, whichever comes first: exactly
- * once.  What a renewal may do after that is taken back: nobody relies on the hold any more.  A
+ * once.  If a renewal may still succeed after that, the lease is released as no longer in use.  A
  * client with a grace period lets the lease expire instead, because its holder may still be
  * running.  The object uses the client: free it first. */
 #ifndef HOLDFAST_CLIENT_LEASE_H

@@ -64,7 +64,7 @@ def partitioned(bench):
 
 
 def resumed(bench):
-    """A resumed session keeps a lost lock until the grace period ends, then releases it although a child has it open."""
+    """A resumed session keeps a lost lock until the grace period ends, then releases it even if it is still open."""
     m = mount(bench, "resumed", "lost=TERM,grace=2s")
     holder = hold(bench, m, "resumed", "child")
     bench.relay.cut("cut-off")

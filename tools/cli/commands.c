@@ -261,7 +261,7 @@ const struct command_row commands[] = {
             "host dies.\n"
             "If the locks are lost, CMD and its descendants receive SIGTERM, and SIGKILL when the "
             "grace period ends.  The cluster grants an expired lock only after that, so a failover "
-            "takes --ttl plus --grace.  With '--grace 0' there is no delay and no SIGKILL.\n"
+            "takes --ttl plus --grace.  '--grace 0' disables the delay and the SIGKILL.\n"
             "'HOLDFAST_LOCK' in the environment of CMD is the PATH of the lock, and "
             "'HOLDFAST_TOKEN' its fencing token.  Of several locks these are about the first; "
             "'HOLDFAST_TOKENS' has the tokens of all, in the order given.",

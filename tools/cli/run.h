@@ -191,12 +191,12 @@ struct run {
     struct child child;
     uint64_t token;   /* Of the first lock that is held; the others' follow it.  0 = nothing is. */
     uv_timer_t again; /* Runs: what became of them is to be asked once more. */
-    uv_timer_t patience;     /* Runs: somebody is expected to end. */
+    uv_timer_t patience;     /* Runs while a process is expected to exit. */
     struct boot_timer grace; /* Fires when the grace period ends. */
     bool held;               /* They were granted: the command may run. */
     unsigned n_ended;        /* Sessions that were ended. */
     bool lost;               /* What was held is, before the end. */
-    bool gave_up;            /* Somebody was told, and goes on: without us. */
+    bool gave_up;            /* A signalled process did not exit: stop waiting for it. */
     int stop_signal;         /* Came before the command was started. */
     /* run_acquire.c */
     struct run_requests requests; /* Without an answer yet. */

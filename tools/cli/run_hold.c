@@ -9,9 +9,9 @@
  *         --> the command ends --> released, or what is left of --at-least stays as their ttl
  *
  * Whatever dies on the way, there is no moment in which a lock is free too early, and none is kept for
- * longer than --at-least or, after the last sign of life, --ttl.  While the command runs, each lease
- * has the grace period added to its ttl.  A lock-delay would not do: it would also apply when
- * --at-least expires after the command has exited. */
+ * longer than --at-least or, after the last sign of life, --ttl.  While the command runs, each
+ * lease has the grace period added to its ttl.  A lock-delay is unsuitable: it would also apply
+ * when --at-least expires after the command has exited. */
 #include "run.h"
 
 #include "raftstore/client/deadline.h"
