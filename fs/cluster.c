@@ -2,6 +2,7 @@
 
 #include "fs/errno_table.h"
 #include "fs/fuse_request.h"
+#include "fs/quota_log.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
@@ -58,6 +59,7 @@ static void on_answer(void *arg, const struct client_result *r)
                                          r->result->code == WIRE_CODE_SESSION_ENDED);
     if (no_session && send_again(c))
         return;
+    quota_log(c->fs, r);
     client_result_cb cb = c->cb;
     void *cb_arg = c->arg;
     buf_deinit(&c->packed);

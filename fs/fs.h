@@ -78,7 +78,8 @@ struct fs {
     struct watchers *watchers;      /* Who hears of it by inotify, */
     struct notifier *notifier;      /* and how. */
     struct owner_namer namer;
-    struct user_rate *rate; /* user_rate.h; NULL = no limit. */
+    struct user_rate *rate;    /* user_rate.h; NULL = no limit. */
+    uint64_t quota_log_due_ns; /* quota_log.h */
     struct name_searches name_searches;
     struct frozen_list frozen;
     struct grace grace;

@@ -1,9 +1,8 @@
-/* What else a caller has where it asks for a lock.
+/* Find a lock that the caller of a non-blocking request already holds in the same subtree.
  *
- * Somebody may wait for a whole directory until that is released.  Whoever has it must not wait behind that
- * one for another lock in there: neither could ever go on.  So the mount names it to the cluster
- * (raftstore/lock/subtree.h).  That it is the caller's is decided as for releases: a shell script has what
- * its `flock 9` has locked. */
+ * A waiter for a tree lock normally makes such requests fail.  The mount names the caller's lock so
+ * that a script can take a second lock in a tree that it is already blocking.  Ownership is decided
+ * as for a release.  Blocking requests do not need this: the lock table lets them overtake. */
 #ifndef HOLDFAST_FS_LOCK_BESIDE_H
 #define HOLDFAST_FS_LOCK_BESIDE_H
 

@@ -104,6 +104,8 @@ void locking_start(fuse_req_t req, struct handle *h, uint64_t owner, const struc
     lock_request_join(r, l != NULL ? l : locker_new(h, want->kind, owner));
     if (!want->sleep || want->mode == RANGE_NONE)
         lock_request_set_timer(r, fuse_request_timeout_ms(&r->request));
+    else
+        lock_request_watch_tree(r);
     if (locking_may_begin(r->locker) || lock_request_was_begun(r))
         lock_request_begin(r);
 }

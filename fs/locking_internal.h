@@ -43,7 +43,8 @@ struct lock_request {
     struct process_id process;    /* Who asks. */
     struct lease *lease;          /* That gives way to the lock, with a reference; NULL: none. */
     bool has_timer;
-    uv_timer_t timer;                     /* Time-out; IN_PLACE: end of the place. */
+    uv_timer_t timer;        /* The timeout, the next deadlock check, or the end of IN_PLACE. */
+    uint64_t check_after_ms; /* The interval before the next deadlock check. */
     LIST_ENTRY(lock_request) in_fs;       /* Of fs.lock_requests. */
     TAILQ_ENTRY(lock_request) link;       /* Of locker.requests. */
     TAILQ_ENTRY(lock_request) retry_link; /* Of lock_file.retry. */
@@ -99,6 +100,9 @@ void locking_run_line(struct locker *l);
 
 /* Its time-out, or the end of its place. */
 void lock_request_set_timer(struct lock_request *r, uint64_t ms);
+
+/* Start checking a blocking request for a deadlock with the caller's own tree lock. */
+void lock_request_watch_tree(struct lock_request *r);
 
 /* EINTR was answered. */
 void lock_request_interrupted(struct fuse_request *request);

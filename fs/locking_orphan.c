@@ -2,8 +2,12 @@
  * the cluster's is still to come.  See locking.c for the events. */
 #include "fs/locking_internal.h"
 
+#include "fs/tree_deadlock.h"
+
 #include <errno.h>
 #include <stdlib.h>
+
+#define TREE_CHECK_MS 1000u /* The first interval; each one is twice as long as the last. */
 
 /* ---- The end of a request ---- */
 
@@ -165,16 +169,49 @@ static bool become_orphan(struct lock_request *r)
     return true;
 }
 
+static void fail_early(struct lock_request *r, int error)
+{
+    stop_timer(r);
+    fuse_request_reply_errno(&r->request, error);
+    if (become_orphan(r))
+        lock_request_cancel_orphan(r);
+}
+
+static void on_tree_deadlock(struct fs *fs, uint64_t unique)
+{
+    struct lock_request *r;
+    LIST_FOREACH(r, &fs->lock_requests, in_fs)
+    {
+        if (fuse_request_waiting(&r->request) && r->request.unique == unique) {
+            fail_early(r, EDEADLK);
+            return;
+        }
+    }
+}
+
+void lock_request_watch_tree(struct lock_request *r)
+{
+    const char *path = r->locker->path;
+    /* The root of a mount has no tree lock. */
+    if (strchr(path, '/') == NULL)
+        return;
+    r->check_after_ms = TREE_CHECK_MS;
+    lock_request_set_timer(r, r->check_after_ms);
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct lock_request *r = timer->data;
     if (r->orphan) {
         lock_request_cancel_orphan(r);
-        return;
+    } else if (r->check_after_ms == 0) {
+        fail_early(r, ETIMEDOUT);
+    } else if (fuse_request_waiting(&r->request)) {
+        r->check_after_ms *= 2;
+        lock_request_set_timer(r, r->check_after_ms);
+        tree_deadlock_check(&r->request, r->locker->path, r->want.mode == RANGE_EXCLUSIVE,
+                            on_tree_deadlock);
     }
-    fuse_request_reply_errno(&r->request, ETIMEDOUT);
-    if (become_orphan(r))
-        lock_request_cancel_orphan(r);
 }
 
 void lock_request_interrupted(struct fuse_request *request)
@@ -218,6 +255,7 @@ void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *
     r->handle = h;
     fuse_request_init(&r->request, req, lock_request_interrupted);
     r->process = fuse_request_process(&r->request);
+    lock_request_watch_tree(r);
     locker_set_process(l, r->request.caller.uid, r->process);
     /* Perhaps that was broken since, which nobody was told as nobody held it yet.  What is there still is granted once
      * more. */

@@ -6,6 +6,7 @@
 #include "fs/lease_change.h"
 #include "fs/lock_beside.h"
 #include "fs/locking_internal.h"
+#include "fs/quota_log.h"
 #include "fs/tree_lock.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
@@ -423,6 +424,7 @@ static void on_answer(void *arg, const struct client_result *result)
     struct lock_request *r = arg;
     uint32_t code = result->status == 0 ? result->result->code : WIRE_CODE_INVALID;
     bool locks = r->step == STEP_TRY || r->step == STEP_ASK;
+    quota_log(lock_request_fs(r), result);
     r->sent = false;
     /* A lease gives way only to a lock of its own file. */
     bool has_left = code == WIRE_CODE_OK && r->lease != NULL &&

@@ -91,6 +91,8 @@ fs_logic_sources = files(
   'locker_saved.c',
   'locking.c',
   'locking_inquiry.c',
+  'quota_log.c',
+  'tree_deadlock.c',
   'locking_orphan.c',
   'locking_release.c',
   'locking_request.c',

@@ -81,7 +81,7 @@ def trees(bench):
 
 
 def somebody_between(bench):
-    """Who shares must not stand behind one who waits for those above to end."""
+    """A nested shared run overtakes a writer that waits for the outer run."""
     job = bench.a.path("between")
     inner = bench.argv("--shared", job, "--", "echo", "ran")
     outer = bench.start("--shared", job, "--", "sh", "-c", 'read line; "$@"', "sh", *inner)
@@ -89,8 +89,7 @@ def somebody_between(bench):
     exclusive = bench.start(bench.b.path("between"), "--", "echo", "exclusive")
     bench.wait_waiters("between", 1)
     out, err = outer.communicate("\n", SECONDS)
-    equal((outer.returncode, out), (75, ""), f"the inner one: {err}")
-    check(job in err and "wait" in err, err)
+    equal((outer.returncode, out), (0, "ran\n"), f"the inner one: {err}")
     equal(exclusive.communicate(timeout=SECONDS)[0], "exclusive\n", "the one between them")
 
 

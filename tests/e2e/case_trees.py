@@ -7,12 +7,14 @@ import os
 import shutil
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from case_run import mentions  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 
 PATIENT = ["--ttl", "10m", "--timeout", "60s"]
+PATIENCE_S = 1.5  # A waiter keeps later requests back for at least this long.
 
 
 class Bench:
@@ -100,11 +102,19 @@ def waits(b):
     """It waits for those who hold a file in there, and who comes later waits behind it."""
     fd = os.open(b.path("deploy/web/job"), os.O_CREAT | os.O_RDWR)
     fcntl.flock(fd, fcntl.LOCK_EX)
+    began = time.monotonic()
     tree = b.run("--tree", b.path("deploy"))
     wait_for("it to wait", 60, lambda: b.cluster.cli_json("status")["waiters"] == 1, 0.05)
     later = b.run(b.path("deploy/other"))
-    wait_for("the later one to wait", 60, lambda: b.cluster.cli_json("status")["waiters"] == 2, 0.05)
+    wait_for("the later one to wait", 60,
+             lambda: b.cluster.cli_json("status")["waiters"] == 2 or time.monotonic() > began + PATIENCE_S, 0.05)
+    fcntl.flock(fd, fcntl.LOCK_UN)
     os.close(fd)
+    if time.monotonic() > began + PATIENCE_S:  # On a slow machine either order is correct.
+        for process in (tree, later):
+            process.stdin.close()
+        equal([process.stdout.read() for process in (tree, later)], ["locked\n"] * 2, "both requests")
+        return
     equal(tree.stdout.readline(), "locked\n", "the tree")
     equal(b.cluster.cli_json("status")["waiters"], 1, "who waits behind it")
     end(tree)
@@ -123,9 +133,11 @@ def passes(b):
                    "-- true'"):
         holder = subprocess.Popen(["bash", "-c", script], text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         equal(holder.stdout.readline(), "has one\n", script)
+        began = time.monotonic()
         tree = b.run("--tree", b.path("deploy"))
         wait_for("the tree to be waited for", 60, lambda: b.cluster.cli_json("status")["waiters"] == 1, 0.05)
-        equal(subprocess.run(["flock", "-n", second, "true"], check=False).returncode, 1, "somebody else")
+        refused = subprocess.run(["flock", "-n", second, "true"], check=False).returncode == 1
+        check(refused or time.monotonic() > began + PATIENCE_S, "an unrelated process overtook the waiter")
         holder.communicate("\n", timeout=60)
         equal(holder.returncode, 0, script)
         equal(tree.stdout.readline(), "locked\n", "the tree")

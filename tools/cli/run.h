@@ -202,10 +202,10 @@ struct run {
     struct run_requests requests; /* Without an answer yet. */
     struct cli_result answer;     /* The one that counts, of those since the last question. */
     bool answered;
-    bool waits;        /* For the locks, and says so. */
-    uint64_t told;     /* Likewise: the token of the last holder that it named. */
-    uint64_t beside;   /* Token of a lock above in the directories of a path; 0: none. */
-    bool shares_above; /* All are shared with runs above, for whose end others in line wait. */
+    bool waits;      /* For the locks, and says so. */
+    uint64_t told;   /* Likewise: the token of the last holder that it named. */
+    uint64_t beside; /* Token of a lock above in the directories of a path; 0: none. */
+
     char owner[CLI_OWNER_BYTES];
     /* run_hold.c */
     struct run_hold holds[WIRE_PATHS_MAX];

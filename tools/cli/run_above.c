@@ -5,13 +5,19 @@
  *
  * $HOLDFAST_HELD has the tokens of all locks above.  Some of them may have ended, and the variable also
  * gets to programs that nobody waits for: at(1) and batch systems keep the environment of whoever gives
- * them a job.  So the cluster is asked what is held, and /proc whether its holder is above us. */
+ * them a job.  So the cluster is asked what is held, and /proc whether its holder is above us.
+ *
+ * A tree lock that flock(1) holds is found through the descriptor that this process inherited. */
 #include "run.h"
 
 #include "raftstore/base/lock_name.h"
 
+#include <dirent.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdlib.h>
+#include <sys/xattr.h>
+#include <unistd.h>
 
 #define HELD       "HOLDFAST_HELD"
 #define TOKENS_MAX 64u /* Of more, the newest. */
@@ -63,6 +69,23 @@ static struct tokens tokens_above(void)
     return t;
 }
 
+/* Add the tokens of the tree locks whose files this process has open. */
+static void tokens_add_inherited(struct tokens *t)
+{
+    DIR *fds = opendir("/proc/self/fd");
+    const struct dirent *e;
+    while (fds != NULL && (e = readdir(fds)) != NULL) {
+        char target[PATH_MAX] = "", token[24] = "";
+        if (readlinkat(dirfd(fds), e->d_name, target, sizeof target - 1) > 0 &&
+            strstr(target, "/" LOCK_COMPONENT_RESERVED) != NULL &&
+            fgetxattr((int)strtol(e->d_name, NULL, 10), "user.holdfast.token", token,
+                      sizeof token - 1) > 0)
+            tokens_add(t, strtoull(token, NULL, 10));
+    }
+    if (fds != NULL)
+        (void)closedir(fds);
+}
+
 void run_tell_below(const struct run *r)
 {
     struct tokens t = tokens_above();
@@ -108,7 +131,7 @@ static void on_hold(void *arg, const struct client_reply *reply)
     struct run *r = a->run;
     const Hf__Node *node = reply->query->n_nodes > 0 ? reply->query->nodes[0] : NULL;
     const Hf__Hold *h = node != NULL && node->n_holds > 0 ? node->holds[0] : NULL;
-    if (h == NULL || !cli_made_owner(pack_bytes(h->owner), h->pid) ||
+    if (h == NULL || (h->kind == WIRE_KIND_API && !cli_made_owner(pack_bytes(h->owner), h->pid)) ||
         !process_is_above((pid_t)h->pid))
         return;
     struct bytes held = pack_bytes(node->path);
@@ -170,6 +193,7 @@ int run_check_above(struct run *r)
 {
     struct cli *cli = r->cli;
     struct tokens t = tokens_above();
+    tokens_add_inherited(&t);
     struct above a = {.run = r, .why = BUF_INIT};
     int status = 0;
     cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;

@@ -1,0 +1,133 @@
+#!/usr/bin/python3
+"""Programs that run to completion on a local disk do so on a mount, whatever waits in the queues."""
+# seconds: 10
+# sanitized: no
+import concurrent.futures
+import json
+import os
+import shlex
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from cluster import check, equal, run_case, wait_for  # noqa: E402
+
+SECONDS = 60
+PATIENT = "ttl=10m,timeout=60s,session_ttl=10m"
+
+LOCKF_SHARED = "import fcntl, sys; f = open(sys.argv[1], 'a+'); fcntl.lockf(f, fcntl.LOCK_SH)"
+INSIDE_OWN_TREE = """
+import errno, fcntl, os, sys
+fd = os.open(sys.argv[1] + "/.holdfast", os.O_CREAT | os.O_RDWR | (os.O_EXCL if sys.argv[2] == "lease" else 0))
+if sys.argv[2] != "lease":
+    fcntl.flock(fd, fcntl.LOCK_EX)
+try:
+    fcntl.lockf(os.open(sys.argv[1] + "/job", os.O_CREAT | os.O_RDWR), fcntl.LOCK_EX)
+except OSError as e:
+    sys.exit(e.errno != errno.EDEADLK)
+sys.exit("granted")
+"""
+
+
+class Bench:
+    def __init__(self, t):
+        t.need_root()
+        t.need_fuse()
+        self.cluster = t.cluster(1).start()
+        self.a = self.cluster.mount("a", options=PATIENT + ",files")
+        self.b = self.cluster.mount("b", options=PATIENT)
+        self.run = t.program("holdfast") + " run --ttl 10m --timeout 60s"
+
+    def shell(self, script, mount, name):
+        """Start a script in the directory `name` of a mount."""
+        os.makedirs(self.b.path(name), exist_ok=True)
+        return subprocess.Popen(["bash", "-c", script], cwd=mount.path(name), text=True, stdin=subprocess.PIPE,
+                                stdout=subprocess.PIPE, stderr=subprocess.PIPE, env={**os.environ, "LC_ALL": "C"})
+
+    def wait_queued(self, path):
+        def is_queued():
+            shown = self.cluster.cli("show", path, "--json", ok=False).stdout
+            return shown != "" and json.loads(shown)["waiters"]
+        wait_for(f"a waiter for {path}", SECONDS, is_queued)
+
+
+def finish(process, what):
+    _, err = process.communicate("\n", SECONDS)
+    equal(process.returncode, 0, f"{what}: {err}")
+
+
+def nested(b, name, outer, waited_for, inner):
+    """A job takes `inner` under `outer`, after another host has begun to wait for `waited_for`."""
+    job = b.shell(f"{outer} bash -c " + shlex.quote("echo; read line; " + inner), b.a, name)
+    job.stdout.readline()
+    waiter = b.shell(f"flock {waited_for} true", b.b, name)
+    b.wait_queued(f"{name}/{waited_for}")
+    finish(job, name)
+    finish(waiter, f"the waiter of {name}")
+
+
+def two_trees(b):
+    jobs = [b.shell(f"flock {first}/{i} sh -c 'echo; read line; flock {second}/{i} true'", mount, "two")
+            for i, (mount, first, second) in enumerate(((b.a, "db", "web"), (b.b, "web", "db")))]
+    for job in jobs:
+        job.stdout.readline()
+    waiters = [b.shell(f"flock {tree}/.holdfast true", b.b, "two") for tree in ("db", "web")]
+    b.wait_queued("two/db/.holdfast")
+    b.wait_queued("two/web/.holdfast")
+    for job in jobs:
+        job.stdin.write("\n")
+        job.stdin.flush()
+    for process in jobs + waiters:
+        equal(process.wait(SECONDS), 0, "two jobs and two tree waiters")
+
+
+def empty_directory(b):
+    finish(b.shell("mkdir -p deploy/web && flock deploy/.holdfast true && test -d deploy/web", b.a, "empty"),
+           "a tree with an empty directory")
+
+
+def inside_own_tree(b, name, script, message):
+    process = b.shell(script, b.a, name)
+    _, err = process.communicate("", SECONDS)
+    check(process.returncode != 0 and message in err, f"{name}: status {process.returncode}, {err}")
+
+
+def own_process(b, kind):
+    os.mkdir(b.b.path(kind))
+    done = subprocess.run([sys.executable, "-c", INSIDE_OWN_TREE, b.a.path(kind), kind], timeout=SECONDS, check=False)
+    equal(done.returncode, 0, f"fcntl inside the process's own tree {kind}")
+
+
+def other_child_waits(b):
+    """A child that has not inherited the tree's descriptor may wait until its parent unlocks."""
+    script = "exec 9>.holdfast; flock 9; flock job echo granted 9>&- & read line; flock -u 9; wait $!"
+    process = b.shell(script, b.a, "child")
+    b.wait_queued("child/job")
+    inside_own_tree(b, "clock", "flock .holdfast flock job true", "Resource deadlock avoided")  # Its check is later.
+    finish(process, "a child without the descriptor")
+
+
+def main(t):
+    b = Bench(t)
+    for name in ("two", "two/db", "two/web"):
+        os.mkdir(b.b.path(name))
+    cases = [
+        (nested, "shared", "flock -s f", "f", "for i in {1..50}; do flock -s f true; done"),
+        (nested, "polling", "flock -s f", "f", "until flock -sn f true; do sleep 0.1; done"),
+        (nested, "fcntl", "flock -s f", "f", f'{sys.executable} -c "{LOCKF_SHARED}" f'),
+        (nested, "flock-in-run", f"{b.run} outer --", ".holdfast", "flock inner true"),
+        (nested, "run-in-flock", "flock outer", ".holdfast", f"{b.run} inner -- true"),
+        (two_trees,),
+        (empty_directory,),
+        (inside_own_tree, "under-run", f"{b.run} --tree . -- flock job true", "Resource deadlock avoided"),
+        (inside_own_tree, "run-under", f"flock .holdfast {b.run} job -- true", "would wait for itself"),
+        (own_process, "flock"),
+        (own_process, "lease"),
+        (other_child_waits,),
+    ]
+    with concurrent.futures.ThreadPoolExecutor(len(cases)) as pool:
+        for future in [pool.submit(function, b, *arguments) for function, *arguments in cases]:
+            future.result()
+
+
+run_case(main)
