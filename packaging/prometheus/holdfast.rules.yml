@@ -119,6 +119,7 @@ groups:
             or holdfast_node_waiters / ignoring (of) holdfast_node_limit{of="waiters"} > 0.8
             or holdfast_node_sessions / ignoring (of) holdfast_node_limit{of="sessions"} > 0.8
             or holdfast_node_directories / ignoring (of) holdfast_node_limit{of="directories"} > 0.8
+            or holdfast_node_quota_used{of!~"file.*"} / ignoring (user) group_left holdfast_node_quota > 0.8
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -130,6 +131,7 @@ groups:
         expr: |
           holdfast_node_files / ignoring (of) holdfast_node_limit{of="files"} > 0.8
             or holdfast_node_file_bytes / ignoring (of) holdfast_node_limit{of="file_bytes"} > 0.8
+            or holdfast_node_quota_used{of=~"file.*"} / ignoring (user) group_left holdfast_node_quota > 0.8
         for: 1m
         labels: {severity: warning}
         annotations:

@@ -146,7 +146,7 @@ struct replica_config {
     unsigned snapshot_log_entries; /* Likewise, entries; 0 = 100 000.  If both are 0, a table with
                                       more locks than that waits for more log. */
     unsigned trailing_entries;     /* Kept behind a snapshot for slow followers; 0 = 10 000. */
-    struct lock_limits limits;     /* All zero = keep what the table has. */
+    struct lock_limits limits;     /* Quotas; all zero = the defaults. */
     uint64_t epoch; /* Microseconds since 1970: as a leader it gives out no token below that, plus a
                        year for each era; 0 = goes on from the last. */
     uint32_t level_newest;  /* Newest level that this program knows (wire/level.h). */

@@ -228,6 +228,7 @@ struct replica {
 
     /* The cluster's level. */
     bool level_held;         /* An operator told this node to keep it. */
+    bool quotas_checked;     /* This leader has compared its quotas with the table's. */
     bool level_proposed;     /* As leader. */
     uint64_t level_since_ns; /* As leader: since when all know a newer one; 0 = they don't. */
 

@@ -8,6 +8,8 @@
  * cluster that is younger than that was founded with the new one, and need not wait. */
 #include "raftstore/replica/replica_impl.h"
 
+#include "raftstore/lock/view.h"
+#include "raftstore/replica/translate.h"
 #include "raftstore/wire/codes.h"
 
 /* The newest level that every member knows and nobody holds; the present one if one of them is
@@ -81,10 +83,39 @@ uint32_t level_first(struct replica *r)
     return common;
 }
 
+static void propose_level(struct replica *r, uint32_t level, Hf__Limits *limits)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    struct buf packed = BUF_INIT;
+    command.op = WIRE_OP_LEVEL;
+    command.level = level;
+    command.limits = limits;
+    pack_add(&packed, &command.base);
+    propose_add_own(r, bytes_of(packed.data, packed.size));
+    buf_deinit(&packed);
+}
+
+/* The leader's quotas apply.  They wait for the level, because below it they would limit the whole
+ * cluster instead of each user. */
+static void propose_quotas(struct replica *r)
+{
+    if (r->quotas_checked || lock_level(r->table) < LOCK_LEVEL_FAIRNESS)
+        return;
+    r->quotas_checked = true;
+    struct lock_limits current = lock_configured_limits(r->table);
+    struct lock_limits wanted =
+        r->config.limits.holds_max != 0 ? r->config.limits : lock_limits_default();
+    Hf__Limits limits;
+    translate_limits_out(&wanted, &limits);
+    if (memcmp(&current, &wanted, sizeof wanted) != 0)
+        propose_level(r, lock_level(r->table), &limits);
+}
+
 void level_flush(struct replica *r)
 {
     if (r->state != RAFT_LEADER || !r->ready)
         return;
+    propose_quotas(r);
     uint32_t common = replica_rule(r, RULE_LEVEL_OF_ALL) ? level_common(r) : r->config.level_newest;
     if (common <= lock_level(r->table)) {
         r->level_since_ns = 0;
@@ -95,13 +126,7 @@ void level_flush(struct replica *r)
         r->level_since_ns = r->now_ns;
     if (level_rises_at_ns(r) > r->now_ns)
         return;
-    Hf__Command command = HF__COMMAND__INIT;
-    struct buf packed = BUF_INIT;
-    command.op = WIRE_OP_LEVEL;
-    command.level = common;
-    pack_add(&packed, &command.base);
-    propose_add_own(r, bytes_of(packed.data, packed.size));
-    buf_deinit(&packed);
+    propose_level(r, common, NULL);
     r->level_proposed = true;
     log_rise(r, common);
 }
@@ -113,6 +138,7 @@ uint64_t level_wake_ns(const struct replica *r)
 
 void level_leader_begin(struct replica *r)
 {
+    r->quotas_checked = false;
     r->level_since_ns = 0;
     r->level_proposed = false;
 }

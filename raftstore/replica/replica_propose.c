@@ -297,16 +297,9 @@ static uint64_t first_token(const struct replica *r)
 static bool propose_term_start(struct replica *r)
 {
     Hf__Command command = HF__COMMAND__INIT;
-    Hf__Limits limits = HF__LIMITS__INIT;
-    limits.holds_max = r->config.limits.holds_max;
-    limits.holds_per_session_max = r->config.limits.holds_per_session_max;
-    limits.waiters_max = r->config.limits.waiters_max;
-    limits.sessions_max = r->config.limits.sessions_max;
-    limits.directories_max = r->config.limits.directories_max;
     command.op = LOCK_OP_TERM_START;
     command.term = r->core.current_term;
     command.node_id = r->config.id;
-    command.limits = &limits;
     command.epoch = first_token(r);
     r->term_start_wanted = false;
     return propose_own(r, &command, r->base_stamp_ns);

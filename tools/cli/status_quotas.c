@@ -5,7 +5,7 @@
 
 json_t *status_quotas_json(const Hf__Counts *counts)
 {
-    json_t *all = json_object();
+    json_t *all = json_array();
     for (size_t i = 0; i < counts->n_quotas; i++) {
         const Hf__Quota *q = counts->quotas[i];
         json_t *users = json_array();
@@ -13,9 +13,9 @@ json_t *status_quotas_json(const Hf__Counts *counts)
             (void)json_array_append_new(users, json_pack("{sosI}", "user",
                                                          text_json(pack_bytes(q->users[j]->user)),
                                                          "used", (json_int_t)q->users[j]->used));
-        (void)json_object_set_new(all, wire_resource_name(q->resource),
-                                  json_pack("{sIsIso}", "quota", (json_int_t)q->quota, "total",
-                                            (json_int_t)q->total, "largest", users));
+        (void)json_array_append_new(
+            all, json_pack("{sssIsIso}", "name", wire_resource_name(q->resource), "quota",
+                           (json_int_t)q->quota, "total", (json_int_t)q->total, "largest", users));
     }
     return all;
 }

@@ -4,7 +4,7 @@
 
 #include "cli.h"
 
-/* An object with one member per quota; empty for a cluster below feature level 5. */
+/* An array with one object per quota; empty for a cluster below feature level 5. */
 json_t *status_quotas_json(const Hf__Counts *counts);
 
 /* Print one line for each quota of which anything is used. */
