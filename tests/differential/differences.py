@@ -19,7 +19,7 @@ class Difference(enum.Enum):
         descriptor if the first is exclusive and covers the whole file. The file is then locked exclusively until both
         are released.""")
     ORDER = ("Request order", """
-        Locks are granted in request order: a request does not overtake a waiter that it conflicts with.
+        Locks are granted in request order: a request overtakes a conflicting waiter only after a delay.
         `F_OFD_SETLKW` can fail with EDEADLK if the caller took the conflicting lock and passed it to a child.""")
     PID = ("Process IDs", """
         `F_GETLK` reports process ID 0 for a lock on another host, and never -1 for an open file description lock.""")

@@ -119,8 +119,7 @@ def at_once(g, h):
 
 
 def free_at_once(g, h):
-    """Both requests wait, and all locks become free at the same moment: what they got beside the one lock ends soon,
-    whatever ttl was asked for.  Return: these locks."""
+    """Two requests of one owner wait, and all locks become free together.  Return: the locks of the pools."""
     pools = [[f"f{i}/{k}" for k in range(3)] for i in range(6)]
     for names in pools:
         for name in names:
@@ -218,12 +217,32 @@ def rates(c):
     equal(g.process.end(), 0, "a clean end")
 
 
+def large_pool(g):
+    names = [f"large/{i}" for i in range(64)]
+    equal([take(g, names, f"worker-{i}").json["lock_id"] for i in range(64)], names, "a pool of 64")
+
+
+def older_level(t):
+    """A cluster that is held below level 5 has no pool command, and the gateway still serves the route."""
+    c = t.cluster(1)
+    c.nodes[1].data += "-held"
+    os.mkdir(c.nodes[1].data)
+    with open(os.path.join(c.nodes[1].data, "level-held"), "w", encoding="utf-8"):
+        pass
+    g = Gateway(c.start(), "held", PATIENT).wait_ready()
+    equal(c.cli_json("status")["level"], 0, "level")
+    in_order(g, g)
+    lost_answer(g, g)
+    while_waiting(g, g)
+
+
 def main(t):
     c = t.cluster(3, options=STABLE_LEADER).start()
     c.wait_leader()
     options = (*PATIENT, "--rate-subject", "1000000", "--rate-owner", "1000000")
     g, h = (Gateway(c, name, options).wait_ready() for name in ("1", "2"))
     left = free_at_once(g, h)
+    equal(holders(g, left), {}, "locks granted in addition to the reported one")
     in_order(g, h)
     lost_answer(g, h)
     while_waiting(g, h)
@@ -232,7 +251,8 @@ def main(t):
     eight_workers(g, h)
     malformed(g)
     rates(c)
-    wait_for("what was left to end", SECONDS, lambda: holders(g, left) == {})
+    large_pool(g)
+    older_level(t)
     check(b'requests_total{call="acquire_any",status="200"}' in g.get("/metrics").body, "metrics")
     for x in (g, h):
         equal(x.process.end(), 0, "a clean end")
