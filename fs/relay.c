@@ -9,7 +9,6 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 
-#define LINKS_MAX   4096u
 #define BACKLOG     128
 #define SWEEP_MS    5000u
 #define GREETING_MS 10000u /* From connecting to the node's hello. */
@@ -40,13 +39,10 @@ static void on_connection(uv_stream_t *server, int status)
         relay_link_accept(server->data, server);
 }
 
-/* Each program takes two descriptors; most are for the mount itself. */
-static unsigned links_max(void)
+static uint64_t descriptors_max(void)
 {
     struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur / 8 < LINKS_MAX)
-        return (unsigned)(limit.rlim_cur / 8);
-    return LINKS_MAX;
+    return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : UINT64_MAX;
 }
 
 /* Is it one of a comma list? */
@@ -85,7 +81,7 @@ struct relay *relay_open(struct fs *fs, const char *host, struct tls_context *tl
     char *sentence = NULL;
     r->fs = fs;
     r->host = host;
-    r->n_links_max = links_max();
+    relay_quota_init(&r->quota, descriptors_max());
     r->is_open =
         tls == NULL && !fs->options->is_local && strstr(fs->options->source, "unix:") == NULL;
     r->read_only = has_word(&fs->options->fuse, "ro");

@@ -2,6 +2,7 @@
  *
  *     relay.c          the socket, who connects, and when it has to end
  *     relay_place.c    where the socket is
+ *     relay_quota.c    limits on connections
  *     relay_link.c     one program and one node: hellos, frames both ways
  *     relay_request.c  what an ordinary user asks for, in order
  *     relay_check.c    asking the cluster what must be known for that
@@ -12,6 +13,7 @@
 
 #include "fs/relay.h"
 #include "fs/relay_place.h"
+#include "fs/relay_quota.h"
 #include "fs/relay_rules.h"
 #include "raftstore/stream/dial.h"
 #include "raftstore/stream/stream.h"
@@ -43,8 +45,7 @@ struct relay {
     uv_prepare_t prepare; /* Writes what was put out, before the loop waits. */
     uv_timer_t sweep;
     LIST_HEAD(, relay_link) links;
-    unsigned n_links;
-    unsigned n_links_max;
+    struct relay_quota quota;
     bool is_open; /* Everybody could connect to the nodes himself: in the clear, over TCP. */
     struct relay_session *sessions;             /* uthash. */
     struct relay_node members[RELAY_NODES_MAX]; /* As a node told them last. */
@@ -81,6 +82,7 @@ struct relay_link {
     unsigned n_nodes, n_tried;
     struct buf hello; /* For the node: a frame. */
     bool greeted;     /* The node's hello came. */
+    bool admitted;    /* It counts against the quota. */
     bool closed;
     bool far_paused; /* The program reads slowly. */
     uint64_t began_ms;

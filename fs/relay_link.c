@@ -15,8 +15,7 @@
 #define HELLO_BYTES_MAX 4096u
 #define BACKLOG_BYTES   (256u * 1024u)        /* Of one reader; then we read no more for him. */
 #define BACKLOG_ALL     (64u * 1024u * 1024u) /* Of all together: then he has to go. */
-#define LINKS_USER_MAX  1024u
-#define REQUESTS_MAX    64u /* That wait for their turn. */
+#define REQUESTS_MAX    64u                   /* That wait for their turn. */
 
 static const struct stream_ops near_ops, far_ops;
 
@@ -52,7 +51,8 @@ void relay_link_close(struct relay_link *l)
     stream_close(l->near); /* Writes what was said last. */
     stream_close(l->far);
     LIST_REMOVE(l, entry);
-    l->relay->n_links--;
+    if (l->admitted)
+        relay_quota_release(&l->relay->quota, l->user.uid);
     relay_link_unref(l);
 }
 
@@ -377,13 +377,13 @@ static int read_user(struct relay_link *l)
     return 0;
 }
 
-static unsigned count_of(const struct relay *r, uid_t uid)
+static void admit(struct relay_link *l)
 {
-    const struct relay_link *l;
-    unsigned n = 0;
-    LIST_FOREACH(l, &r->links, entry)
-    n += l->user.uid == uid;
-    return n;
+    char *refusal = relay_quota_acquire(&l->relay->quota, l->user.uid);
+    l->admitted = refusal == NULL;
+    if (!l->admitted)
+        refuse(l, HF__FAILURE__CODE__BUSY, refusal);
+    free(refusal);
 }
 
 void relay_link_accept(struct relay *r, uv_stream_t *server)
@@ -395,7 +395,6 @@ void relay_link_accept(struct relay *r, uv_stream_t *server)
     TAILQ_INIT(&l->requests);
     l->near = stream_new(&r->hub, true, TLS_SERVER);
     LIST_INSERT_HEAD(&r->links, l, entry);
-    r->n_links++;
     int status = uv_accept(server, stream_handle(l->near));
     if (status == 0)
         status = read_user(l);
@@ -405,6 +404,6 @@ void relay_link_accept(struct relay *r, uv_stream_t *server)
         relay_link_close(l);
     else if (!r->fs->options->allow_other && l->user.uid != geteuid())
         refuse(l, HF__FAILURE__CODE__DENIED, "only who mounted it may use this mount");
-    else if (r->n_links > r->n_links_max || count_of(r, l->user.uid) > LINKS_USER_MAX)
-        refuse(l, HF__FAILURE__CODE__BUSY, "too many programs use the mount's socket");
+    else
+        admit(l);
 }
