@@ -240,7 +240,8 @@ static void on_first_frame(struct client_conn *k, const Hf__NodeFrame *frame)
         (void)snprintf(text, sizeof text, "refused: %.140s", f->text);
         lose(k,
              f->code == HF__FAILURE__CODE__VERSION  ? UV_EPROTONOSUPPORT
-             : f->code == HF__FAILURE__CODE__DENIED ? UV_EACCES /* By a relay, as all others. */
+             : f->code == HF__FAILURE__CODE__DENIED ? UV_EPERM /* By a relay, as all others. */
+             : f->code == HF__FAILURE__CODE__BUSY   ? UV_EBUSY
                                                     : UV_EHOSTUNREACH,
              text);
         return;

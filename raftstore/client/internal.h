@@ -56,6 +56,7 @@ struct client_peer {
     struct breaker breaker;   /* Is it worth trying? */
     bool greeted;             /* Its hello came, on this connection. */
     bool refused;             /* The last connection ended in a way that it will repeat. */
+    bool direct;              /* The current or next attempt bypasses the relay. */
     uint32_t level;           /* Of the cluster, as it told last (wire/level.h). */
     char why[180];            /* Why the last connection failed; "" since it was greeted. */
     uint64_t tried_mono_ns;   /* Last attempt. */
@@ -580,16 +581,18 @@ struct client {
     struct commands commands;
     struct client_requests requests;
     struct watch watch;
-    struct bulkhead bulkhead;   /* Of commands and queries. */
-    struct retry_budget budget; /* Of both; boot time. */
+    struct bulkhead bulkhead;                    /* Of commands and queries. */
+    struct retry_budget budget;                  /* Of both; boot time. */
+    RB_HEAD(lease_tree, client_lease) leases[2]; /* By deadline; the index is `keep`. */
     struct deadline_pair pair;
     struct client_records records;
     struct client_resume resume;
     struct client_stats stats;
     uint64_t id_next;
-    struct address relay; /* Of config.relay, */
-    bool has_relay;       /* as long as it is of use. */
-    uint64_t n_clusters;  /* How often cluster time ran back: stamps of then say nothing now. */
+    struct address relay;          /* Of config.relay, */
+    bool has_relay;                /* unless it has denied access. */
+    uint64_t relay_absent_mono_ns; /* Since when it cannot be reached; 0 = it can. */
+    uint64_t n_clusters; /* How often cluster time ran back: stamps of then say nothing now. */
     uint64_t n_keepalives;
     uint64_t n_retries;
     uint64_t n_reconnects;

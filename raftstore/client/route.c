@@ -35,6 +35,7 @@
 #define SEEK_PAUSE_MS     1000 /* Without a leader: no longer pause. */
 #define BEST_TRY_MS       100  /* All are open: the best is tried so often. */
 #define FORESEE_MS        60000
+#define RELAY_WAIT_MS     10000u /* Minimum time to wait for an absent relay. */
 
 static const struct breaker_rule rule = {
     .failures_max = 5,
@@ -328,6 +329,8 @@ static void peer_on_hello(void *arg, const Hf__NodeHello *hello)
         peer_on_lost(p, UV_EPROTONOSUPPORT, "another cluster has taken over from that node's");
         return;
     }
+    if (!p->direct)
+        c->relay_absent_mono_ns = 0;
     p->node_id = hello->node_id;
     on_level(p, hello->level);
     p->greeted = true;
@@ -369,15 +372,45 @@ static bool is_relay(const struct client_peer *p)
     return relay != NULL && p->address.is_unix && strcmp(p->address.host, relay) == 0;
 }
 
-/* No connection came about by way of the relay: is it the relay that is gone, or refuses us?  Perhaps
- * the nodes can be reached without. */
-static void check_relay(struct client_peer *p, int error)
+/* The relay's quota is exhausted.  Idle connections to followers could otherwise keep this client
+ * from ever reaching the leader. */
+static void drop_followers(struct client *c)
+{
+    for (unsigned i = 0; i < c->route.n_peers; i++) {
+        struct client_peer *p = c->route.peers[i];
+        if (p->greeted && p != c->route.primary)
+            peer_drop_conn(p);
+    }
+}
+
+/* A connection of a client with a relay has failed.
+ *
+ * The relay's socket is briefly absent while its mount restarts, and absent for good after an
+ * unmount.  The client cannot tell which, so it alternates between the relay and the node itself.
+ * Nodes with TLS refuse a client without a certificate.  Their refusal is final only when the
+ * relay has denied access, or has been absent for longer than the client's session can last.
+ *
+ * Return: whether the relay may still serve this client. */
+static bool on_relay_failure(struct client_peer *p, int error, uint64_t now)
 {
     struct client *c = p->client;
-    if (!p->greeted && (error == UV_ECONNREFUSED || error == UV_ENOENT || error == UV_EACCES))
+    bool via_relay = c->has_relay && !p->direct;
+    bool absent = via_relay && !p->greeted &&
+                  (error == UV_ECONNREFUSED || error == UV_ENOENT || error == UV_EACCES);
+    uint64_t wait_ms = c->session.ttl_ms > RELAY_WAIT_MS ? c->session.ttl_ms : RELAY_WAIT_MS;
+    if (via_relay && error == UV_EPERM)
         c->has_relay = false;
+    if (via_relay && error == UV_EBUSY)
+        drop_followers(c);
+    if (via_relay && !absent)
+        c->relay_absent_mono_ns = 0;
+    else if (absent && c->relay_absent_mono_ns == 0)
+        c->relay_absent_mono_ns = now;
+    p->direct = absent && !is_relay(p);
     if (is_relay(p)) /* The next time it is another one, and this one has an address of its own. */
         p->node_id = 0;
+    return c->has_relay &&
+           (c->relay_absent_mono_ns == 0 || (now - c->relay_absent_mono_ns) / NS_PER_MS < wait_ms);
 }
 
 static void peer_on_lost(void *arg, int error, const char *text)
@@ -386,13 +419,14 @@ static void peer_on_lost(void *arg, int error, const char *text)
     struct client *c = p->client;
     uint64_t now = now_mono(c), random = random_next(&c->random);
     bool was_ready = p->greeted;
-    if (c->config.relay != NULL)
-        check_relay(p, error);
+    bool was_direct = p->direct;
+    bool relay_usable = c->config.relay != NULL && on_relay_failure(p, error, now);
     p->conn = NULL;
     p->greeted = false;
     p->pinged_mono_ns = 0;
-    p->refused = error == UV_EPROTONOSUPPORT;
-    if (p->refused) /* It will say the same next time. */
+    bool refused = error == UV_EPROTONOSUPPORT && !(was_direct && relay_usable);
+    p->refused = refused || (p->refused && p->direct); /* An absent relay changes no refusal. */
+    if (refused)                                       /* It will say the same next time. */
         (void)breaker_trip(&p->breaker, &rule, now, random);
     else
         (void)breaker_fail(&p->breaker, &rule, now, random);
@@ -400,7 +434,7 @@ static void peer_on_lost(void *arg, int error, const char *text)
     c->n_reconnects += was_ready;
     requests_on_lost(c, p);
     demote(c, p);
-    p->refused |= is_relay(p) && !c->has_relay; /* It was no node. */
+    p->refused |= is_relay(p) && !relay_usable; /* It was no node. */
 }
 
 static void peer_on_freed(void *arg)
@@ -433,7 +467,7 @@ static void peer_connect(struct client_peer *p)
         .arg = p,
         .freed_arg = c,
     };
-    if (c->has_relay) {
+    if (c->has_relay && !p->direct) {
         config.address = &c->relay;
         config.member = is_relay(p) ? "" : p->text;
         config.relay_key = c->config.relay_key;
