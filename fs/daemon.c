@@ -52,7 +52,7 @@ struct daemon {
     struct client *client;
     struct tls_context *tls; /* NULL: in the clear. */
     struct fs fs;
-    struct relay *relay; /* NULL: not mounted yet. */
+    struct relay *relay; /* NULL: not mounted yet, or no socket. */
     struct channel channel;
     struct endpoint *endpoint; /* NULL: none. */
     struct otlp *otlp;         /* NULL: none. */
@@ -292,7 +292,12 @@ static void on_wake(void *arg)
 static void on_mount_usable(void *arg)
 {
     struct daemon *d = arg;
-    d->relay = relay_open(&d->fs, d->host, d->tls);
+    const struct relay_config relay = {.listen_fd = d->config->inherited->socket_fd,
+                                       .path = d->config->inherited->socket_path,
+                                       .host = d->host,
+                                       .tls = d->tls};
+    if (relay.listen_fd >= 0)
+        d->relay = relay_open(&d->fs, &relay);
     if (is_heir(d))
         LOG_INFO("the mount goes on", "dir=%s restarts=%u", log_quote(bytes_str(d->config->dir)),
                  d->fs.life.n_restarts);

@@ -22,7 +22,8 @@
 
 #define FIRST_FD 3 /* Of those that systemd passes on. */
 
-/* From a program of ours: "PID FUSE-FD RECORDS-FD HOW". */
+/* From a program of ours: "PID FUSE-FD RECORDS-FD HOW SOCKET-FD".  Version 0.2.0 neither writes
+ * nor reads the last field. */
 static const char variable[] = "HOLDFAST_HANDOVER";
 static const char how_check[] = "check", how_mount[] = "by-mount", how_plain[] = "plain";
 
@@ -53,10 +54,13 @@ static void take_from_program(struct handover *ret)
 {
     const char *text = getenv(variable);
     char how[16];
-    int pid, fuse_fd, records_fd;
-    if (!is_own_pid(text) || sscanf(text, "%d %d %d %15s", &pid, &fuse_fd, &records_fd, how) !=
-                                 4) /* NOLINT(cert-err34-c): ours. */
+    int pid, fuse_fd, records_fd, socket_fd = -1;
+    if (!is_own_pid(text))
         return;
+    /* NOLINTNEXTLINE(cert-err34-c): execute() wrote the numbers. */
+    if (sscanf(text, "%d %d %d %15s %d", &pid, &fuse_fd, &records_fd, how, &socket_fd) < 4)
+        return;
+    ret->socket_fd = socket_fd;
     ret->fuse_fd = fuse_fd;
     ret->records_fd = records_fd;
     ret->by_program = true;
@@ -74,7 +78,8 @@ static bool is_gone(int fuse_fd)
 void handover_take(struct handover *ret)
 {
     static const char *const names[] = {"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES", variable};
-    *ret = (struct handover){.fuse_fd = -1, .records_fd = -1, .predecessor_fd = -1};
+    *ret =
+        (struct handover){.fuse_fd = -1, .records_fd = -1, .socket_fd = -1, .predecessor_fd = -1};
     take_from_systemd(ret);
     take_from_program(ret);
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
@@ -83,6 +88,12 @@ void handover_take(struct handover *ret)
         (void)close(ret->fuse_fd);
         ret->fuse_fd = -1;
     }
+    if (ret->socket_fd >= 0 && ret->fuse_fd < 0) {
+        (void)close(ret->socket_fd);
+        ret->socket_fd = -1;
+    }
+    if (ret->socket_fd >= 0)
+        (void)fcntl(ret->socket_fd, F_SETFD, FD_CLOEXEC);
     if (ret->fuse_fd >= 0)
         (void)fcntl(ret->fuse_fd, F_SETFD, FD_CLOEXEC); /* It is there. */
     if (ret->records_fd >= 0)
@@ -125,18 +136,22 @@ static int go_back(const struct handover_call *c)
     return r < 0 ? -errno : 0;
 }
 
-/* @fuse_fd: -1: none.  Return: only if it fails; negative errno. */
-static int execute(const struct handover_call *c, int fuse_fd, int records_fd, const char *how)
+/* @fuse_fd, @socket_fd: -1: none.  Return: only if it fails; negative errno. */
+static int
+execute(const struct handover_call *c, int fuse_fd, int records_fd, int socket_fd, const char *how)
 {
     char text[80];
     if (c->program == NULL || c->directory == NULL)
         return -ENOENT;
     if ((fuse_fd >= 0 && fcntl(fuse_fd, F_SETFD, 0) < 0) || fcntl(records_fd, F_SETFD, 0) < 0)
         return -errno;
+    if (socket_fd >= 0 && fcntl(socket_fd, F_SETFD, 0) < 0)
+        return -errno;
     int r = go_back(c);
     if (r < 0)
         return r;
-    (void)snprintf(text, sizeof text, "%d %d %d %s", (int)getpid(), fuse_fd, records_fd, how);
+    (void)snprintf(text, sizeof text, "%d %d %d %s %d", (int)getpid(), fuse_fd, records_fd, how,
+                   socket_fd);
     if (setenv(variable, text, 1) < 0)
         return -errno;
     (void)execv(c->program, c->argv);
@@ -160,7 +175,7 @@ bool handover_check(const struct handover_call *c, int records_fd, uint64_t limi
 {
     pid_t pid = fork();
     if (pid == 0) {
-        (void)execute(c, -1, records_fd, how_check);
+        (void)execute(c, -1, records_fd, -1, how_check);
         _exit(127);
     }
     int status =
@@ -205,12 +220,14 @@ int handover_judge(int records_fd)
     return r;
 }
 
-int handover_execute(const struct handover_call *c, int fuse_fd, int records_fd)
+int handover_execute(const struct handover_call *c, int fuse_fd, int records_fd, int socket_fd)
 {
-    int error = execute(c, fuse_fd, records_fd, c->by_mount ? how_mount : how_plain);
+    int error = execute(c, fuse_fd, records_fd, socket_fd, c->by_mount ? how_mount : how_plain);
     (void)unsetenv(variable);
     (void)fcntl(fuse_fd, F_SETFD, FD_CLOEXEC);
     (void)fcntl(records_fd, F_SETFD, FD_CLOEXEC);
+    if (socket_fd >= 0)
+        (void)fcntl(socket_fd, F_SETFD, FD_CLOEXEC);
     (void)!chdir("/"); /* As before; it is there. */
     return error;
 }

@@ -22,6 +22,7 @@ struct handover_call {
 struct handover {
     int fuse_fd;        /* -1: there is no mount to go on with. */
     int records_fd;     /* -1: none. */
+    int socket_fd;      /* The mount's listening socket; -1: none. */
     bool by_program;    /* It has executed us; else systemd has them from it. */
     bool is_check;      /* Only say whether we could go on with them. */
     bool by_mount;      /* mount_call() was true for the program before. */
@@ -49,8 +50,8 @@ bool handover_check(const struct handover_call *c, int records_fd, uint64_t limi
  * Return: 0; negative errno, and the log says what is wrong. */
 int handover_judge(int records_fd);
 
-/* Become that program.  Return: only if that fails; negative errno. */
-int handover_execute(const struct handover_call *c, int fuse_fd, int records_fd);
+/* Become that program.  @socket_fd: -1: none.  Return: only if that fails; negative errno. */
+int handover_execute(const struct handover_call *c, int fuse_fd, int records_fd, int socket_fd);
 
 /* systemd has the descriptors while it restarts us, and no longer: programs that end because the mount has died would wait
  * for it, and systemd for them.  So who does not go on with them must say so. */

@@ -1,6 +1,7 @@
 #include "fs/keeper.h"
 
 #include "fs/keeper_link.h"
+#include "fs/relay_place.h"
 #include "fs/succession.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
@@ -40,6 +41,7 @@ struct mount_keeper {
     int pid_fd;     /* Of the daemon; -1: the kernel has none. */
     int offer_fd;   /* succession_offer(); -1: none. */
     int asker_fd;   /* Of who asked for the mount; -1: nobody has. */
+    struct relay_place place;
     pid_t pid;
     int end_signal;         /* That the mount is to end by; 0: none came. */
     bool foreign;           /* Another program wrote the records. */
@@ -103,12 +105,33 @@ static void begin_records(struct mount_keeper *k)
                  -error);
 }
 
+/* Listen, unless the socket is in place.  Without a socket, the mount itself still works. */
+static void ensure_socket(struct mount_keeper *k)
+{
+    char *message = NULL;
+    if (k->place.socket != NULL && access(k->place.socket, F_OK) == 0)
+        return;
+    if (relay_place_take(&k->place, k->config->dir, k->config->allow_other, &message) < 0)
+        LOG_WARN("no socket for holdfast(1): it has to reach the nodes itself", "why=%s",
+                 log_quote(bytes_str(message)));
+    free(message);
+    succession_offer_socket(k->offer_fd, k->place.listen_fd);
+}
+
+static void close_socket(struct mount_keeper *k)
+{
+    relay_place_leave(&k->place);
+    succession_offer_socket(k->offer_fd, -1);
+}
+
 /* In the child. */
 static int run_daemon(struct mount_keeper *k, int link_fd, pid_t keeper)
 {
     struct keeper_link link;
     struct inheritance i = {.link = &link,
                             .fuse_fd = k->fuse_fd,
+                            .socket_fd = k->place.listen_fd,
+                            .socket_path = k->place.socket,
                             .killed = k->killed,
                             .n_crashes = k->n_crashes,
                             .foreign = k->foreign};
@@ -118,6 +141,7 @@ static int run_daemon(struct mount_keeper *k, int link_fd, pid_t keeper)
     close_fd(&k->signal_fd);
     close_fd(&k->link_fd);
     close_fd(&k->pid_fd);
+    close_fd(&k->place.lock_fd); /* A dead daemon must not keep the directory locked. */
     succession_forget(k->offer_fd);
     int r = k->records_fd >= 0 ? records_open(k->records_fd, &i.records) : 0;
     if (r < 0 && k->fuse_fd >= 0) {
@@ -128,6 +152,7 @@ static int run_daemon(struct mount_keeper *k, int link_fd, pid_t keeper)
     int status =
         k->config->run(k->config->arg, &i); /* The link is closed by our end, not before. */
     records_close(i.records);
+    relay_place_unlock(&k->place);
     return status;
 }
 
@@ -136,6 +161,7 @@ static int start(struct mount_keeper *k, int *ret_status)
 {
     int fds[2];
     pid_t keeper = getpid();
+    ensure_socket(k);
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) < 0)
         return -errno;
     k->pid = fork();
@@ -180,6 +206,7 @@ static void let_go(struct mount_keeper *k)
     if (k->restart || k->foreign)
         handover_unstore();
     close_fd(&k->fuse_fd);
+    close_socket(k);
 }
 
 /* Return: false: the daemon has died. */
@@ -414,7 +441,7 @@ static void upgrade(struct mount_keeper *k)
     /* Most of the time is for who goes on then. */
     if (!handover_check(k->config->call, k->records_fd, time_left_ms(k) / 3))
         return;
-    int error = handover_execute(k->config->call, k->fuse_fd, k->records_fd);
+    int error = handover_execute(k->config->call, k->fuse_fd, k->records_fd, k->place.listen_fd);
     LOG_ERROR("the program that is installed can't be executed", "error=%d", -error);
 }
 
@@ -437,6 +464,7 @@ static int start_in_time(struct mount_keeper *k, int *ret_status)
 static bool pass_on(struct mount_keeper *k)
 {
     struct pollfd p = {.fd = k->asker_fd, .events = POLLIN};
+    relay_place_unlock(&k->place);
     int r = succession_give(k->asker_fd, k->fuse_fd, k->records_fd);
     if (r < 0)
         LOG_ERROR("the mount can't be passed on", "error=%d", -r);
@@ -456,6 +484,7 @@ static int stay(struct mount_keeper *k)
     LOG_INFO("another program goes on with the mount", "%s", "");
     close_fd(&k->fuse_fd);
     close_fd(&k->records_fd);
+    close_socket(k);
     while (k->end_signal == 0 && fds[0].revents == 0) {
         struct signalfd_siginfo info;
         (void)poll(fds, 2, -1);
@@ -479,6 +508,7 @@ static int keep(struct mount_keeper *k)
         close_fd(&k->link_fd);
         if (k->left) {
             LOG_INFO("the mount stays for the next start", "%s", "");
+            relay_place_unlock(&k->place);
             return 0;
         }
         if (died && k->asker_fd >= 0 && !k->over && pass_on(k))
@@ -524,7 +554,8 @@ int keeper_run(const struct keeper_config *config)
                              .link_fd = -1,
                              .pid_fd = -1,
                              .offer_fd = -1,
-                             .asker_fd = -1};
+                             .asker_fd = -1,
+                             .place = {.lock_fd = -1, .listen_fd = config->socket_fd}};
     int r = begin_signals(&k);
     if (r < 0) {
         LOG_ERROR("signals can't be waited for", "error=%d", -r);

@@ -1,7 +1,8 @@
 /* The process that outlives a mount's daemons.
  *
  * It is the one that was started, or the one that went into the background: its pid, its signals and its exit status are
- * the mount's.  It has no threads and never touches the mount, holds /dev/fuse and the mount's records (saved.h), and
+ * the mount's.  It has no threads and never touches the mount,
+ * holds /dev/fuse, the mount's records (saved.h) and its listening socket (relay_place.h), and
  * starts another daemon when one has died:
  *
  *     mount.holdfast (keeper) -- fork() --> daemon: mounts, sends /dev/fuse, serves ... is killed
@@ -38,8 +39,10 @@ struct inheritance {
     struct keeper_link *link;
     struct records *records; /* NULL: the mount ends with this daemon. */
     int fuse_fd;             /* -1: there is no mount yet. */
-    bool foreign;            /* Another program wrote the records, perhaps of another version. */
-    bool killed;             /* The daemon before this one was, by SIGKILL. */
+    int socket_fd;           /* The mount's listening socket; -1: none. */
+    const char *socket_path;
+    bool foreign;       /* Another program wrote the records, perhaps of another version. */
+    bool killed;        /* The daemon before this one was, by SIGKILL. */
     unsigned n_crashes; /* Of daemons before this one, in a row: ends that look like a fault. */
 };
 
@@ -52,7 +55,10 @@ struct keeper_config {
     const struct handover_call *call; /* How this program was called. */
     int fuse_fd;                      /* Of a mount that is there already; taken over; -1: none. */
     int records_fd;                   /* Its records, likewise. */
-    bool has_successor;               /* Another program may take the mount over (succession.h). */
+    int socket_fd;                    /* Its listening socket, likewise. */
+    const char *dir;                  /* The absolute mount point. */
+    bool allow_other;
+    bool has_successor; /* Another program may take the mount over (succession.h). */
 };
 
 /* Keep a mount until it ends; SIGTERM, SIGINT and SIGHUP are the daemon's.

@@ -231,6 +231,9 @@ static int run(struct program *p)
         .call = &p->call,
         .fuse_fd = p->handover.fuse_fd,
         .records_fd = p->handover.fuse_fd >= 0 ? p->handover.records_fd : -1,
+        .socket_fd = p->handover.socket_fd,
+        .dir = p->dir,
+        .allow_other = p->options.allow_other,
         .has_successor = p->options.take_over,
     };
     handover_call_set_mount(&p->call, p->dir);

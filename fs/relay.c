@@ -1,5 +1,6 @@
 #include "fs/relay_internal.h"
 
+#include "fs/relay_place.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/random.h"
 
@@ -8,8 +9,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
-#define BACKLOG     128
 #define SWEEP_MS    5000u
 #define GREETING_MS 10000u /* From connecting to the node's hello. */
 #define STUCK_MS    30000u /* Without reading anything. */
@@ -60,27 +61,23 @@ static bool has_word(const struct buf *list, const char *word)
     return false;
 }
 
-static int listen_there(struct relay *r, char **ret_sentence)
+/* Take over the descriptor.  Return: 0 or a negative errno. */
+static int listen_on(struct relay *r, int fd)
 {
-    int status = relay_place_take(&r->place, r->fs->dir, ret_sentence);
-    if (status == 0) {
-        status = uv_pipe_bind(&r->server, r->place.socket);
-        if (status == 0)
-            status = uv_listen((uv_stream_t *)&r->server, BACKLOG, on_connection);
-        if (status == 0)
-            status = relay_place_open(&r->place, r->fs->options->allow_other);
-        if (status < 0)
-            *ret_sentence = xasprintf("%s: %s", r->place.socket, uv_strerror(status));
+    int status = uv_pipe_open(&r->server, fd);
+    if (status < 0) {
+        (void)close(fd);
+        return status;
     }
-    return status;
+    return uv_listen((uv_stream_t *)&r->server, RELAY_BACKLOG, on_connection);
 }
 
-struct relay *relay_open(struct fs *fs, const char *host, struct tls_context *tls)
+struct relay *relay_open(struct fs *fs, const struct relay_config *config)
 {
+    struct tls_context *tls = config->tls;
     struct relay *r = xcalloc(1, sizeof *r);
-    char *sentence = NULL;
     r->fs = fs;
-    r->host = host;
+    r->host = config->host;
     relay_quota_init(&r->quota, descriptors_max());
     r->is_open =
         tls == NULL && !fs->options->is_local && strstr(fs->options->source, "unix:") == NULL;
@@ -92,16 +89,16 @@ struct relay *relay_open(struct fs *fs, const char *host, struct tls_context *tl
     (void)uv_prepare_init(fs->loop, &r->prepare);
     (void)uv_timer_init(fs->loop, &r->sweep);
     r->server.data = r->prepare.data = r->sweep.data = r;
-    if (listen_there(r, &sentence) < 0) {
-        LOG_WARN("no socket for holdfast(1): it has to reach the nodes itself", "why=%s",
-                 log_quote(bytes_str(sentence)));
-        free(sentence);
+    int status = listen_on(r, config->listen_fd);
+    if (status < 0) {
+        LOG_ERROR("cannot accept connections on the mount's socket", "path=%s error=%d",
+                  log_quote(bytes_str(config->path)), -status);
         relay_close(r);
         return r; /* To be freed when the loop has ended. */
     }
     (void)uv_prepare_start(&r->prepare, on_prepare);
     (void)uv_timer_start(&r->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
-    fs->socket = r->place.socket;
+    fs->socket = config->path;
     if (fs->life.socket_key[0] == '\0') { /* Programs go on with that of another daemon. */
         (void)snprintf(fs->life.socket_key, sizeof fs->life.socket_key, "%016" PRIx64 "%016" PRIx64,
                        random_system(), random_system());
@@ -130,7 +127,6 @@ void relay_close(struct relay *r)
     uv_close((uv_handle_t *)&r->server, NULL);
     uv_close((uv_handle_t *)&r->prepare, NULL);
     uv_close((uv_handle_t *)&r->sweep, NULL);
-    relay_place_leave(&r->place);
 }
 
 void relay_free(struct relay *r)

@@ -21,17 +21,23 @@
 
 struct relay;
 
-/* Listen, and set fs->socket and fs->socket_key.
+struct relay_config {
+    int listen_fd;           /* The supervisor's socket (relay_place.h); the relay closes it. */
+    const char *path;        /* Of that socket; outlives the relay. */
+    const char *host;        /* The host that the mount represents; outlives the relay. */
+    struct tls_context *tls; /* For connections to nodes; NULL: plaintext. */
+};
+
+/* Accept connections, and set fs->socket and fs->socket_key.  A failure is logged, and the mount
+ * continues without the socket.
  *
- * @host: that the mount speaks for; lives as long.  @tls: of connections to nodes; NULL: in the clear.
- * Without a place for a socket the log says why, and the mount goes on without it.
- * Return: for relay_close() and relay_free(). */
-struct relay *relay_open(struct fs *fs, const char *host, struct tls_context *tls);
+ * Return: the relay, for relay_close() and relay_free(). */
+struct relay *relay_open(struct fs *fs, const struct relay_config *config);
 
 /* New connections to nodes use these certificates from now on.  NULL is accepted for `r`. */
 void relay_set_tls(struct relay *r, struct tls_context *tls);
 
-/* Close all, and take the socket away; before the client is closed.  NULL is accepted. */
+/* Close all connections, before the client is closed.  NULL is accepted. */
 void relay_close(struct relay *r);
 
 /* When the loop has ended, and the client is gone.  NULL is accepted. */

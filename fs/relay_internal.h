@@ -1,7 +1,7 @@
 /* The parts of the relay; for relay*.c only.
  *
  *     relay.c          the socket, who connects, and when it has to end
- *     relay_place.c    where the socket is
+ *     relay_place.c    the listening socket, in the supervisor
  *     relay_quota.c    limits on connections
  *     relay_link.c     one program and one node: hellos, frames both ways
  *     relay_request.c  what an ordinary user asks for, in order
@@ -12,7 +12,6 @@
 #define HOLDFAST_FS_RELAY_INTERNAL_H
 
 #include "fs/relay.h"
-#include "fs/relay_place.h"
 #include "fs/relay_quota.h"
 #include "fs/relay_rules.h"
 #include "raftstore/stream/dial.h"
@@ -39,7 +38,6 @@ struct relay_node {
 struct relay {
     struct fs *fs;
     const char *host;
-    struct relay_place place;
     struct stream_hub hub;
     uv_pipe_t server;
     uv_prepare_t prepare; /* Writes what was put out, before the loop waits. */

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -70,10 +71,12 @@ static char *name_of(const char *mount)
     return xasprintf("%s-%08x", name, hash);
 }
 
-/* Return: 0; -EWOULDBLOCK: a living mount has it; another negative errno. */
-static int take(struct relay_place *p, const char *directory)
+/* Return: 0; -EAGAIN if another mount uses it; another negative errno. */
+static int lock_directory(struct relay_place *p, const char *directory, mode_t mode)
 {
     struct stat st, now;
+    if (strlen(directory) + sizeof "/socket" > sizeof((struct sockaddr_un *)0)->sun_path)
+        return -ENAMETOOLONG;
     if (mkdir(directory, 0700) < 0 && errno != EEXIST)
         return -errno;
     int fd = open(directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -83,60 +86,125 @@ static int take(struct relay_place *p, const char *directory)
     /* The one before us may have taken it away between the two. */
     if (r == 0 && (fstat(fd, &st) < 0 || lstat(directory, &now) < 0 || st.st_ino != now.st_ino))
         r = -EAGAIN;
-    if (r == 0 && fchmod(fd, 0700) < 0)
+    if (r == 0 && fchmod(fd, mode) < 0)
         r = -errno;
     if (r < 0) {
         (void)close(fd);
         return r;
     }
-    p->fd = fd;
+    p->lock_fd = fd;
     p->directory = xstrdup(directory);
     p->socket = xasprintf("%s/socket", directory);
-    (void)unlink(p->socket); /* Of one that was killed. */
     return 0;
 }
 
-int relay_place_take(struct relay_place *p, const char *mount, char **ret_sentence)
+static int lock_unused_directory(struct relay_place *p, const char *first, mode_t mode)
 {
-    char *parent = NULL, *name = name_of(mount);
-    *p = (struct relay_place){.fd = -1};
-    int r = make_parent(&parent);
-    if (r < 0)
-        *ret_sentence = xasprintf("no directory for it: %s", strerror(-r));
-    for (int i = 0; parent != NULL && i < TRIES_MAX && p->directory == NULL; i++) {
-        char *directory =
-            i == 0 ? xasprintf("%s/%s", parent, name) : xasprintf("%s/%s.%d", parent, name, i);
-        r = strlen(directory) + sizeof "/socket" > sizeof((struct sockaddr_un *)0)->sun_path
-                ? -ENAMETOOLONG
-                : take(p, directory);
-        if (r < 0 && r != -EWOULDBLOCK && r != -EAGAIN) {
-            *ret_sentence = xasprintf("%s: %s", directory, strerror(-r));
-            i = TRIES_MAX;
-        }
+    int r = lock_directory(p, first, mode);
+    for (int i = 1; i < TRIES_MAX && r == -EAGAIN; i++) {
+        char *directory = xasprintf("%s.%d", first, i);
+        r = lock_directory(p, directory, mode);
         free(directory);
     }
-    if (r < 0 && *ret_sentence == NULL)
-        *ret_sentence = xasprintf("%s: too many mounts at one place", parent);
-    free(parent);
-    free(name);
     return r;
 }
 
-int relay_place_open(const struct relay_place *p, int all)
+static bool is_listening(const char *path)
 {
-    if (chmod(p->socket, all ? 0666 : 0600) < 0 || fchmod(p->fd, all ? 0711 : 0700) < 0)
-        return -errno;
-    return 0;
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    (void)snprintf(address.sun_path, sizeof address.sun_path, "%s", path);
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return false;
+    bool listening =
+        connect(fd, (struct sockaddr *)&address, sizeof address) == 0 || errno == EAGAIN;
+    (void)close(fd);
+    return listening;
+}
+
+/* Lock the directory of p->listen_fd, if its path begins with `prefix`.
+ *
+ * Return: whether clients can still reach the socket there. */
+static bool adopt(struct relay_place *p, const char *prefix, mode_t mode)
+{
+    struct sockaddr_un address = {0};
+    socklen_t size = sizeof address - 1;
+    if (getsockname(p->listen_fd, (struct sockaddr *)&address, &size) < 0 ||
+        strncmp(address.sun_path, prefix, strlen(prefix)) != 0)
+        return false;
+    *strrchr(address.sun_path, '/') = '\0';
+    return lock_directory(p, address.sun_path, mode) == 0 && is_listening(p->socket);
+}
+
+/* The socket gets its name last, so a client never finds it with the wrong mode or not listening. */
+static int create_socket(struct relay_place *p, mode_t mode)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    (void)snprintf(address.sun_path, sizeof address.sun_path, "%s/new", p->directory);
+    (void)unlink(address.sun_path);
+    p->listen_fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (p->listen_fd >= 0 && bind(p->listen_fd, (struct sockaddr *)&address, sizeof address) == 0 &&
+        chmod(address.sun_path, mode) == 0 && listen(p->listen_fd, RELAY_BACKLOG) == 0 &&
+        rename(address.sun_path, p->socket) == 0)
+        return 0;
+    int error = -errno;
+    (void)unlink(address.sun_path);
+    return error;
+}
+
+static void close_socket(struct relay_place *p)
+{
+    if (p->listen_fd >= 0)
+        (void)close(p->listen_fd);
+    p->listen_fd = -1;
+}
+
+static int take(struct relay_place *p, const char *first, bool allow_other)
+{
+    mode_t directory_mode = allow_other ? 0711 : 0700, socket_mode = allow_other ? 0666 : 0600;
+    if (p->listen_fd >= 0 && adopt(p, first, directory_mode))
+        return chmod(p->socket, socket_mode) < 0 ? -errno : 0;
+    close_socket(p);
+    int r = p->lock_fd >= 0 ? 0 : lock_unused_directory(p, first, directory_mode);
+    return r < 0 ? r : create_socket(p, socket_mode);
+}
+
+int relay_place_take(struct relay_place *p, const char *mount, bool allow_other, char **ret_message)
+{
+    char *parent = NULL;
+    relay_place_unlock(p);
+    int r = make_parent(&parent);
+    if (r == 0) {
+        char *name = name_of(mount), *first = xasprintf("%s/%s", parent, name);
+        r = take(p, first, allow_other);
+        if (r < 0)
+            *ret_message = xasprintf("cannot listen in %s: %s", first, strerror(-r));
+        free(first);
+        free(name);
+    } else {
+        *ret_message = xasprintf("cannot create the directory for sockets: %s", strerror(-r));
+    }
+    if (r < 0)
+        relay_place_leave(p);
+    free(parent);
+    return r;
+}
+
+void relay_place_unlock(struct relay_place *p)
+{
+    if (p->lock_fd >= 0)
+        (void)close(p->lock_fd);
+    free(p->directory);
+    free(p->socket);
+    *p = (struct relay_place){.lock_fd = -1, .listen_fd = p->listen_fd};
 }
 
 void relay_place_leave(struct relay_place *p)
 {
-    if (p->directory != NULL) {
+    if (p->lock_fd >= 0) {
         (void)unlink(p->socket);
         (void)rmdir(p->directory); /* While it is locked: nobody else has begun to use it. */
-        (void)close(p->fd);
     }
-    free(p->directory);
-    free(p->socket);
-    *p = (struct relay_place){.fd = -1};
+    relay_place_unlock(p);
+    close_socket(p);
 }

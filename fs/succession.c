@@ -79,12 +79,20 @@ int succession_offer(void)
     return -1;
 }
 
+void succession_offer_socket(int offer_fd, int socket_fd)
+{
+    /* Without the offer, the successor creates a socket at the same path. */
+    if (offer_fd >= 0 && dup3(socket_fd, SUCCESSION_SOCKET_FD, O_CLOEXEC) < 0)
+        (void)close(SUCCESSION_SOCKET_FD);
+}
+
 void succession_forget(int offer_fd)
 {
     if (offer_fd < 0)
         return;
     (void)close(offer_fd);
     (void)close(SUCCESSION_FD);
+    (void)close(SUCCESSION_SOCKET_FD);
 }
 
 int succession_asked(int offer_fd)
@@ -154,13 +162,9 @@ static int ask_keeper(int pid_fd)
 }
 
 /* Return: 0; -EAGAIN: it can't just now; another negative errno. */
-static int take(const char *dir, struct handover *ret)
+static int take_from(int pid_fd, struct handover *ret)
 {
-    int pid_fd = find_keeper(dir), given[2];
-    if (pid_fd < 0)
-        return pid_fd;
-    int fd = ask_keeper(pid_fd);
-    (void)close(pid_fd);
+    int fd = ask_keeper(pid_fd), given[2];
     if (fd < 0)
         return fd;
     struct pollfd p = {.fd = fd, .events = POLLIN};
@@ -175,8 +179,19 @@ static int take(const char *dir, struct handover *ret)
     }
     ret->fuse_fd = given[0];
     ret->records_fd = given[1];
+    ret->socket_fd = (int)syscall(SYS_pidfd_getfd, pid_fd, SUCCESSION_SOCKET_FD, 0);
     ret->predecessor_fd = fd;
     return 0;
+}
+
+static int take(const char *dir, struct handover *ret)
+{
+    int pid_fd = find_keeper(dir);
+    if (pid_fd < 0)
+        return pid_fd;
+    int r = take_from(pid_fd, ret);
+    (void)close(pid_fd);
+    return r;
 }
 
 void succession_take(const char *dir, struct handover *ret)

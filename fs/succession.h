@@ -18,11 +18,16 @@
 #include "fs/handover.h"
 
 #define SUCCESSION_FD 200 /* Above all that a keeper opens. */
+/* A copy of the listening socket.  It is not part of the protocol, which version 0.2.0 shares. */
+#define SUCCESSION_SOCKET_FD 201
 
 /* ---- The old program's side ---- */
 
 /* Return: a descriptor that is readable when somebody asks; -1: that is not possible here. */
 int succession_offer(void);
+
+/* Offer this listening socket instead of the previous one.  @socket_fd: -1: none. */
+void succession_offer_socket(int offer_fd, int socket_fd);
 
 /* In the daemon, which has nothing to do with it. */
 void succession_forget(int offer_fd);
