@@ -67,6 +67,7 @@ static void add_session(struct relay *r, uint64_t id, uid_t uid, uint64_t ttl_ms
     s->id = id;
     s->uid = uid;
     s->ttl_ms = ttl_ms;
+    s->restored = place != 0;
     s->used_ms = uv_now(r->hub.loop);
     HASH_ADD(hh, r->sessions, id, sizeof s->id, s);
     saved_begin(&r->fs->saved, &s->saved, &type, place);
@@ -91,6 +92,14 @@ void relay_sessions_restore(struct relay *r)
 {
     if (r->fs->saved.records != NULL)
         saved_restore(&r->fs->saved, SAVED_SESSION, &saved__session__descriptor, take_session, r);
+}
+
+bool relay_has_restored_session(const struct relay *r, uid_t uid)
+{
+    for (const struct relay_session *s = r->sessions; s != NULL; s = s->hh.next)
+        if (s->restored && s->uid == uid)
+            return true;
+    return false;
 }
 
 bool relay_session_is_own(struct relay *r, uint64_t id, uid_t uid)

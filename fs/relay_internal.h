@@ -4,6 +4,7 @@
  *     relay_place.c    the listening socket, in the supervisor
  *     relay_quota.c    limits on connections
  *     relay_link.c     one program and one node: hellos, frames both ways
+ *     relay_legacy.c   clients of version 0.2.0 that no longer send the key
  *     relay_request.c  what an ordinary user asks for, in order
  *     relay_check.c    asking the cluster what must be known for that
  *     relay_rules.c    judging it; pure
@@ -27,6 +28,7 @@ struct relay_session {
     uid_t uid;
     uint64_t ttl_ms;
     uint64_t used_ms; /* Loop time. */
+    bool restored;    /* It was opened through an earlier daemon. */
     UT_hash_handle hh;
 };
 
@@ -106,6 +108,11 @@ void relay_fail(struct relay_link *l, uint64_t id, Hf__Failure__Code code, const
 /* Read on, or not for now. */
 void relay_link_pace(struct relay_link *l);
 
+/* ---- relay_legacy.c ----------------------------------------------------------------------- */
+
+/* Whether this client may continue without the socket's key. */
+bool relay_legacy_admits(const struct relay_link *l, const Hf__ClientHello *hello);
+
 /* ---- relay_request.c ---------------------------------------------------------------------- */
 
 /* A frame of the program.  Return: 0; a negative errno that ends the connection. */
@@ -141,6 +148,7 @@ void relay_sessions_sweep(struct relay *r);
 
 /* Those that were opened while another daemon served the mount. */
 void relay_sessions_restore(struct relay *r);
+bool relay_has_restored_session(const struct relay *r, uid_t uid);
 void relay_sessions_free(struct relay *r);
 
 #endif

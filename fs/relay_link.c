@@ -300,8 +300,14 @@ static void on_hello(struct relay_link *l, const Hf__ClientHello *h)
     const struct relay *r = l->relay;
     Hf__ClientFrame frame = HF__CLIENT_FRAME__INIT;
     Hf__ClientHello hello = HF__CLIENT_HELLO__INIT;
-    if (!is_key(h->relay_key, r->fs->socket_key)) {
+    bool has_key = is_key(h->relay_key, r->fs->socket_key);
+    if (!has_key && !relay_legacy_admits(l, h)) {
         refuse(l, HF__FAILURE__CODE__DENIED, "this socket is for those who can use the mount");
+        return;
+    }
+    /* A client without the key cannot ask for another node later, so it must get the leader. */
+    if (!has_key && !client_in_touch(r->fs->client)) {
+        refuse(l, HF__FAILURE__CODE__UNKNOWN, "the mount has not found the leader yet");
         return;
     }
     hello.version = h->version;
