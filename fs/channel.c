@@ -1,6 +1,7 @@
 #include "fs/channel.h"
 
 #include "fs/control.h"
+#include "fs/heartbeat.h"
 #include "fs/host.h"
 #include "fs/inflight.h"
 #include "fs/overheard.h"
@@ -74,6 +75,8 @@ static ssize_t io_writev(int fd, struct iovec *parts, int n, void *userdata)
         return writev(fd, parts, n);
     if (c->greeting)
         return head->len; /* The kernel has had this answer. */
+    if (c->heartbeat != NULL)
+        heartbeat_check_leases(c->heartbeat);
     allow_parallel_lookups(c->fs, parts, n);
     fuse_stats_answer(c->stats, head->unique, (uint32_t)-head->error, now());
     return inflight_answer(c->inflight, parts, n);

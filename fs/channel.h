@@ -10,6 +10,7 @@
 struct inflight;
 
 struct channel {
+    struct heartbeat *heartbeat; /* Set by the daemon once the mount is usable. */
     struct fs *fs;
     uv_loop_t *loop;
     struct fuse_session *session;

@@ -5,6 +5,7 @@
 #include "fs/control.h"
 #include "fs/errno_table.h"
 #include "fs/fs.h"
+#include "fs/heartbeat.h"
 #include "fs/host.h"
 #include "fs/keeper_link.h"
 #include "fs/lock_lost.h"
@@ -58,6 +59,7 @@ struct daemon {
     struct otlp *otlp;         /* NULL: none. */
     struct spans *spans;       /* Likewise. */
     struct signals signals;
+    struct heartbeat heartbeat;
     struct client_outage outage;
     struct buf warnings; /* For who waits for the mount: sentences, with "; " between. */
     uv_timer_t retry;    /* To start the store again. */
@@ -159,6 +161,7 @@ static void daemon_stop(struct daemon *d)
     d->stopping = true;
     (void)uv_timer_start(&d->late, on_late, CLOSE_LATE_MS, 0); /* Never fails. */
     keeper_link_over(d->config->inherited->link);
+    heartbeat_close(&d->heartbeat);
     if (is_heir(d) && !d->channel.mounted) /* It had not come to the mount yet. */
         channel_unmount(d->config->inherited->fuse_fd, d->config->dir);
     channel_close(&d->channel);
@@ -289,15 +292,25 @@ static void on_wake(void *arg)
 
 /* ---- The beginning: store, client, root, mount, INIT ---- */
 
+static void on_relay_session(void *arg)
+{
+    struct daemon *d = arg;
+    heartbeat_send(&d->heartbeat);
+}
+
 static void on_mount_usable(void *arg)
 {
     struct daemon *d = arg;
     const struct relay_config relay = {.listen_fd = d->config->inherited->socket_fd,
                                        .path = d->config->inherited->socket_path,
                                        .host = d->host,
-                                       .tls = d->tls};
+                                       .tls = d->tls,
+                                       .on_session = on_relay_session,
+                                       .arg = d};
     if (relay.listen_fd >= 0)
         d->relay = relay_open(&d->fs, &relay);
+    heartbeat_start(&d->heartbeat, d->config->inherited->link, &d->fs, d->relay);
+    d->channel.heartbeat = &d->heartbeat;
     if (is_heir(d))
         LOG_INFO("the mount goes on", "dir=%s restarts=%u", log_quote(bytes_str(d->config->dir)),
                  d->fs.life.n_restarts);
@@ -392,6 +405,8 @@ static void on_session(void *arg, enum client_session_event event)
     if (event == CLIENT_SESSION_OPENED && d->had_session && !d->stopping)
         fs_on_gap(&d->fs); /* News of the old session's leases went to that one. */
     d->had_session = true;
+    if (event == CLIENT_SESSION_OPENED || event == CLIENT_SESSION_RESUMED)
+        heartbeat_send(&d->heartbeat);
     if (!d->stopping)
         fs_on_session(&d->fs, event);
     bool bad = event == CLIENT_SESSION_LOST || event == CLIENT_SESSION_ENDED;

@@ -1,6 +1,8 @@
 #include "fs/keeper.h"
 
+#include "fs/keeper_holders.h"
 #include "fs/keeper_link.h"
+#include "fs/keeper_watchdog.h"
 #include "fs/relay_place.h"
 #include "fs/succession.h"
 #include "raftstore/base/clock.h"
@@ -42,6 +44,10 @@ struct mount_keeper {
     int offer_fd;   /* succession_offer(); -1: none. */
     int asker_fd;   /* Of who asked for the mount; -1: nobody has. */
     struct relay_place place;
+    struct watchdog watchdog;
+    enum watchdog_verdict
+        stall;              /* Why the supervisor killed this daemon; WATCHDOG_OK: it did not. */
+    struct holders holders; /* Empty while a daemon is ready. */
     pid_t pid;
     int end_signal;         /* That the mount is to end by; 0: none came. */
     bool foreign;           /* Another program wrote the records. */
@@ -111,7 +117,7 @@ static void ensure_socket(struct mount_keeper *k)
     char *message = NULL;
     if (k->place.socket != NULL && access(k->place.socket, F_OK) == 0)
         return;
-    if (relay_place_take(&k->place, k->config->dir, k->config->allow_other, &message) < 0)
+    if (relay_place_take(&k->place, k->config->dir, k->config->options->allow_other, &message) < 0)
         LOG_WARN("no socket for holdfast(1): it has to reach the nodes itself", "why=%s",
                  log_quote(bytes_str(message)));
     free(message);
@@ -143,6 +149,7 @@ static int run_daemon(struct mount_keeper *k, int link_fd, pid_t keeper)
     close_fd(&k->pid_fd);
     close_fd(&k->place.lock_fd); /* A dead daemon must not keep the directory locked. */
     succession_forget(k->offer_fd);
+    holders_clear(&k->holders);
     int r = k->records_fd >= 0 ? records_open(k->records_fd, &i.records) : 0;
     if (r < 0 && k->fuse_fd >= 0) {
         LOG_ERROR("the mount's state can't be read", "error=%d", -r);
@@ -180,6 +187,9 @@ static int start(struct mount_keeper *k, int *ret_status)
     k->link_fd = fds[0];
     k->pid_fd = (int)syscall(SYS_pidfd_open, k->pid, 0);
     k->ready = false;
+    k->stall = WATCHDOG_OK;
+    watchdog_start(&k->watchdog, k->pid, holders_expect_signal(k->config->options),
+                   k->until_boot_ns, now());
     if (k->end_signal != 0)
         (void)kill(k->pid, k->end_signal);
     return 1;
@@ -195,6 +205,8 @@ static void on_ready(struct mount_keeper *k, const struct keeper_message *m)
         k->config->on_ready(k->config->arg, k->ready, m->has_text ? m->text : NULL);
     if (k->ready && k->foreign)
         handover_unstore();
+    if (k->ready)
+        holders_clear(&k->holders);
     k->foreign &= !k->ready;
     k->told = true;
     k->mounted |= k->ready;
@@ -203,6 +215,7 @@ static void on_ready(struct mount_keeper *k, const struct keeper_message *m)
 /* Whoever waits for the mount gets an error when nobody has /dev/fuse any more; threads of dead daemons, too. */
 static void let_go(struct mount_keeper *k)
 {
+    holders_signal_end(&k->holders);
     if (k->restart || k->foreign)
         handover_unstore();
     close_fd(&k->fuse_fd);
@@ -222,7 +235,10 @@ static bool receive(struct mount_keeper *k)
             on_ready(k, &m);
         } else if (m.type == KEEPER_OVER) {
             k->over = true;
+            watchdog_stop(&k->watchdog);
             let_go(k);
+        } else if (m.type == KEEPER_HEARTBEAT && k->stall == WATCHDOG_OK) {
+            watchdog_heartbeat(&k->watchdog, m.number, m.deadline_boot_ns, now());
         }
     }
     return r != 0;
@@ -293,6 +309,66 @@ static void on_asked(struct mount_keeper *k)
     }
 }
 
+/* Read the holders, and set the time limit for the next daemon: the deadline of the mount's session.
+ * The watchdog may kill a daemon just before that deadline, which must not end the mount.
+ *
+ * Return: 0; negative errno: nobody can go on with this state. */
+static int set_limit(struct mount_keeper *k)
+{
+    struct records *r = NULL;
+    int fd = fcntl(k->records_fd, F_DUPFD_CLOEXEC, 0);
+    int error = fd < 0 ? -errno : records_open(fd, &r);
+    if (error < 0) {
+        LOG_ERROR("the mount's state can't be read, the mount ends", "error=%d", -error);
+        close_fd(&fd);
+        return error;
+    }
+    uint64_t t = now(), deadline_boot_ns = client_records_deadline_boot_ns(r);
+    uint64_t patience_boot_ns = t + KEEPER_PATIENCE_MS * NS_PER_MS;
+    k->until_boot_ns = deadline_boot_ns;
+    if (deadline_boot_ns <= t || (k->stall != WATCHDOG_OK && deadline_boot_ns < patience_boot_ns))
+        k->until_boot_ns = patience_boot_ns;
+    holders_load(&k->holders, k->config->options, r);
+    records_close(r);
+    return 0;
+}
+
+/* A killed daemon exits only when it leaves the kernel, and no successor can start before that.  It
+ * no longer writes to the records, so its holders can be signaled in the meantime. */
+static void kill_stalled(struct mount_keeper *k)
+{
+    struct pollfd p = {.fd = k->link_fd};
+    (void)kill(k->pid, SIGKILL);
+    LOG_WARN("replacing a daemon that makes no progress", "pid=%d state=%s timeout_ms=%llu",
+             (int)k->pid, watchdog_verdict_name(k->stall),
+             (unsigned long long)k->watchdog.timeout_ms);
+    watchdog_stop(&k->watchdog);
+    if (poll(&p, 1, REAP_MS) == 0 && k->ready)
+        (void)set_limit(k);
+}
+
+/* Without records there can be no successor, so a stalled daemon is left alone. */
+static void check_progress(struct mount_keeper *k)
+{
+    enum watchdog_verdict verdict = watchdog_check(&k->watchdog, now());
+    if (verdict == WATCHDOG_OK || k->records_fd < 0)
+        return;
+    k->stall = verdict;
+    kill_stalled(k);
+}
+
+/* Return: a timeout for poll(2) that ends at the next check, signal or time limit. */
+static int poll_timeout_ms(const struct mount_keeper *k, bool limited)
+{
+    uint64_t t = now(), due = watchdog_due_boot_ns(&k->watchdog);
+    if (holders_due_boot_ns(&k->holders) < due)
+        due = holders_due_boot_ns(&k->holders);
+    if (limited && k->until_boot_ns < due)
+        due = k->until_boot_ns;
+    uint64_t ms = due > t ? (due - t) / NS_PER_MS + 1 : 0;
+    return ms < INT_MAX ? (int)ms : -1;
+}
+
 /* Return: false: no other daemon was ready in time. */
 static bool watch(struct mount_keeper *k)
 {
@@ -301,10 +377,10 @@ static bool watch(struct mount_keeper *k)
                            {.fd = k->offer_fd, .events = POLLIN}};
     for (;;) {
         bool limited = k->until_boot_ns != 0 && !k->ready;
-        uint64_t left_ms = time_left_ms(k);
-        if (limited && left_ms == 0)
+        holders_signal_expired(&k->holders, now());
+        if (limited && time_left_ms(k) == 0)
             return false;
-        if (poll(fds, 3, limited && left_ms < INT_MAX ? (int)left_ms : -1) < 0 && errno != EINTR)
+        if (poll(fds, 3, poll_timeout_ms(k, limited)) < 0 && errno != EINTR)
             return false;
         take_signals(k);
         if (!receive(k))
@@ -313,6 +389,7 @@ static bool watch(struct mount_keeper *k)
             (void)kill(k->pid, SIGKILL);
         if ((fds[2].revents & POLLIN) != 0)
             on_asked(k);
+        check_progress(k);
     }
 }
 
@@ -350,25 +427,6 @@ static int read_status(pid_t pid)
     text[n] = '\0';
     const char *last = strrchr(text, ' '); /* exit_code, of proc(5). */
     return last != NULL ? (int)strtol(last, NULL, 10) : 0;
-}
-
-/* How long the others have: as long as the mount's session can be relied on.
- *
- * Return: 0; negative errno: nobody can go on with this state. */
-static int set_limit(struct mount_keeper *k)
-{
-    struct records *r = NULL;
-    int fd = fcntl(k->records_fd, F_DUPFD_CLOEXEC, 0);
-    int error = fd < 0 ? -errno : records_open(fd, &r);
-    if (error < 0) {
-        LOG_ERROR("the mount's state can't be read, the mount ends", "error=%d", -error);
-        close_fd(&fd);
-        return error;
-    }
-    uint64_t t = now(), deadline_boot_ns = client_records_deadline_boot_ns(r);
-    k->until_boot_ns = deadline_boot_ns > t ? deadline_boot_ns : t + KEEPER_PATIENCE_MS * NS_PER_MS;
-    records_close(r);
-    return 0;
 }
 
 /* Is another one to be started at all? */
@@ -411,10 +469,10 @@ static int end(struct mount_keeper *k, bool reaped, int status)
     return EXIT_FAILED;
 }
 
-/* SIGKILL comes from outside. */
+/* SIGKILL comes from outside.  A stuck daemon counts as a crash, since a request may be the cause. */
 static void count_crash(struct mount_keeper *k, int status)
 {
-    k->killed = WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL;
+    k->killed = WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL && k->stall != WATCHDOG_STUCK;
     if (k->ready && now() - k->ready_boot_ns >= KEEPER_SOUND_MS * NS_PER_MS)
         k->n_crashes = 0;
     k->n_crashes += !k->killed;
@@ -453,6 +511,7 @@ static int start_in_time(struct mount_keeper *k, int *ret_status)
         LOG_WARN("no daemon can be started yet", "error=%d", -r);
     while (r < 0 && k->mounted && now() < k->until_boot_ns) {
         (void)poll(NULL, 0, FORK_PAUSE_MS);
+        holders_signal_expired(&k->holders, now());
         r = start(k, ret_status);
     }
     return r;
@@ -565,7 +624,9 @@ int keeper_run(const struct keeper_config *config)
         begin_records(&k);
     else if (begin_mounted(&k) < 0)
         return EXIT_FAILED;
-    if (config->has_successor)
+    if (config->options->take_over)
         k.offer_fd = succession_offer();
-    return keep(&k);
+    int status = keep(&k);
+    holders_clear(&k.holders);
+    return status;
 }

@@ -16,6 +16,8 @@
  *   another daemon answers it (notifier.h).
  * - Another program may ask for the mount (succession.h).  Then this one stays, without it, until it is told to end: where it
  *   is a container's, that would be started again.
+ * - A daemon that stops making progress is killed and replaced (keeper_watchdog.h).
+ * - While no daemon is ready, the supervisor sends the `lost=` signal itself (keeper_holders.h).
  * - When the keeper ends, the daemon is killed.  Then nobody has /dev/fuse any more, and the kernel ends the mount.
  * - It gives up when no other daemon is ready by the deadline of the mount's session, or when KEEPER_DEATHS_MAX in a row
  *   died young: then the mount ends, before the cluster can grant its locks to others. */
@@ -23,6 +25,7 @@
 #define HOLDFAST_FS_KEEPER_H
 
 #include "fs/handover.h"
+#include "fs/options.h"
 #include "raftstore/base/records.h"
 
 #include <stdbool.h>
@@ -30,7 +33,7 @@
 #define KEEPER_DEATHS_MAX  20u
 #define KEEPER_YOUNG_MS    100u   /* So long a daemon must serve to count as one that works. */
 #define KEEPER_SOUND_MS    10000u /* And so long, to end a row of faults. */
-#define KEEPER_PATIENCE_MS 10000u /* Where there was no session to lose. */
+#define KEEPER_PATIENCE_MS 10000u /* Without a session to lose, and after a stall. */
 
 struct keeper_link;
 
@@ -57,8 +60,7 @@ struct keeper_config {
     int records_fd;                   /* Its records, likewise. */
     int socket_fd;                    /* Its listening socket, likewise. */
     const char *dir;                  /* The absolute mount point. */
-    bool allow_other;
-    bool has_successor; /* Another program may take the mount over (succession.h). */
+    const struct options *options;
 };
 
 /* Keep a mount until it ends; SIGTERM, SIGINT and SIGHUP are the daemon's.

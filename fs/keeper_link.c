@@ -67,6 +67,13 @@ void keeper_link_over(struct keeper_link *l)
     send_message(l, &m, -1);
 }
 
+void keeper_link_heartbeat(struct keeper_link *l, uint64_t timeout_ms, uint64_t deadline_boot_ns)
+{
+    struct keeper_message m = {
+        .type = KEEPER_HEARTBEAT, .number = timeout_ms, .deadline_boot_ns = deadline_boot_ns};
+    (void)send(l->fd, &m, offsetof(struct keeper_message, text), MSG_NOSIGNAL | MSG_DONTWAIT);
+}
+
 static bool is_stopped(const struct keeper_link *l)
 {
     char text[128]; /* "PID (NAME) STATE ..." */

@@ -10,13 +10,15 @@
 enum keeper_message_type {
     KEEPER_MOUNTED = 1, /* With the descriptor of /dev/fuse. */
     KEEPER_READY, /* `number`: 1: the mount is usable, and `text` may be a warning; 0: there is none, since `text`. */
-    KEEPER_OVER, /* The mount is given up: nobody is to go on with it. */
+    KEEPER_OVER,      /* The mount is given up: nobody is to go on with it. */
+    KEEPER_HEARTBEAT, /* `number`: the timeout in milliseconds (keeper_watchdog.h). */
 };
 
 struct keeper_message {
     uint32_t type;
     uint32_t has_text;
     uint64_t number;
+    uint64_t deadline_boot_ns;    /* Of a heartbeat. */
     char text[KEEPER_TEXT_BYTES]; /* Terminated; sent as far as it is used. */
 };
 
@@ -34,6 +36,9 @@ void keeper_link_open(struct keeper_link *l, int fd, int stat_fd);
 void keeper_link_mounted(struct keeper_link *l, int fuse_fd);
 void keeper_link_ready(struct keeper_link *l, bool mounted, const char *sentence);
 void keeper_link_over(struct keeper_link *l);
+
+/* Never blocks: the heartbeat is dropped if a stopped supervisor has let the socket fill up. */
+void keeper_link_heartbeat(struct keeper_link *l, uint64_t timeout_ms, uint64_t deadline_boot_ns);
 
 /* Whoever stops the keeper (SIGSTOP) means the mount: before an event is dealt with, wait until the keeper goes on.  It is
  * looked at when nothing has happened for a moment, and now and then.

@@ -233,8 +233,7 @@ static int run(struct program *p)
         .records_fd = p->handover.fuse_fd >= 0 ? p->handover.records_fd : -1,
         .socket_fd = p->handover.socket_fd,
         .dir = p->dir,
-        .allow_other = p->options.allow_other,
-        .has_successor = p->options.take_over,
+        .options = &p->options,
     };
     handover_call_set_mount(&p->call, p->dir);
     if (chdir("/") < 0)

@@ -39,6 +39,7 @@ fs_pure_sources = files(
   'options_rows.c',
   'owner.c',
   'path.c',
+  'relay_quota.c',
   'relay_rules.c',
   'saved.c',
   'saved_check.c',
@@ -46,7 +47,7 @@ fs_pure_sources = files(
 )
 fs_lib = static_library(
   'fs',
-  [fs_pure_sources, files('open_files.c', 'process.c')],
+  [fs_pure_sources, files('keeper_watchdog.c', 'open_files.c', 'process.c')],
   dependencies: [auth_dep, telemetry_audit_dep, wire_dep],
 )
 fs_dep = declare_dependency(
@@ -130,6 +131,7 @@ fs_relay_sources = files(
   'relay.c',
   'relay_answer.c',
   'relay_check.c',
+  'relay_legacy.c',
   'relay_link.c',
   'relay_place.c',
   'relay_request.c',
@@ -154,8 +156,10 @@ mount_holdfast = executable(
     'control_saved.c',
     'daemon.c',
     'handover.c',
+    'heartbeat.c',
     'host.c',
     'keeper.c',
+    'keeper_holders.c',
     'keeper_link.c',
     'main.c',
     'mount_point.c',

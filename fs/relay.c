@@ -78,6 +78,8 @@ struct relay *relay_open(struct fs *fs, const struct relay_config *config)
     struct relay *r = xcalloc(1, sizeof *r);
     r->fs = fs;
     r->host = config->host;
+    r->on_session = config->on_session;
+    r->arg = config->arg;
     relay_quota_init(&r->quota, descriptors_max());
     r->is_open =
         tls == NULL && !fs->options->is_local && strstr(fs->options->source, "unix:") == NULL;
@@ -107,6 +109,15 @@ struct relay *relay_open(struct fs *fs, const struct relay_config *config)
     fs->socket_key = xstrdup(fs->life.socket_key);
     relay_sessions_restore(r);
     return r;
+}
+
+uint64_t relay_shortest_ttl_ms(const struct relay *r)
+{
+    uint64_t shortest = 0;
+    for (const struct relay_link *l = LIST_FIRST(&r->links); l != NULL; l = LIST_NEXT(l, entry))
+        if (l->session_ttl_ms != 0 && (shortest == 0 || l->session_ttl_ms < shortest))
+            shortest = l->session_ttl_ms;
+    return shortest;
 }
 
 void relay_set_tls(struct relay *r, struct tls_context *tls)

@@ -26,6 +26,8 @@ struct relay_config {
     const char *path;        /* Of that socket; outlives the relay. */
     const char *host;        /* The host that the mount represents; outlives the relay. */
     struct tls_context *tls; /* For connections to nodes; NULL: plaintext. */
+    void (*on_session)(void *arg); /* relay_shortest_ttl_ms() may have decreased. */
+    void *arg;
 };
 
 /* Accept connections, and set fs->socket and fs->socket_key.  A failure is logged, and the mount
@@ -33,6 +35,9 @@ struct relay_config {
  *
  * Return: the relay, for relay_close() and relay_free(). */
 struct relay *relay_open(struct fs *fs, const struct relay_config *config);
+
+/* Return: the shortest session TTL among the connected clients; 0 if none has a session. */
+uint64_t relay_shortest_ttl_ms(const struct relay *r);
 
 /* New connections to nodes use these certificates from now on.  NULL is accepted for `r`. */
 void relay_set_tls(struct relay *r, struct tls_context *tls);

@@ -175,7 +175,10 @@ bool relay_answer(struct relay_link *l, struct bytes body)
     arena_init(&arena);
     Hf__NodeFrame *frame = (Hf__NodeFrame *)pack_parse(&arena, &hf__node_frame__descriptor, body);
     const char *why = frame == NULL ? "the node's answer can't be read" : NULL;
-    if (frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_RESULT)
+    bool is_result = frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_RESULT;
+    if (is_result && awaited.what == RELAY_KEEPALIVE)
+        relay_link_set_ttl(l, frame->result->ttl_ms);
+    else if (is_result)
         on_opened(l, frame->result, awaited.ttl_ms);
     if (frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_QUERY)
         why = filter(&l->user, awaited.what, frame->query);

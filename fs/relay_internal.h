@@ -40,6 +40,8 @@ struct relay_node {
 struct relay {
     struct fs *fs;
     const char *host;
+    void (*on_session)(void *arg);
+    void *arg;
     struct stream_hub hub;
     uv_pipe_t server;
     uv_prepare_t prepare; /* Writes what was put out, before the loop waits. */
@@ -61,7 +63,7 @@ struct relay_request {
     uint8_t body[]; /* A packed ClientFrame. */
 };
 
-enum relay_awaited_what { RELAY_OPEN, RELAY_SHOW, RELAY_LIST, RELAY_TOKEN };
+enum relay_awaited_what { RELAY_OPEN, RELAY_KEEPALIVE, RELAY_SHOW, RELAY_LIST, RELAY_TOKEN };
 
 struct relay_awaited {
     uint64_t id; /* That the node was given: ours alone, so that no other answer is taken for it. */
@@ -84,7 +86,8 @@ struct relay_link {
     bool greeted;     /* The node's hello came. */
     bool admitted;    /* It counts against the quota. */
     bool closed;
-    bool far_paused; /* The program reads slowly. */
+    bool far_paused;         /* The program reads slowly. */
+    uint64_t session_ttl_ms; /* Of the client's session; 0: unknown, or it has none. */
     uint64_t began_ms;
     uint64_t stuck_ms; /* Since when it has taken nothing; 0 = it does. */
     TAILQ_HEAD(, relay_request) requests;
@@ -104,6 +107,9 @@ void relay_link_unref(struct relay_link *l);
 
 /* Tell the program why its request, or its connection (id 0), is refused. */
 void relay_fail(struct relay_link *l, uint64_t id, Hf__Failure__Code code, const char *text);
+
+/* The client has a session with this TTL. */
+void relay_link_set_ttl(struct relay_link *l, uint64_t ttl_ms);
 
 /* Read on, or not for now. */
 void relay_link_pace(struct relay_link *l);

@@ -15,7 +15,8 @@
 #define HELLO_BYTES_MAX 4096u
 #define BACKLOG_BYTES   (256u * 1024u)        /* Of one reader; then we read no more for him. */
 #define BACKLOG_ALL     (64u * 1024u * 1024u) /* Of all together: then he has to go. */
-#define REQUESTS_MAX    64u                   /* That wait for their turn. */
+#define TTL_MIN_MS      1000u /* A user cannot make the watchdog stricter than this TTL does. */
+#define REQUESTS_MAX    64u   /* That wait for their turn. */
 
 static const struct stream_ops near_ops, far_ops;
 
@@ -62,6 +63,14 @@ static void refuse(struct relay_link *l, Hf__Failure__Code code, const char *tex
               log_quote(bytes_str(text)));
     relay_fail(l, 0, code, text);
     relay_link_close(l);
+}
+
+void relay_link_set_ttl(struct relay_link *l, uint64_t ttl_ms)
+{
+    if (ttl_ms == 0 || ttl_ms > WIRE_TTL_MS_MAX)
+        return;
+    l->session_ttl_ms = ttl_ms > TTL_MIN_MS ? ttl_ms : TTL_MIN_MS;
+    l->relay->on_session(l->relay->arg);
 }
 
 /* ---- Flow --------------------------------------------------------------------------------- */

@@ -205,6 +205,15 @@ static void open_session(struct relay_link *l, Hf__ClientFrame *frame, Hf__Comma
     forward_command(l, frame, c);
 }
 
+/* A client that has reconnected does not repeat its session's TTL, but the node's response has it. */
+static void keep_session(struct relay_link *l, Hf__ClientFrame *frame, const Hf__Command *c)
+{
+    uint64_t id = l->session_ttl_ms == 0 ? relay_await(l, frame->id, RELAY_KEEPALIVE, 0) : 0;
+    if (id != 0)
+        frame->id = id;
+    forward_command(l, frame, c);
+}
+
 static void
 on_command(struct relay_link *l, Hf__ClientFrame *frame, Hf__Command *c, struct bytes body)
 {
@@ -222,7 +231,11 @@ on_command(struct relay_link *l, Hf__ClientFrame *frame, Hf__Command *c, struct 
         relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, "the mount is read-only");
         return;
     }
-    if (l->user.is_owner) {
+    if (c->op == WIRE_OP_SESSION_OPEN && l->session_ttl_ms == 0)
+        relay_link_set_ttl(l, c->ttl_ms);
+    if (l->user.is_owner && c->op == WIRE_OP_SESSION_KEEPALIVE) {
+        keep_session(l, frame, c);
+    } else if (l->user.is_owner) {
         set_user(l, c);
         forward_command(l, frame, c);
     } else if (!relay_offers(c, &why)) {
@@ -231,7 +244,9 @@ on_command(struct relay_link *l, Hf__ClientFrame *frame, Hf__Command *c, struct 
         open_session(l, frame, c);
     } else if (!relay_session_is_own(l->relay, c->session_id, l->user.uid)) {
         no_session(l, frame->id);
-    } else if (c->op == WIRE_OP_SESSION_KEEPALIVE || c->op == WIRE_OP_SESSION_CLOSE) {
+    } else if (c->op == WIRE_OP_SESSION_KEEPALIVE) {
+        keep_session(l, frame, c);
+    } else if (c->op == WIRE_OP_SESSION_CLOSE) {
         forward(l, body);
     } else {
         put_off(l, body);

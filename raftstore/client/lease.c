@@ -29,6 +29,7 @@ struct client_lease {
     void (*on_lost)(void *arg, struct client_lease *l, uint32_t reason);
     void (*on_change)(void *arg); /* NULL: nobody wants to know. */
     void *arg;
+    RB_ENTRY(client_lease) by_deadline; /* In client.leases while deadline_boot_ns is not 0. */
 };
 
 /* A renewal under way outlives a lease that is freed meanwhile. */
@@ -41,6 +42,38 @@ struct lease_renewal {
     uint8_t *path; /* Owned, from the moment that the lease is lost; else NULL. */
     size_t path_bytes;
 };
+
+static int lease_compare(struct client_lease *a, struct client_lease *b)
+{
+    if (a->deadline_boot_ns != b->deadline_boot_ns)
+        return a->deadline_boot_ns < b->deadline_boot_ns ? -1 : 1;
+    return ((uintptr_t)a > (uintptr_t)b) - ((uintptr_t)a < (uintptr_t)b);
+}
+
+RB_PROTOTYPE(lease_tree, client_lease, by_deadline, lease_compare);
+RB_GENERATE(lease_tree, client_lease, by_deadline, lease_compare)
+
+/* The only place that changes these two fields, which determine the position in client.leases. */
+static void reorder(struct client_lease *l, uint64_t deadline_boot_ns, bool keep)
+{
+    if (l->deadline_boot_ns != 0)
+        RB_REMOVE(lease_tree, &l->client->leases[l->keep], l);
+    l->deadline_boot_ns = deadline_boot_ns;
+    l->keep = keep;
+    if (deadline_boot_ns != 0)
+        RB_INSERT(lease_tree, &l->client->leases[keep], l);
+}
+
+uint64_t client_leases_first_deadline_boot_ns(struct client *c, bool kept_only)
+{
+    uint64_t first = UINT64_MAX;
+    for (unsigned keep = kept_only; keep < 2; keep++) {
+        const struct client_lease *l = RB_MIN(lease_tree, &c->leases[keep]);
+        if (l != NULL && l->deadline_boot_ns < first)
+            first = l->deadline_boot_ns;
+    }
+    return first;
+}
 
 static void renewal_free(struct lease_renewal *n)
 {
@@ -68,7 +101,7 @@ static void lose(struct client_lease *l, uint32_t reason)
 {
     if (l->deadline_boot_ns == 0)
         return;
-    l->deadline_boot_ns = 0;
+    reorder(l, 0, l->keep);
     boot_timer_stop(&l->client->timers, &l->end);
     boot_timer_stop(&l->client->timers, &l->renew);
     if (l->renewal != NULL) {
@@ -125,7 +158,7 @@ static uint64_t capped_deadline(const struct client_lease *l)
 
 static void set_deadline(struct client_lease *l)
 {
-    l->deadline_boot_ns = capped_deadline(l);
+    reorder(l, capped_deadline(l), l->keep);
     boot_timer_set(&l->client->timers, &l->end, l->deadline_boot_ns);
     if (l->on_change != NULL)
         l->on_change(l->arg);
@@ -292,6 +325,7 @@ void client_lease_free(struct client_lease *l)
 {
     if (l == NULL)
         return;
+    reorder(l, 0, l->keep);
     boot_timer_stop(&l->client->timers, &l->end);
     boot_timer_stop(&l->client->timers, &l->renew);
     if (l->renewal != NULL)
@@ -302,7 +336,7 @@ void client_lease_free(struct client_lease *l)
 
 void client_lease_keep(struct client_lease *l, bool keep)
 {
-    l->keep = keep;
+    reorder(l, l->deadline_boot_ns, keep);
     plan(l, 0);
 }
 

@@ -104,4 +104,8 @@ uint64_t client_lease_jeopardy_boot_ns(const struct client_lease *l);
 /* Own deadline; 0 once lost. */
 uint64_t client_lease_deadline_boot_ns(const struct client_lease *l);
 
+/* The earliest deadline among the client's leases, or among those that it renews; UINT64_MAX if
+ * there is none. */
+uint64_t client_leases_first_deadline_boot_ns(struct client *c, bool kept_only);
+
 #endif

@@ -1,0 +1,34 @@
+/* Sends the `lost=` signal while a mount has no daemon that could send it.
+ *
+ * The supervisor reads the holders and their deadlines from the records of a dead daemon, and
+ * discards them when the next daemon is ready.  That daemon finds the same deadlines expired, so a
+ * holder may receive the signal twice. */
+#ifndef HOLDFAST_FS_KEEPER_HOLDERS_H
+#define HOLDFAST_FS_KEEPER_HOLDERS_H
+
+#include "fs/options.h"
+#include "raftstore/base/records.h"
+
+struct holders {
+    const struct options *options;
+    struct holder *list; /* Owned; ordered by deadline. */
+    size_t n;
+    size_t n_alloc;
+    size_t n_signaled; /* The first ones of the list. */
+};
+
+/* Whether the mount has the option `lost=`.  Without it, the list stays empty. */
+bool holders_expect_signal(const struct options *o);
+
+/* Replace the list with the holders in records that no daemon is writing. */
+void holders_load(struct holders *h, const struct options *o, const struct records *records);
+void holders_clear(struct holders *h);
+
+/* Return: when holders_signal_expired() is due; UINT64_MAX: never. */
+uint64_t holders_due_boot_ns(const struct holders *h);
+void holders_signal_expired(struct holders *h, uint64_t now_boot_ns);
+
+/* The mount ends: signal the holders of all locks that it renewed, and clear the list. */
+void holders_signal_end(struct holders *h);
+
+#endif
