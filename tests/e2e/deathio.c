@@ -4,7 +4,8 @@
  * DEATHIO_WRITE  dies when it is about to write it: when that request has been dealt with, and the cluster is asked
  * DEATHIO_UNLINK dies when it has read the kernel's request to remove this name, and whoever writes to the FIFO
  *                DEATHIO_UNTIL closes it
- * DEATHIO_RENAME dies instead of renaming a file, once it has renamed so many; its children don't */
+ * DEATHIO_RENAME dies instead of renaming a file, once it has renamed so many; its children don't
+ * DEATHIO_HANG   "sleep" or "spin": it hangs in this way instead of dying */
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <linux/fuse.h>
@@ -19,6 +20,10 @@
 static void die(void)
 {
     struct rlimit none = {0};
+    const char *hang = getenv("DEATHIO_HANG");
+    while (hang != NULL)
+        if (strcmp(hang, "sleep") == 0)
+            (void)pause();
     (void)setrlimit(RLIMIT_CORE, &none);
     (void)raise(SIGSEGV);
 }

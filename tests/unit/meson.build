@@ -129,6 +129,8 @@ foreach name : [
   'fs_lock_text',
   'fs_options',
   'fs_process',
+  'fs_relay_quota',
+  'fs_watchdog',
   'fs_written_command',
 ]
   test(

@@ -184,6 +184,11 @@ class Client:
             out[one(m, 1)] = ROLE[one(m, 4)]
         return out
 
+    def session_deadlines(self, ttl_ms, timeout=60.0):
+        """The deadline of each session that has this TTL, by session ID."""
+        sessions = map(decode, self.query(4, timeout=timeout).get(5, []))
+        return {one(s, 1): one(s, 4) for s in sessions if one(s, 3) == ttl_ms}
+
     def tokens(self, path, timeout=60.0):
         """Tokens of the holds at a path, by a linearizable read of this node."""
         reply = self.query(1, path, timeout)
