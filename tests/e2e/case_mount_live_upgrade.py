@@ -3,8 +3,10 @@
 
 Its flocks, byte-range locks, leases, waiters and open files survive, both with a node of that release and with
 the source `local`.  Mounts of 0.1.0 have no live upgrade.
+
+With TLS, jobs under `holdfast run` survive too: all of the current version, and the holders of the release.
 """
-# seconds: 4
+# seconds: 10
 # released: yes
 import errno
 import fcntl
@@ -18,6 +20,9 @@ from types import SimpleNamespace
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import released  # noqa: E402
 from cluster import Mount, Process, check, equal, expect_errno, run_case, wait_for  # noqa: E402
+from jobs import (OTHER_USER, USER, Queue, as_user, install, public_copy, replace_daemon,  # noqa: E402
+                  wait_for_keepalives)
+from leader import STABLE_LEADER  # noqa: E402
 
 OPTIONS = "ttl=10m,session_ttl=10m,timeout=60s"
 LOCKS = ("exclusive", "shared", "range", "lease", "kept")
@@ -28,12 +33,6 @@ try:
 except (BlockingIOError, PermissionError):
     sys.exit(3)
 """
-
-
-def install(source, program):
-    """Replace the program by a rename, as a package manager does."""
-    shutil.copy(source, program + ".new")
-    os.rename(program + ".new", program)
 
 
 def version_of(program):
@@ -107,13 +106,17 @@ class Holder:
               "exit status of lockf after the holder closed")
 
 
-def upgrade(t, c, old, name, source, options):
-    """Mount with the program in the directory `old`, then upgrade to the current one."""
+def mount_release(t, c, old, name, source, options):
+    """Mount with a copy of the program in the directory `old`.  Return the mount and the copy."""
     directory = os.path.join(t.directory, "installed-" + name)
     os.mkdir(directory)
     program = os.path.join(directory, "mount.holdfast")
     install(os.path.join(old, "mount.holdfast"), program)
-    m = Mount(released.with_programs(c, directory), name, [SimpleNamespace(client_address=source)], options)
+    return Mount(released.with_programs(c, directory), name, [SimpleNamespace(client_address=source)], options), program
+
+
+def upgrade(t, c, old, name, source, options):
+    m, program = mount_release(t, c, old, name, source, options)
     before = m.read(".holdfast/status")
     equal(before["version"], version_of(program), "the version before the upgrade")
     holder = Holder(t, m)
@@ -129,6 +132,34 @@ def upgrade(t, c, old, name, source, options):
     equal(m.unmount(), 0, "exit status of the mount")
 
 
+def is_admitted_without_key(cli, m, uid):
+    """A client that names the socket as its cluster sends no key."""
+    socket = os.getxattr(m.dir, "user.holdfast.socket").decode()
+    return subprocess.run(as_user(uid, cli, "ls", "--cluster", "unix:" + socket, "--timeout", "1s"),
+                          capture_output=True, check=False, timeout=60).returncode == 0
+
+
+def upgrade_under_jobs(t, old, version):
+    c = t.cluster(3, tls=True, options=STABLE_LEADER).start()
+    m, program = mount_release(t, c, old, f"tls-{version}", c.addresses(), f"{OPTIONS},tls={c.tls('mount/a')}")
+    new_cli = public_copy(t, t.program("holdfast"), "holdfast")
+    old_cli = public_copy(t, os.path.join(old, "holdfast"), f"holdfast-{version}")
+    queues = [Queue(t, new_cli, m, USER, "current", 2), Queue(t, old_cli, m, USER, "release", 0),
+              Queue(t, old_cli, m, 0, "release-root", 0)]
+    install(t.program("mount.holdfast"), program)
+    replace_daemon(m, lambda: m.process.signal(signal.SIGUSR2))
+    wait_for_keepalives(c)
+    check(not is_admitted_without_key(old_cli, m, OTHER_USER), "a user without a session was admitted without a key")
+    check(not is_admitted_without_key(new_cli, m, USER), "a current client was admitted without a key")
+    for queue in queues:
+        queue.check_held()
+        queue.finish()
+    equal(m.unmount(), 0, "exit status of the mount")
+    for node in c.nodes.values():
+        node.process.end()
+        shutil.rmtree(node.data)
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
@@ -142,6 +173,7 @@ def main(t):
         equal(node.process.end(), 0, "exit status of the node")
         shutil.rmtree(node.data)
         upgrade(t, c, old, f"local-{version}", "local", f"{OPTIONS},data={t.directory}/local-{version}")
+        upgrade_under_jobs(t, old, version)
 
 
 if __name__ == "__main__":
