@@ -3,6 +3,7 @@
 A fault begins, lasts for a while, and ends; `once` ones are over as soon as they were done.  Every
 begin and end stands in the history.
 """
+import contextlib
 import os
 import random
 import signal
@@ -142,6 +143,40 @@ class KillDaemon(Fault):
             n += victim.kill_daemon()
             time.sleep(self.rng.uniform(0, 0.05))
         return f"{victim.name} {n} times" if n else None
+
+
+class StopDaemon(Fault):
+    """Only a mount's daemon is stopped.  It continues, or its supervisor replaces it first."""
+
+    name = "stop-daemon"
+    seconds = (0.2, 5.0)
+
+    def begin(self):
+        # Stopping each successor before it has renewed anything would amount to stop-mount.
+        recently = time.monotonic() - self.rig.options.session_ttl / 1000
+        up = [m for m in MOUNTS if self.rig.mount_state[m] == "up" and
+              self.rig.daemon_stopped_at.get(m, 0) < recently]
+        if not up:
+            return None
+        victim = self.rig.c.mounts[self.rng.choice(up)]
+        pid = victim.daemon()
+        if pid is None:
+            return None
+        try:
+            self.pidfd = os.pidfd_open(pid)
+        except ProcessLookupError:
+            return None
+        self.send(signal.SIGSTOP)
+        self.rig.daemon_stopped_at[victim.name] = time.monotonic()
+        return victim.name
+
+    def send(self, number):
+        with contextlib.suppress(ProcessLookupError):
+            signal.pidfd_send_signal(self.pidfd, number)
+
+    def end(self):
+        self.send(signal.SIGCONT)
+        os.close(self.pidfd)
 
 
 class StopMount(Fault):
@@ -549,11 +584,11 @@ class Snapshot(Command):
 
 
 KINDS = {c.name: c for c in (
-    KillNode, KillAll, StopNode, KillMount, KillDaemon, StopMount, KillGateway, StopGateway, KillClient,
-    StopClient, CutNode, CutOneWay, CutBridge, CutHalves, CutClient, BadLink, Split, WallClock,
+    KillNode, KillAll, StopNode, KillMount, KillDaemon, StopDaemon, StopMount, KillGateway, StopGateway,
+    KillClient, StopClient, CutNode, CutOneWay, CutBridge, CutHalves, CutClient, BadLink, Split, WallClock,
     ClockRate, DiskError, DiskFull, Transfer, Member, Hup, Snapshot)}
 WEIGHTS = {"kill-node": 4, "stop-node": 2, "cut-node": 3, "kill-all": 1, "disk-full": 1,
-           "disk-error": 1}
+           "disk-error": 1, "stop-daemon": 2}
 
 
 LASTS_S = 5  # Without a leader nobody writes, and so nobody sees that a disk fails.

@@ -14,7 +14,7 @@ may be written a little later.  An operation without an answer is indeterminate.
 KIND     acquire, renew, release, rename (key to=LOCK); read (what holds the lock); check (does my
          hold still stand: a read of its own descriptor, which answers ESTALE once it is lost);
          of small files write, remove, look, make (O_EXCL) and unmake: small_files.py
-keys     by=STYLE    oexcl, mkdir, link, rename, flock, fcntl, http, native; file: of small files, which are no locks;
+keys     by=STYLE    oexcl, mkdir, link, rename, flock, fcntl, http, native, run; file: of small files, which are no locks;
                      inode: flock of a file whose names change, with its inode number as LOCK
          mode=x|s    exclusive (also when not given) or shared;  lo=, hi=: range, hi not included
          ttl_ms=     a lease; without it a hold of a session
@@ -185,6 +185,21 @@ def earlier_grants(ops):
     return more
 
 
+def expired_grants(ops):
+    """A call that outlasts its lease's TTL may have been granted a lease that expired while the mount had no
+    daemon.  If the session has expired too, the next daemon retries the request.  Other clients saw the first
+    lease, so the call counts as two, the first with an unknown outcome."""
+    more = []
+    for op in ops:
+        if op.kind == "acquire" and "at" in op.keys and op.ttl and op.outcome != "unknown" and \
+                op.resp - op.inv >= op.ttl:
+            keys = {k: v for k, v in op.keys.items() if k not in ("token", "why", "owner")}
+            first = Op(op.client, -op.n, op.kind, op.lock, op.inv, keys)
+            first.ended = op.ended
+            more.append(first)
+    return more
+
+
 def read(directory, drift=0.0):
     h = History(drift)
     for path in sorted(glob.glob(os.path.join(directory, "*.hist"))):
@@ -194,7 +209,7 @@ def read(directory, drift=0.0):
         lines.pop()  # What a process wrote as it was killed may be cut off.
         for number, line in enumerate(lines, 1):
             h.line(line, f"{os.path.basename(path)}:{number}")
-    h.ops += earlier_grants(h.ops)
+    h.ops += earlier_grants(h.ops) + expired_grants(h.ops)
     h.ops.sort(key=lambda op: op.inv)
     for i, op in enumerate(h.ops):
         op.id = i

@@ -3,6 +3,7 @@ import collections
 import time
 
 import linearize
+import run_jobs
 import safety
 import small_files
 from history import FOREVER, MS
@@ -117,7 +118,7 @@ def failure(name, ops, history, verdict):
 def judge(history):
     """(lines of the table, lines of what is wrong)"""
     groups = history.locks()
-    wrong = safety.judge(history, groups) + small_files.judge(history)
+    wrong = safety.judge(history, groups) + small_files.judge(history) + run_jobs.judge(history)
     for name, v in judge_all(history, groups).items():
         if not v.good:
             wrong += failure(name, groups[name], history, v)

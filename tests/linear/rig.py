@@ -13,13 +13,15 @@ import cluster as lib
 from cluster import Failed, Process, check, wait_for
 from gateway import Gateway
 from history import Writer
+from jobs import public_copy
 from network import Network
 
 STYLES = ("oexcl", "flock", "fcntl", "mkdir", "link", "rename", "file", "inode")
 N_LOCKS = {"oexcl": 6, "flock": 4, "fcntl": 3, "mkdir": 3, "link": 3, "rename": 2, "http": 4,
-           "native": 3, "keeper": 4, "file": 3, "inode": 1}
+           "native": 3, "keeper": 4, "file": 3, "inode": 1, "run": 3}
 MOUNTS = ("a", "b", "c")
 FIRST_UID = 30000
+FIRST_RUN_UID = 29000
 CLIENT_PORT, RAFT_PORT = 7100, 7000
 DISK_MIB = 96
 
@@ -76,6 +78,7 @@ class Rig:
         self.gateways = []
         self.mount_state = {}
         self.restarts = 0
+        self.daemon_stopped_at = {}  # By mount name.
         self.demoted = set()  # Nodes that shall get their vote back.
         self.quiet = False  # The faults are over: nothing may end by itself any more.
 
@@ -127,6 +130,7 @@ class Rig:
 
     def start_clients(self):
         self.start_helpers(self.c.addresses())
+        self.start_run_users(getattr(self.options, "run_users", 0))
         for i in range(self.options.workers):
             self.start_worker(MOUNTS[i % len(MOUNTS)], STYLES[(i // len(MOUNTS)) % len(STYLES)])
 
@@ -194,6 +198,20 @@ class Rig:
             str(self.options.native), "--locks", ",".join(own), "--ttl", str(self.ttl_ms), "--seed",
             str(self.options.seed), "--log", os.path.join(self.directory, "native.hist")],
             place=self.host["native"]))
+
+    def start_run_users(self, n):
+        """Start n users of `holdfast run` on the host of each mount."""
+        if n == 0:
+            return
+        program = public_copy(self.t, self.t.program("holdfast"), "holdfast")
+        locks = ",".join(lock_name("run", i) for i in range(N_LOCKS["run"]))
+        for i, m in enumerate(MOUNTS):
+            self.helpers.append(Process(self.t, f"run-users-{m}", [
+                os.path.join(os.path.dirname(os.path.abspath(__file__)), "run_client.py"), "--program", program,
+                "--mount", self.c.mounts[m].dir, "--name", f"r{m}", "--users", str(n),
+                "--first-uid", str(FIRST_RUN_UID + i * n), "--locks", locks, "--ttl", str(self.options.session_ttl),
+                "--seed", str(self.options.seed), "--log", os.path.join(self.directory, f"run-{m}.hist")],
+                place=self.host["mount-" + m]))
 
     # ---- keeping it running ----
 

@@ -22,9 +22,10 @@ import generate  # noqa: E402
 import growth  # noqa: E402
 import linearize  # noqa: E402
 import naive  # noqa: E402
+import run_jobs  # noqa: E402
 import safety  # noqa: E402
 import small_files  # noqa: E402
-from history import History  # noqa: E402
+from history import History, expired_grants  # noqa: E402
 
 STYLES = ("oexcl", "http", "native", "flock", "fcntl")
 N_COMPARE = 1000
@@ -651,6 +652,35 @@ class Soak(unittest.TestCase):
         with tempfile.TemporaryDirectory() as directory:
             self.assertGreater(growth.of_machine(os.path.join(directory, "speed")), 0)
         self.assertIsNone(growth.of_process(1 << 30))
+
+
+class DaemonFaults(unittest.TestCase):
+    def test_only_a_long_call_may_hide_an_expired_grant(self):
+        for end_ms, good in ((900, False), (1100, True)):
+            h = parse(f"""
+                0 i a 1 acquire k by=oexcl at=m ttl_ms=1000
+                10 i b 1 acquire k by=oexcl at=n ttl_ms=1000
+                20 r b 1 refused why=held
+                30 i b 2 acquire k by=oexcl at=n ttl_ms=1000
+                40 r b 2 ok token=2
+                {end_ms} r a 1 refused why=held""")
+            for op in expired_grants(h.ops):
+                h.add(op)
+            self.assertEqual(linearize.judge(sorted(h.ops, key=lambda op: op.inv), h.ends).good, good)
+
+    def test_daemon_faults_do_not_excuse_a_failed_job(self):
+        for fault, n_failures in (("kill-daemon", 2), ("kill-mount", 0)):
+            h = parse(f"""
+                0 i a 1 acquire k by=run wait=1
+                1 r a 1 ok token=1
+                2 i b 1 acquire k by=run wait=1
+                3 i c 1 acquire k by=run wait=1
+                4 f once {fault} m
+                5 i a 2 check k by=run of=1
+                6 r a 2 refused why=lost
+                7 r b 1 unknown status=69
+                8 r c 1 unknown status=75""")
+            self.assertEqual(len(run_jobs.judge(h)), n_failures)
 
 
 class Leaking:
