@@ -45,9 +45,8 @@ struct mount_keeper {
     int asker_fd;   /* Of who asked for the mount; -1: nobody has. */
     struct relay_place place;
     struct watchdog watchdog;
-    enum watchdog_verdict
-        stall;              /* Why the supervisor killed this daemon; WATCHDOG_OK: it did not. */
-    struct holders holders; /* Empty while a daemon is ready. */
+    enum watchdog_verdict stall; /* WATCHDOG_OK unless the watchdog killed this daemon. */
+    struct holders holders;      /* Empty while a daemon is ready. */
     pid_t pid;
     int end_signal;         /* That the mount is to end by; 0: none came. */
     bool foreign;           /* Another program wrote the records. */
@@ -312,7 +311,7 @@ static void on_asked(struct mount_keeper *k)
 /* Read the holders, and set the time limit for the next daemon: the deadline of the mount's session.
  * The watchdog may kill a daemon just before that deadline, which must not end the mount.
  *
- * Return: 0; negative errno: nobody can go on with this state. */
+ * Return: 0, or a negative errno if the records cannot be read. */
 static int set_limit(struct mount_keeper *k)
 {
     struct records *r = NULL;
@@ -469,7 +468,7 @@ static int end(struct mount_keeper *k, bool reaped, int status)
     return EXIT_FAILED;
 }
 
-/* SIGKILL comes from outside.  A stuck daemon counts as a crash, since a request may be the cause. */
+/* SIGKILL counts as a crash only if the daemon was stuck, which a request may have caused. */
 static void count_crash(struct mount_keeper *k, int status)
 {
     k->killed = WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL && k->stall != WATCHDOG_STUCK;

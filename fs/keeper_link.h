@@ -10,7 +10,7 @@
 enum keeper_message_type {
     KEEPER_MOUNTED = 1, /* With the descriptor of /dev/fuse. */
     KEEPER_READY, /* `number`: 1: the mount is usable, and `text` may be a warning; 0: there is none, since `text`. */
-    KEEPER_OVER,      /* The mount is given up: nobody is to go on with it. */
+    KEEPER_OVER,      /* The mount ends: start no further daemon. */
     KEEPER_HEARTBEAT, /* `number`: the timeout in milliseconds (keeper_watchdog.h). */
 };
 

@@ -48,7 +48,7 @@ uint64_t watchdog_timeout_ms(uint64_t deadline_boot_ns, uint64_t now_boot_ns);
 
 /* Watch a new daemon, a child of the caller.
  *
- * @ready_boot_ns: when it must be ready; 0: there is no limit. */
+ * @ready_boot_ns: when it must be ready; 0: unlimited. */
 void watchdog_start(struct watchdog *w,
                     pid_t pid,
                     bool holders_expect_signal,
