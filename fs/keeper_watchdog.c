@@ -44,9 +44,14 @@ uint64_t watchdog_timeout_ms(uint64_t deadline_boot_ns, uint64_t now_boot_ns)
     return ms < WATCHDOG_TIMEOUT_MAX_MS ? ms : WATCHDOG_TIMEOUT_MAX_MS;
 }
 
+static uint64_t interval_ns(const struct watchdog *w)
+{
+    return w->timeout_ms * NS_PER_MS / WATCHDOG_CHECKS;
+}
+
 static void schedule_check(struct watchdog *w, uint64_t now_boot_ns)
 {
-    w->check_boot_ns = now_boot_ns + w->timeout_ms * NS_PER_MS / WATCHDOG_CHECKS;
+    w->check_boot_ns = now_boot_ns + interval_ns(w);
 }
 
 void watchdog_start(struct watchdog *w,
@@ -91,7 +96,8 @@ static enum watchdog_verdict check_runnable(const struct watchdog *w, uint64_t c
     uint64_t used_ms = cpu_ms - w->missed_cpu_ms;
     if (used_ms >= w->timeout_ms && used_ms >= WATCHDOG_CPU_MIN_MS && used_ms >= w->restore_cpu_ms)
         return WATCHDOG_STUCK;
-    bool is_last_chance = w->check_boot_ns >= w->deadline_boot_ns;
+    /* A successor gets two intervals to start and to renew the locks. */
+    bool is_last_chance = w->check_boot_ns + interval_ns(w) >= w->deadline_boot_ns;
     return w->holders_expect_signal && is_last_chance ? WATCHDOG_STARVED : WATCHDOG_OK;
 }
 

@@ -120,7 +120,7 @@ static void test_slow_daemon_is_kept_unless_a_signal_is_due(void **state)
     struct watchdog w = serving(false, 5000);
     assert_int_equal(check_times(&w, 100), WATCHDOG_OK);
     w = serving(true, 5000);
-    assert_int_equal(check_times(&w, 2 * WATCHDOG_CHECKS - 1), WATCHDOG_STARVED);
+    assert_int_equal(check_times(&w, 2 * WATCHDOG_CHECKS - 2), WATCHDOG_STARVED);
 }
 
 static void test_restoring_daemon_is_replaced_only_if_stopped(void **state)
