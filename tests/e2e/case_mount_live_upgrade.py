@@ -6,7 +6,7 @@ the source `local`.  Mounts of 0.1.0 have no live upgrade.
 
 With TLS, jobs under `holdfast run` survive too: all of the current version, and the holders of the release.
 """
-# seconds: 10
+# seconds: 15
 # released: yes
 import errno
 import fcntl

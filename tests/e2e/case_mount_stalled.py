@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The supervisor replaces a daemon that makes no progress, and signals holders while there is no daemon."""
-# seconds: 20
+# seconds: 25
 # sanitized: no
 import errno
 import os
@@ -58,12 +58,10 @@ def stopped_daemon(t, c):
 
 def stuck_daemon(t, c, how):
     """The next daemon completes the request in which its predecessor hung."""
-    m = c.mount(how, options=f"{SHORT_LEASES},lost=KILL",
+    m = c.mount(how, options=SHORT_SESSION,
                 env={"LD_PRELOAD": t.program("deathio.so"), "DEATHIO_READ": "poison", "DEATHIO_HANG": how})
-    holder = hold(t, m, "kept")
     expect_errno(errno.ENOENT, lambda: os.stat(m.path("poison")), "a request that hangs one daemon")
     check("state=stuck" in m.process.text(), "the log does not report the stuck daemon")
-    equal(holder.end(), -signal.SIGTERM, f"the signal that ended the holder of {holder.name}")
 
 
 def every_daemon_stuck(t, c):

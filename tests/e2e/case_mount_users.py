@@ -4,7 +4,7 @@
 Jobs under `holdfast run` keep their locks and their places in the queue, and processes keep their locks, open
 files and watches.  One user's jobs cannot use up the mount's socket.
 """
-# seconds: 20
+# seconds: 30
 import contextlib
 import fcntl
 import os
@@ -15,10 +15,11 @@ import socket
 import subprocess
 import sys
 import time
+from types import SimpleNamespace
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from case_mount_kept import Manager  # noqa: E402
-from cluster import Process, check, equal, run_case, wait_for  # noqa: E402
+from cluster import Mount, Process, check, equal, run_case, wait_for  # noqa: E402
 from inotify import CREATE, Inotify  # noqa: E402
 from jobs import (OTHER_USER, USER, Queue, as_user, public_copy, replace_daemon, stop_daemon,  # noqa: E402
                   wait_for_keepalives)
@@ -136,6 +137,16 @@ def restart_the_service(t, c, cli):
         manager.process.wait(60)
 
 
+def restart_a_local_mount(t, c, cli):
+    """The node restarts together with the daemon."""
+    m = Mount(c, "local", [SimpleNamespace(client_address="local")], f"{OPTIONS},data={t.directory}/local")
+    queue = Queue(t, cli, m, USER, "local", 2)
+    for action in (m.kill_daemon, lambda: stop_daemon(m)):
+        replace_daemon(m, action)
+        queue.check_held()
+    queue.finish()
+
+
 def fill_the_socket(t, c, cli):
     """A user at the quota is refused, other users are not, and all jobs fit again after a restart."""
     m = c.mount("small", options=OPTIONS)
@@ -162,6 +173,7 @@ def main(t):
     c.wait_files()
     restart_in_every_way(t, c, cli)
     restart_the_service(t, c, cli)
+    restart_a_local_mount(t, c, cli)
     fill_the_socket(t, c, cli)
 
 
