@@ -119,6 +119,18 @@ bool grace_session_pending(const struct fs *fs)
     return false;
 }
 
+uint64_t grace_next_kill_boot_ns(const struct fs *fs)
+{
+    uint64_t next_boot_ns = UINT64_MAX;
+    const struct pending_kill *k;
+    LIST_FOREACH(k, &fs->grace.kills, link)
+    {
+        if (k->end_boot_ns < next_boot_ns)
+            next_boot_ns = k->end_boot_ns;
+    }
+    return next_boot_ns;
+}
+
 void grace_session_cancel(struct fs *fs)
 {
     struct pending_kill *k, *next;

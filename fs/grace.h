@@ -33,6 +33,9 @@ void grace_begin(struct fs *fs,
 /* Return whether a grace period that began with the loss of the session is running. */
 bool grace_session_pending(const struct fs *fs);
 
+/* Return the time of the next kill, or UINT64_MAX if none is pending. */
+uint64_t grace_next_kill_boot_ns(const struct fs *fs);
+
 /* Cancel the kills that the loss of the session caused. */
 void grace_session_cancel(struct fs *fs);
 

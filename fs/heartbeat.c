@@ -17,7 +17,7 @@ static uint64_t lease_deadline_boot_ns(const struct fs *fs)
 static uint64_t next_deadline_boot_ns(const struct heartbeat *h, uint64_t now_boot_ns)
 {
     struct client_info info = client_info(h->fs->client);
-    uint64_t deadline = lease_deadline_boot_ns(h->fs);
+    uint64_t deadline = earlier(lease_deadline_boot_ns(h->fs), grace_next_kill_boot_ns(h->fs));
     if (info.session_id != 0 && !info.session_lost)
         deadline = earlier(deadline, info.session_deadline_boot_ns);
     /* A client sends a keepalive when a third of its TTL has passed. */

@@ -219,6 +219,7 @@ static void let_go(struct mount_keeper *k)
         handover_unstore();
     close_fd(&k->fuse_fd);
     close_socket(k);
+    holders_finish(&k->holders);
 }
 
 /* Return: false: the daemon has died. */

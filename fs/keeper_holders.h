@@ -1,4 +1,4 @@
-/* Sends the `lost=` signal while a mount has no daemon that could send it.
+/* Sends the `lost=` signal, and KILL when `grace=` ends, while a mount has no daemon.
  *
  * The supervisor reads the holders and their deadlines from the records of a dead daemon, and
  * discards them when the next daemon is ready.  That daemon finds the same deadlines expired, so a
@@ -14,7 +14,11 @@ struct holders {
     struct holder *list; /* Owned; ordered by deadline. */
     size_t n;
     size_t n_alloc;
-    size_t n_signaled; /* The first ones of the list. */
+    size_t n_signaled;            /* The first ones of the list. */
+    struct scheduled_kill *kills; /* Owned; ordered by time. */
+    size_t n_kills;
+    size_t n_kills_alloc;
+    size_t n_killed; /* The first ones of `kills`. */
 };
 
 /* Whether the mount has the option `lost=`.  Without it, the list stays empty. */
@@ -28,7 +32,10 @@ void holders_clear(struct holders *h);
 uint64_t holders_due_boot_ns(const struct holders *h);
 void holders_signal_expired(struct holders *h, uint64_t now_boot_ns);
 
-/* The mount ends: signal the holders of all locks that it renewed, and clear the list. */
+/* The mount ends: signal the holders of all locks that it renewed. */
 void holders_signal_end(struct holders *h);
+
+/* Block until every signaled holder has exited or has been killed, then clear the list. */
+void holders_finish(struct holders *h);
 
 #endif

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The supervisor replaces a daemon that makes no progress, and signals holders while there is no daemon."""
-# seconds: 25
+# seconds: 35
 # sanitized: no
 import errno
 import os
@@ -23,10 +23,10 @@ TAKE = {
 }
 
 
-def hold(t, m, kind):
+def hold(t, m, kind, prelude=""):
     """Start a process that holds a lock named after the mount and the kind."""
     name = f"{m.name}-{kind}"
-    p = Process(t, name, ["sh", "-ec", TAKE[kind] + "; echo held; exec sleep 600", "sh", m.path(name)])
+    p = Process(t, name, ["sh", "-ec", prelude + TAKE[kind] + "; echo held; exec sleep 600", "sh", m.path(name)])
     wait_for(f"the holder of {name}", 60, lambda: "held" in p.text())
     return p
 
@@ -82,19 +82,21 @@ def frozen_machine(t, c):
     equal(restarts(m), 0, "restarts after the freeze")
 
 
-def no_successor(t, c):
-    """Without its certificate no daemon can start, so the supervisor has to send the signals."""
-    def break_mount(m):
-        os.unlink(os.path.join(c.tls("mount/host-" + m.name), "tls.crt"))
-        m.process.expected = True
-        m.kill_daemon()
+def break_mount(c, m):
+    """Kill the daemon.  Without the mount's certificate, no other daemon can start."""
+    os.unlink(os.path.join(c.tls("mount/host-" + m.name), "tls.crt"))
+    m.process.expected = True
+    m.kill_daemon()
 
+
+def no_successor(t, c):
+    """Without a daemon, the supervisor has to send the signals."""
     m = c.mount("no-daemon", options="ttl=2s,session_ttl=6s,timeout=60s,lost=USR1")
     flock, lease = hold(t, m, "flock"), hold(t, m, "lease")
     frozen_mount = c.mount("no-daemon-freeze", options=f"{SHORT_SESSION},lost=freeze")
     others = [hold(t, frozen_mount, kind) for kind in ("flock", "kept")]
-    break_mount(m)
-    break_mount(frozen_mount)
+    break_mount(c, m)
+    break_mount(c, frozen_mount)
     wait_for("the signal for the lease", 60, lambda: f"pid={lease.pid} signal=" in m.process.text())
     check(flock.alive(), "the holder of the flock was signaled before the session expired")
     for mount in (m, frozen_mount):
@@ -102,6 +104,19 @@ def no_successor(t, c):
         unmount(mount.dir, lazily=True)
     equal([p.wait(60) for p in (flock, lease, *others)], [-signal.SIGUSR1] * 2 + [-signal.SIGKILL] * 2,
           "the signals that ended the holders")
+
+
+def grace_without_daemon(t, c):
+    """The supervisor kills holders that ignore the signal, also those that the last daemon signaled."""
+    m = c.mount("grace", options="ttl=2s,session_ttl=6s,timeout=60s,lost=USR1,grace=3s")
+    ignore = "trap '' USR1; "
+    signaled = hold(t, m, "lease", ignore)
+    wait_for("the daemon's signal", 60, lambda: f"pid={signaled.pid} signal=" in m.process.text())
+    holders = [signaled, hold(t, m, "flock", ignore), hold(t, m, "kept", ignore)]
+    break_mount(c, m)
+    check(m.process.wait(60) != 0, "a mount without a daemon exited with status 0")
+    unmount(m.dir, lazily=True)
+    equal([p.wait(60) for p in holders], [-signal.SIGKILL] * 3, "the signals that ended the holders")
 
 
 def main(t):
@@ -114,6 +129,7 @@ def main(t):
     every_daemon_stuck(t, c)
     frozen_machine(t, c)
     no_successor(t, c)
+    grace_without_daemon(t, c)
 
 
 if __name__ == "__main__":
