@@ -4,6 +4,45 @@
 
 #include <stdlib.h>
 
+static int compare_ends(const struct byte_range *a, const struct byte_range *b)
+{
+    return (a->end > b->end) - (a->end < b->end);
+}
+
+RB_PROTOTYPE(byte_range_tree, byte_range, link, compare_ends);
+RB_GENERATE(byte_range_tree, byte_range, link, compare_ends)
+
+struct byte_range *byte_ranges_from(const struct byte_ranges *h, uint64_t offset)
+{
+    struct byte_range_tree tree = h->tree; /* RB_NFIND does not accept a const tree. */
+    struct byte_range key = {.end = offset};
+    return RB_NFIND(byte_range_tree, &tree, &key);
+}
+
+struct byte_range *byte_ranges_next(struct byte_range *r)
+{
+    return RB_NEXT(byte_range_tree, NULL, r);
+}
+
+static void range_add(struct byte_ranges *h, uint64_t start, uint64_t end, enum range_mode mode)
+{
+    struct byte_range *r = xmalloc(sizeof *r);
+    *r = (struct byte_range){.start = start, .end = end, .mode = mode};
+    RB_INSERT(byte_range_tree, &h->tree, r);
+    if (h->n++ == 0 && h->counter != NULL)
+        ++*h->counter;
+}
+
+static void range_remove(struct byte_ranges *h, struct byte_range *r)
+{
+    if (h->on_remove != NULL)
+        h->on_remove(h->arg, r);
+    RB_REMOVE(byte_range_tree, &h->tree, r);
+    free(r);
+    if (--h->n == 0 && h->counter != NULL)
+        --*h->counter;
+}
+
 void byte_ranges_uncount(struct byte_ranges *h)
 {
     if (h->counter != NULL && h->n > 0)
@@ -13,79 +52,65 @@ void byte_ranges_uncount(struct byte_ranges *h)
 
 void byte_ranges_deinit(struct byte_ranges *h)
 {
-    byte_ranges_uncount(h);
-    free(h->list);
+    byte_ranges_set(h, 0, RANGE_END, RANGE_NONE);
     *h = (struct byte_ranges){0};
 }
 
-/* Add a range behind the last one, or to it. */
-static void append(struct byte_ranges *h, uint64_t start, uint64_t end, enum range_mode mode)
+/* Return the range that contains a byte, if it has this mode; otherwise NULL. */
+static const struct byte_range *
+range_at(const struct byte_ranges *h, uint64_t offset, enum range_mode mode)
 {
-    struct byte_range *last = h->n > 0 ? &h->list[h->n - 1] : NULL;
-    if (mode == RANGE_NONE || start > end)
-        return;
-    if (last != NULL && last->mode == mode && last->end + 1 == start) {
-        last->end = end;
-        return;
-    }
-    h->list[h->n++] = (struct byte_range){start, end, mode};
+    const struct byte_range *r = byte_ranges_from(h, offset);
+    return r != NULL && r->start <= offset && r->mode == mode ? r : NULL;
 }
 
 void byte_ranges_set(struct byte_ranges *h, uint64_t start, uint64_t end, enum range_mode mode)
 {
-    struct byte_ranges out = {.n_alloc = h->n + 2,
-                              .counter = h->counter}; /* One more, and one cut in two. */
-    bool placed = false;
-    out.list = xmalloc(out.n_alloc * sizeof out.list[0]);
-    for (size_t i = 0; i < h->n; i++) {
-        struct byte_range r = h->list[i];
-        if (r.start < start)
-            append(&out, r.start, r.end < start ? r.end : start - 1, r.mode);
-        if (!placed && r.end >= start) {
-            append(&out, start, end, mode);
-            placed = true;
-        }
-        if (r.end > end)
-            append(&out, r.start > end ? r.start : end + 1, r.end, r.mode);
+    if (start > end)
+        return;
+    /* Extend the new range over neighbors of the same mode, so that it replaces them. */
+    const struct byte_range *before = start > 0 ? range_at(h, start - 1, mode) : NULL;
+    const struct byte_range *after = end < RANGE_END ? range_at(h, end + 1, mode) : NULL;
+    start = before != NULL ? before->start : start;
+    end = after != NULL ? after->end : end;
+
+    struct byte_range *r;
+    while ((r = byte_ranges_from(h, start)) != NULL && r->start <= end) {
+        struct byte_range old = *r;
+        range_remove(h, r);
+        if (old.start < start)
+            range_add(h, old.start, start - 1, old.mode);
+        if (old.end > end)
+            range_add(h, end + 1, old.end, old.mode);
     }
-    if (!placed)
-        append(&out, start, end, mode);
-    free(h->list);
-    if (h->counter != NULL)
-        *h->counter += (uint64_t)(out.n > 0) - (uint64_t)(h->n > 0);
-    *h = out;
+    if (mode != RANGE_NONE)
+        range_add(h, start, end, mode);
 }
 
 enum range_mode
 byte_ranges_piece(const struct byte_ranges *h, uint64_t start, uint64_t end, uint64_t *ret_end)
 {
+    const struct byte_range *r = byte_ranges_from(h, start);
     *ret_end = end;
-    for (size_t i = 0; i < h->n; i++) {
-        const struct byte_range *r = &h->list[i];
-        if (r->end < start)
-            continue;
-        if (r->start > start) {
-            if (r->start <= end)
-                *ret_end = r->start - 1;
-            return RANGE_NONE;
-        }
-        if (r->end < end)
-            *ret_end = r->end;
-        return r->mode;
+    if (r == NULL || r->start > end)
+        return RANGE_NONE;
+    if (r->start > start) {
+        *ret_end = r->start - 1;
+        return RANGE_NONE;
     }
-    return RANGE_NONE;
+    if (r->end < end)
+        *ret_end = r->end;
+    return r->mode;
 }
 
 bool byte_ranges_all(const struct byte_ranges *h)
 {
-    return h->n == 1 && h->list[0].start == 0 && h->list[0].end == RANGE_END &&
-           h->list[0].mode == RANGE_EXCLUSIVE;
+    const struct byte_range *r = range_at(h, 0, RANGE_EXCLUSIVE);
+    return r != NULL && r->end == RANGE_END;
 }
 
 bool byte_ranges_any(const struct byte_ranges *h, uint64_t start, uint64_t end)
 {
-    for (size_t i = 0; i < h->n; i++)
-        if (h->list[i].start <= end && h->list[i].end >= start)
-            return true;
-    return false;
+    const struct byte_range *r = byte_ranges_from(h, start);
+    return r != NULL && r->start <= end;
 }

@@ -101,13 +101,13 @@ static bool shows_all(const Hf__Node *node, const struct byte_ranges *held)
 {
     if (node->n_holds >= HOLDS_SHOWN_MAX)
         return true; /* As far as can be seen. */
-    for (size_t i = 0; i < held->n; i++) {
-        uint64_t at = held->list[i].start, end;
+    for (struct byte_range *r = byte_ranges_from(held, 0); r != NULL; r = byte_ranges_next(r)) {
+        uint64_t at = r->start, end;
         do {
             if (!shows_byte(node, at, &end))
                 return false;
             at = end + 1;
-        } while (end < held->list[i].end);
+        } while (end < r->end);
     }
     return true;
 }

@@ -1,6 +1,7 @@
 #include "fs/locker.h"
 
 #include "fs/file_change.h"
+#include "fs/locker_ranges.h"
 #include "fs/locker_saved.h"
 #include "raftstore/base/buf.h"
 
@@ -103,7 +104,7 @@ void locker_changed(struct locker *l)
 
 void locker_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode)
 {
-    byte_ranges_set(&l->ranges, start, end, mode);
+    locker_ranges_set(l, start, end, mode);
     locker_changed(l);
 }
 
@@ -160,6 +161,7 @@ struct locker *locker_add_again(struct fs *fs,
     l->parent_id = target->parent_id;
     l->file = lock_file_get(fs, target);
     lock_file_ref(l->file);
+    locker_ranges_init(l);
     TAILQ_INIT(&l->requests);
     saved_begin(&fs->saved, &l->saved, &locker_saved_type, 0);
     return l;

@@ -2,6 +2,7 @@
 
 #include "fs/lease_saved.h"
 #include "fs/lock_lost.h"
+#include "fs/locker_ranges.h"
 #include "fs/locking.h"
 #include "fs/saved_parts.h"
 #include "raftstore/base/log.h"
@@ -11,15 +12,10 @@
 
 /* ---- Writing ---- */
 
-#define RANGES_FEW 4u /* Most have no more. */
-
 static void pack(const struct saved *s, struct buf *out)
 {
     const struct locker *l = (const struct locker *)s;
-    size_t n = l->ranges.n;
-    Saved__Range few[RANGES_FEW], *few_list[RANGES_FEW];
-    Saved__Range *ranges = n > RANGES_FEW ? xcalloc(n, sizeof ranges[0]) : few;
-    Saved__Range **list = n > RANGES_FEW ? xcalloc(n, sizeof(Saved__Range *)) : few_list;
+    struct inline_ranges ranges;
     Saved__Locker m = SAVED__LOCKER__INIT;
     Saved__Process process = saved_process(l->process);
     struct saved_heirs heirs;
@@ -34,13 +30,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.handle = l->handle != NULL ? l->handle->number : 0;
     m.latest = l->latest != NULL ? l->latest->number : 0;
     m.text = pack_binary(bytes_str(l->text));
-    for (size_t i = 0; i < n; i++) {
-        ranges[i] =
-            saved_range(l->ranges.list[i].start, l->ranges.list[i].end, l->ranges.list[i].mode);
-        list[i] = &ranges[i];
-    }
-    m.ranges = list;
-    m.n_ranges = n;
+    locker_ranges_fill(l, &ranges, &m);
     m.token = l->token;
     m.adopted = l->adopted != NULL ? l->adopted->token : 0;
     m.leans = l->leans != NULL ? l->leans->number : 0;
@@ -59,10 +49,6 @@ static void pack(const struct saved *s, struct buf *out)
     }
     pack_add(out, &m.base);
     locking_orphans_free(orphans);
-    if (n > RANGES_FEW) {
-        free(ranges);
-        free(list);
-    }
 }
 
 const struct saved_type locker_saved_type = {.kind = SAVED_LOCKER, .pack = pack};
@@ -81,6 +67,7 @@ struct found_lockers {
     struct found_locker *list; /* By number. */
     size_t n;
     size_t n_alloc;
+    struct range_records ranges;
 };
 
 static int by_number(const void *a, const void *b)
@@ -92,15 +79,6 @@ static int by_number(const void *a, const void *b)
 
 static bool is_whole(const Saved__Locker *m)
 {
-    uint64_t next = 0; /* Ranges don't overlap, and are in order. */
-    for (size_t i = 0; i < m->n_ranges; i++) {
-        const Saved__Range *r = m->ranges[i];
-        uint64_t end = UINT64_MAX - r->end_inverted;
-        if (r->mode == RANGE_NONE || r->mode > RANGE_EXCLUSIVE || r->start > end ||
-            r->start < next || (i > 0 && next == 0))
-            return false;
-        next = end + 1;
-    }
     return m->number != 0 && m->kind <= LOCKER_FCNTL && m->path.len > 0 && m->text.len > 0 &&
            memchr(m->path.data, '\0', m->path.len) == NULL &&
            memchr(m->text.data, '\0', m->text.len) == NULL && m->n_heir_pids == m->n_heir_starts;
@@ -128,7 +106,8 @@ static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
         (m->handle != 0 && l->handle == NULL) || (m->adopted != 0 && l->adopted == NULL);
 }
 
-static void
+/* Return: false if the saved ranges are corrupt. */
+static bool
 take_in(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lockers *all)
 {
     char *path = text_of(m->path);
@@ -153,9 +132,10 @@ take_in(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lock
     refer(fs, &f, m);
     if (l->adopted == NULL)
         l->ranges.counter = &fs->n_held[l->kind];
-    for (size_t i = 0; i < m->n_ranges; i++)
-        byte_ranges_set(&l->ranges, m->ranges[i]->start, UINT64_MAX - m->ranges[i]->end_inverted,
-                        (enum range_mode)m->ranges[i]->mode);
+    if (locker_ranges_restore(l, m, &all->ranges) < 0) {
+        locker_unref(l);
+        return false;
+    }
     if (l->handle != NULL) {
         locker_attach(l);
         locker_ref(l); /* Until finish(). */
@@ -167,6 +147,7 @@ take_in(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lock
         all->list = xrealloc(all->list, all->n_alloc * sizeof all->list[0]);
     }
     all->list[all->n++] = f;
+    return true;
 }
 
 /* Those that lean on another one. */
@@ -201,21 +182,22 @@ int lockers_restore(struct fs *fs)
     struct arena arena;
     struct record r = {0};
     struct found_lockers all = {0};
+    int error = range_records_load(fs, &all.ranges);
     arena_init(&arena);
-    while (records_next(fs->saved.records, r.place, &r)) {
+    while (error == 0 && records_next(fs->saved.records, r.place, &r)) {
         if (r.kind != SAVED_LOCKER)
             continue;
         const Saved__Locker *m =
             (const Saved__Locker *)pack_parse(&arena, &saved__locker__descriptor, r.content);
-        if (m != NULL && is_whole(m)) {
-            take_in(fs, m, r.place, &all);
-            continue;
-        }
-        arena_deinit(&arena);
-        free(all.list);
-        return -EBADMSG; /* Who would have to be told is not known. */
+        if (m == NULL || !is_whole(m) || !take_in(fs, m, r.place, &all))
+            error = -EBADMSG;
     }
     arena_deinit(&arena);
+    free(all.ranges.list);
+    if (error < 0) { /* The holder of a corrupt record cannot be notified, so the mount fails. */
+        free(all.list);
+        return error;
+    }
     if (all.n > 0)
         qsort(all.list, all.n, sizeof all.list[0], by_number);
     lean_again(&all);

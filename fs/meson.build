@@ -89,6 +89,7 @@ fs_logic_sources = files(
   'lock_recheck.c',
   'lock_file.c',
     'locker.c',
+  'locker_ranges.c',
   'locker_saved.c',
   'locking.c',
   'locking_inquiry.c',

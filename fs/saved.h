@@ -60,6 +60,7 @@ enum saved_kind {
     SAVED_TOLD_PATH,    /* Likewise, of one path. */
     SAVED_HALF_DONE,    /* A request whose first step is done. */
     SAVED_PENDING_KILL, /* A process to kill when its grace period ends. */
+    SAVED_RANGE,        /* One byte range of a locker that holds many. */
     SAVED_KINDS_END,    /* No kind: one more than the last one. */
 };
 

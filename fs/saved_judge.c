@@ -30,6 +30,7 @@ static const ProtobufCMessageDescriptor *const descriptors[] = {
     [SAVED_TOLD_PATH] = &saved__told_path__descriptor,
     [SAVED_HALF_DONE] = &saved__half_done__descriptor,
     [SAVED_PENDING_KILL] = &saved__pending_kill__descriptor,
+    [SAVED_RANGE] = &saved__locker_range__descriptor,
 };
 
 int saved_judge(const struct records *r)

@@ -63,6 +63,7 @@ struct records {
     bool changed;   /* and not empty. */
     struct offsets free[CLASSES];
     struct offsets ending; /* Free as soon as the batch is committed. */
+    struct offsets chunks; /* In ascending order. */
 };
 
 static void push(struct offsets *o, uint64_t offset)
@@ -159,6 +160,7 @@ static bool add_chunk(struct records *r, unsigned class)
     c->class = class;
     atomic_signal_fence(memory_order_release);
     r->head->size = at + size;
+    push(&r->chunks, at);
     for (uint64_t i = (size - CHUNK_HEAD) / class_bytes(class); i-- > 0;)
         push(&r->free[class], at + CHUNK_HEAD + i * class_bytes(class));
     return true;
@@ -220,6 +222,7 @@ static bool settle_all(struct records *r)
         if (c->class >= CLASSES || c->size < CHUNK_HEAD + class_bytes(c->class) ||
             c->size > r->head->size - at)
             return false;
+        push(&r->chunks, at);
         for (uint64_t i = 0; i < (c->size - CHUNK_HEAD) / class_bytes(c->class); i++)
             if (!settle(r, at + CHUNK_HEAD + i * class_bytes(c->class), (unsigned)c->class))
                 return false;
@@ -263,6 +266,7 @@ void records_close(struct records *r)
     for (unsigned i = 0; i < CLASSES; i++)
         free(r->free[i].list);
     free(r->ending.list);
+    free(r->chunks.list);
     free(r);
 }
 
@@ -371,10 +375,15 @@ bool records_committed(const struct records *r)
 /* The chunk that a place is in, or the first one. */
 static uint64_t chunk_of(const struct records *r, uint64_t offset)
 {
-    uint64_t at = FIRST_CHUNK;
-    while (offset != 0 && offset >= at + ((const struct records_chunk *)(r->memory + at))->size)
-        at += ((const struct records_chunk *)(r->memory + at))->size;
-    return at;
+    size_t low = 0, high = r->chunks.n;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (r->chunks.list[middle] <= offset)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low > 0 ? r->chunks.list[low - 1] : FIRST_CHUNK;
 }
 
 struct record records_at(const struct records *r, uint64_t place)

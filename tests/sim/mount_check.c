@@ -151,10 +151,11 @@ static void check_locker(struct hold_check *s, const struct locker *l)
                    m->site.number, l->text);
     struct lock_node_view node = lock_lookup(s->table, path);
     s->locker = l;
-    for (size_t i = 0; i < l->ranges.n; i++) {
-        s->next = l->ranges.list[i].start;
-        s->end = l->ranges.list[i].end;
-        s->mode = l->ranges.list[i].mode;
+    for (struct byte_range *r = byte_ranges_from(&l->ranges, 0); r != NULL;
+         r = byte_ranges_next(r)) {
+        s->next = r->start;
+        s->end = r->end;
+        s->mode = r->mode;
         bool is_all = false;
         for (uint64_t before = UINT64_MAX; !is_all && s->next != before;) {
             before = s->next;

@@ -14,12 +14,16 @@
 
 static void compare(const struct byte_ranges *h, const enum range_mode *bytes)
 {
-    for (size_t i = 0; i + 1 < h->n; i++) {
-        assert_true(h->list[i].start <= h->list[i].end);
-        assert_true(h->list[i].end < h->list[i + 1].start);
-        assert_true(h->list[i].mode != h->list[i + 1].mode ||
-                    h->list[i].end + 1 < h->list[i + 1].start); /* Neighbours are one. */
+    size_t n = 0;
+    for (struct byte_range *r = byte_ranges_from(h, 0), *next; r != NULL; r = next, n++) {
+        next = byte_ranges_next(r);
+        assert_true(r->start <= r->end);
+        if (next == NULL)
+            continue;
+        assert_true(r->end < next->start);
+        assert_true(r->mode != next->mode || r->end + 1 < next->start); /* Neighbors are merged. */
     }
+    assert_int_equal(n, h->n);
     for (uint64_t at = 0; at < BYTES; at++) {
         uint64_t end, naive = at;
         while (naive + 1 < BYTES && bytes[naive + 1] == bytes[at])
@@ -30,13 +34,32 @@ static void compare(const struct byte_ranges *h, const enum range_mode *bytes)
     }
 }
 
+/* Check that the new ranges touch start..end, and mark them as saved.  Return their number. */
+static uint64_t mark_new(const struct byte_ranges *h, uint64_t start, uint64_t end)
+{
+    uint64_t n = 0;
+    for (struct byte_range *r = byte_ranges_from(h, 0); r != NULL; r = byte_ranges_next(r)) {
+        if (r->place != 0)
+            continue;
+        assert_true(r->end + 1 >= start && r->start <= end + 1);
+        r->place = 1;
+        n++;
+    }
+    return n;
+}
+
+static void count_removal(void *n_saved, struct byte_range *r)
+{
+    *(uint64_t *)n_saved -= r->place;
+}
+
 static void test_random(void **state)
 {
     uint64_t x = 12345;
     (void)state;
     for (int round = 0; round < 200; round++) {
-        uint64_t n_holders = 1;
-        struct byte_ranges h = {.counter = &n_holders};
+        uint64_t n_holders = 1, n_saved = 0;
+        struct byte_ranges h = {.counter = &n_holders, .on_remove = count_removal, .arg = &n_saved};
         enum range_mode bytes[BYTES] = {0};
         for (int i = 0; i < 40; i++) {
             x = x * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
@@ -47,12 +70,15 @@ static void test_random(void **state)
             for (uint64_t at = start; at <= end; at++)
                 bytes[at] = mode;
             compare(&h, bytes);
+            n_saved += mark_new(&h, start, end);
+            assert_int_equal(n_saved, h.n);
             assert_int_equal(n_holders, 1 + (h.n > 0)); /* One is counted besides. */
         }
         if (round % 2 == 0)
             byte_ranges_uncount(&h);
         byte_ranges_deinit(&h);
         assert_int_equal(n_holders, 1);
+        assert_int_equal(n_saved, 0);
     }
 }
 
