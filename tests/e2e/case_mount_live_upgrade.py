@@ -57,6 +57,8 @@ class Holder:
         os.write(self.fds["lease"], b"a note")
         os.write(self.fds["kept"], b"keep")
         fcntl.lockf(self.fds["range"], fcntl.LOCK_EX, 10, 0)
+        for byte in range(100, 300, 2):  # Enough for the current program to save each range separately.
+            fcntl.lockf(self.fds["range"], fcntl.LOCK_EX, 1, byte)
         os.write(self.fds["file"], b"before ")
         self.directory = os.open(m.dir, os.O_RDONLY | os.O_DIRECTORY)
         self.waiter = Process(t, "waiter", ["flock", m.path("exclusive"), "true"])
@@ -87,6 +89,10 @@ class Holder:
     def use_and_release(self):
         m, fds = self.m, self.fds
         check(set(LOCKS) <= set(os.listdir(self.directory)), "the open directory does not list all locks")
+        for byte in ("100", "298"):  # The daemon ignores the unlock of a range that it has not restored.
+            equal(exit_status(sys.executable, "-c", TRY_RANGE, m.path("range"), byte), 3, "lockf of a held byte")
+            fcntl.lockf(fds["range"], fcntl.LOCK_UN, 1, int(byte))
+            equal(exit_status(sys.executable, "-c", TRY_RANGE, m.path("range"), byte), 0, "lockf of a free byte")
         os.write(fds["file"], b"and after")
         os.close(fds.pop("file"))
         with open(m.path("file"), "rb") as f:
