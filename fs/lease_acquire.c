@@ -138,7 +138,13 @@ static void on_acquire(void *arg, const struct client_result *r)
 void lease_acquire_start(struct lease_acquire *a)
 {
     struct fs *fs = a->request.fs;
-    struct process_id process = fuse_request_process(&a->request);
+    int r = leases_admit(&fs->leases, a->request.caller.uid, (uint32_t)a->request.caller.pid,
+                         &a->lineage);
+    if (r < 0) {
+        lease_acquire_done(a, -r);
+        return;
+    }
+    struct process_id process = a->lineage.n > 0 ? a->lineage.ids[0] : (struct process_id){0, 0};
     struct buf owner = BUF_INIT;
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path;
@@ -170,8 +176,6 @@ void lease_acquire_start(struct lease_acquire *a)
         return;
     }
     a->note.data = NULL; /* Its size is still of use. */
-    /* While the commit is under way: the caller sits in open(), so it can't be gone. */
-    (void)process_lineage(fs->processes, process, &a->lineage); /* Unknown: n = 0. */
 }
 
 bool lease_acquire_reply_entry(struct lease_acquire *a, struct inode *inode, struct lease *l)

@@ -5,19 +5,8 @@
 #include "raftstore/base/log.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
-
-/* A process that leases are kept for. */
-struct keeper {
-    uint64_t key[2]; /* Pid and start time of the process. */
-    struct lease_table *table;
-    struct process_entry *process; /* With a reference. */
-    uv_poll_t poll;                /* Readable: it has ended. */
-    bool ended;                    /* That was seen: it is out of lease_table.keepers. */
-    struct lease_list leases;      /* That hang on it. */
-    UT_hash_handle hh;
-};
+#include <string.h>
 
 /* Who gets a lease of the option `keep` when the process ends that it hangs on. */
 struct succession {
@@ -28,107 +17,60 @@ struct succession {
     unsigned next;          /* The next in line. */
     struct heir {
         struct process_id id;
-        struct process_entry
-            *process;           /* With a reference; NULL: it ended while there was no daemon. */
-        struct process_job job; /* As it was when the lease was made. */
-    } heirs[];                  /* Who acquired, then its ancestors, nearest first. */
+        struct process_watch *watch; /* With a reference; NULL: exited before the restore. */
+        struct process_job job;      /* As it was when the lease was made. */
+    } heirs[];                       /* Who acquired, then its ancestors, nearest first. */
 };
 
 static void succession_free(struct succession *s)
 {
     for (unsigned i = 0; s != NULL && i < s->n; i++)
-        if (s->heirs[i].process != NULL)
-            process_entry_unref(s->heirs[i].process);
+        process_watch_unref(s->heirs[i].watch);
     free(s);
 }
 
 /* ---- Processes ---- */
 
-static void on_keeper_closed(uv_handle_t *handle)
+/* Return: with a reference; NULL if the process has exited. */
+static struct process_watch *watch(const struct lease *h, struct process_id id)
 {
-    struct keeper *k = handle->data;
-    process_entry_unref(k->process);
-    free(k);
+    return process_watch_get(&h->table->watches, id, h->uid);
 }
 
-static void keeper_close(struct keeper *k)
-{
-    if (!k->ended)
-        HASH_DEL(k->table->keepers, k);
-    uv_close((uv_handle_t *)&k->poll, on_keeper_closed);
-}
-
-static void on_process_ended(uv_poll_t *poll, int status, int events);
-
-static int keeper_get(struct lease_table *t,
-                      struct process_id id,
-                      struct process_entry *process,
-                      struct keeper **ret)
-{
-    struct keeper *k;
-    uint64_t key[2] = {id.pid, id.start};
-    HASH_FIND(hh, t->keepers, key, sizeof key, k);
-    if (k == NULL) {
-        if (process_entry_ended(process))
-            return -ESRCH;
-        k = xcalloc(1, sizeof *k);
-        int r = uv_poll_init(t->loop, &k->poll, process_entry_pidfd(process));
-        if (r < 0) {
-            free(k);
-            return r;
-        }
-        memcpy(k->key, key, sizeof key);
-        k->table = t;
-        k->process = process;
-        process_entry_ref(process);
-        k->poll.data = k;
-        TAILQ_INIT(&k->leases);
-        HASH_ADD(hh, t->keepers, key, sizeof k->key, k);
-        r = uv_poll_start(&k->poll, UV_READABLE, on_process_ended);
-        if (r < 0) {
-            keeper_close(k);
-            return r;
-        }
-    }
-    *ret = k;
-    return 0;
-}
-
-/* It hangs on nobody. */
+/* Detach the lease from the process that it is kept for. */
 static void leave(struct lease *h)
 {
-    struct keeper *k = h->keeper;
-    if (k == NULL)
+    struct process_watch *w = h->keeper;
+    if (w == NULL)
         return;
     h->keeper = NULL;
     lease_changed(h);
-    TAILQ_REMOVE(&k->leases, h, in_keeper);
-    if (TAILQ_EMPTY(&k->leases))
-        keeper_close(k);
+    TAILQ_REMOVE(&w->leases, h, in_keeper);
+    process_watch_unref(w);
 }
 
-/* Return: 0; -ESRCH that process has ended; other negative errno. */
-static int hang_on(struct lease *h, struct process_id id, struct process_entry *process)
+/* Keep the lease for a process.  Return: false if `w` is NULL or the process has exited. */
+static bool hang_on(struct lease *h, struct process_watch *w)
 {
-    struct keeper *k;
-    int r = keeper_get(h->table, id, process, &k);
-    if (r < 0 || h->keeper == k)
-        return r;
+    if (w == NULL || process_watch_has_exited(w))
+        return false;
+    process_watch_ref(w);
     leave(h);
-    TAILQ_INSERT_TAIL(&k->leases, h, in_keeper);
-    h->keeper = k;
+    TAILQ_INSERT_TAIL(&w->leases, h, in_keeper);
+    h->keeper = w;
     lease_changed(h);
-    return 0;
+    return true;
+}
+
+static bool hang_on_id(struct lease *h, struct process_id id)
+{
+    struct process_watch *w = watch(h, id);
+    bool is_running = hang_on(h, w);
+    process_watch_unref(w);
+    return is_running;
 }
 
 /* ---- What becomes of a lease ---- */
-
-static void fall_back(struct lease *h, int error)
-{
-    LOG_WARN("a lease can't be kept, so its ttl counts", "path=%s token=%" PRIu64 " error=%d",
-             log_quote(bytes_str(h->at->path)), h->token, -error);
-    lease_unkeep(h);
-}
 
 /* There is nobody to keep it for. */
 static void give_up(struct lease *h)
@@ -149,31 +91,18 @@ static void pass_on(struct lease *h)
         if (!process_inherits(heir->job, s->job, s->end))
             break;
         s->job = heir->job;
-        if (heir->process == NULL) {
-            s->end = process_end_of(heir->id);
-            continue;
-        }
-        int r = hang_on(h, heir->id, heir->process);
-        if (r == 0)
+        if (hang_on(h, heir->watch))
             return;
-        if (r != -ESRCH) {
-            fall_back(h, r);
-            client_lease_keep(h->deadline, false);
-            return;
-        }
-        s->end = process_entry_end(heir->process);
+        s->end = heir->watch != NULL ? process_watch_end(heir->watch) : process_end_of(heir->id);
     }
     give_up(h);
 }
 
-static void keeper_ended(struct keeper *k)
+void lease_keeper_exited(struct process_watch *w)
 {
-    enum process_end end = process_entry_end(k->process);
+    enum process_end end = process_watch_end(w);
     struct lease *h;
-    HASH_DEL(k->table->keepers, k);
-    k->ended = true;
-    /* The last one closes the keeper, whose memory stays until the loop turns. */
-    while ((h = TAILQ_FIRST(&k->leases)) != NULL) {
+    while ((h = TAILQ_FIRST(&w->leases)) != NULL) {
         leave(h);
         if (h->succession != NULL)
             h->succession->end = end;
@@ -184,25 +113,39 @@ static void keeper_ended(struct keeper *k)
     }
 }
 
-static void on_process_ended(uv_poll_t *poll, int status, int events)
+/* ---- For others ---- */
+
+static int refuse(uid_t uid, uint32_t pid, int error)
 {
-    (void)status; /* Readable or broken: either way there is nobody to renew for. */
-    (void)events;
-    keeper_ended(poll->data);
+    if (error == -EDQUOT)
+        LOG_WARN_LIMITED("lease refused: the user has exhausted its share of the descriptors that "
+                         "watch lease holders; raise the mount's descriptor limit (LimitNOFILE=)",
+                         "uid=%u pid=%u limit=%u", uid, pid, process_descriptor_limit());
+    else
+        LOG_WARN_LIMITED("lease refused: cannot inspect the calling process; check the mount's "
+                         "descriptor and memory limits and its access to /proc",
+                         "uid=%u pid=%u error=\"%s\"", uid, pid, strerror(-error));
+    return -ENOSPC;
 }
 
-/* ---- For others ---- */
+int leases_admit(struct lease_table *t, uid_t uid, uint32_t tid, struct lineage *ret_lineage)
+{
+    int r = process_identify(t->processes, tid, ret_lineage);
+    if (r == -EACCES && !t->keep_all)
+        return 0; /* The option `unseen` applies to a hidden caller. */
+    if (r == 0 && t->keep_all)
+        r = process_watches_admit(&t->watches, uid, ret_lineage->ids, ret_lineage->n_heirs);
+    return r < 0 ? refuse(uid, tid, r) : 0;
+}
 
 int leases_keep(struct lease *h, struct process_id process)
 {
     bool is_kept = lease_is_kept(h);
-    struct process_entry *entry = process_entry_get(h->table->processes, process);
-    if (entry == NULL)
-        return -ESRCH;
-    int r = hang_on(h, process, entry);
-    process_entry_unref(entry);
+    int r = process_watches_admit(&h->table->watches, h->uid, &process, 1);
     if (r < 0)
-        return r;
+        return refuse(h->uid, process.pid, r);
+    if (!hang_on_id(h, process))
+        return -ESRCH;
     succession_free(h->succession);
     h->succession = NULL;
     lease_changed(h);
@@ -214,24 +157,21 @@ int leases_keep(struct lease *h, struct process_id process)
 void lease_keep_made(struct lease *h)
 {
     struct succession *s = xcalloc(1, sizeof *s + h->n_heirs * sizeof s->heirs[0]);
-    int r = -ESRCH;
     h->succession = s;
     for (unsigned i = 0; i < h->n_heirs; i++) {
-        struct process_entry *process = process_entry_get(h->table->processes, h->heirs[i]);
-        if (process != NULL)
-            s->heirs[s->n++] = (struct heir){h->heirs[i], process, process_job_of(h->heirs[i])};
+        struct process_watch *w = watch(h, h->heirs[i]);
+        if (w != NULL)
+            s->heirs[s->n++] = (struct heir){h->heirs[i], w, process_job_of(h->heirs[i])};
     }
     /* Who acquired waits for the answer, so it lives.  But of a link to a lease it is who acquired
      * that one, and may have ended. */
-    while (r == -ESRCH && s->next < s->n) {
+    while (s->next < s->n) {
         const struct heir *heir = &s->heirs[s->next++];
         s->job = heir->job;
-        r = hang_on(h, heir->id, heir->process);
+        if (hang_on(h, heir->watch))
+            return;
     }
-    if (r < 0 && h->n_heirs > 0)
-        fall_back(h, r);
-    else if (r < 0)
-        lease_unkeep(h);
+    lease_unkeep(h);
 }
 
 bool lease_is_kept(const struct lease *h)
@@ -255,7 +195,7 @@ void lease_file_opened(struct lease *h)
 void lease_file_closing(struct lease *h, uint32_t tid)
 {
     struct succession *s = h->succession;
-    if (s == NULL || (h->keeper != NULL && !process_entry_ended(h->keeper->process)))
+    if (s == NULL || (h->keeper != NULL && !process_watch_has_exited(h->keeper)))
         return;
     struct process_id process = process_of_thread(h->table->processes, tid);
     struct process_job job = process_job_of(process);
@@ -277,8 +217,7 @@ void lease_keeper_fill(const struct lease *h, struct lease_keeper_record *r, Sav
 {
     const struct succession *s = h->succession;
     if (h->keeper != NULL) {
-        r->keeper =
-            saved_process((struct process_id){(uint32_t)h->keeper->key[0], h->keeper->key[1]});
+        r->keeper = saved_process(h->keeper->id);
         out->keeper = &r->keeper;
     }
     if (s == NULL)
@@ -300,7 +239,7 @@ void lease_keeper_fill(const struct lease *h, struct lease_keeper_record *r, Sav
     out->n_heirs = s->n;
 }
 
-static struct succession *succession_restore(struct process_table *t, const Saved__Lease *record)
+static struct succession *succession_restore(const struct lease *h, const Saved__Lease *record)
 {
     unsigned n = record->n_heirs < LINEAGE_MAX ? (unsigned)record->n_heirs : LINEAGE_MAX;
     struct succession *s = xcalloc(1, sizeof *s + n * sizeof s->heirs[0]);
@@ -311,25 +250,17 @@ static struct succession *succession_restore(struct process_table *t, const Save
     for (unsigned i = 0; i < n; i++) {
         const Saved__Heir *heir = record->heirs[i];
         struct process_id id = saved_process_id(heir->process);
-        s->heirs[i] = (struct heir){id, process_entry_get(t, id), {heir->group, heir->session}};
+        s->heirs[i] = (struct heir){id, watch(h, id), {heir->group, heir->session}};
     }
     return s;
 }
 
 void lease_keeper_restore(struct lease *h, const Saved__Lease *record)
 {
-    struct process_table *t = h->table->processes;
     struct process_id id = saved_process_id(record->keeper);
-    struct process_entry *process = id.pid != 0 ? process_entry_get(t, id) : NULL;
-    int r = process != NULL ? hang_on(h, id, process) : -ESRCH;
-    if (process != NULL)
-        process_entry_unref(process);
+    h->keeper_ended = id.pid != 0 && !hang_on_id(h, id);
     if (record->has_succession)
-        h->succession = succession_restore(t, record);
-    if (r != 0 && r != -ESRCH)
-        fall_back(h, r);
-    else if (r != 0 && id.pid != 0)
-        h->keeper_ended = true;
+        h->succession = succession_restore(h, record);
     if (h->keeper_ended && h->succession != NULL)
         h->succession->end = process_end_of(id);
     client_lease_keep(h->deadline, lease_is_kept(h));

@@ -33,10 +33,17 @@
 
 #include "saved_locks.pb-c.h"
 
+/* Identify the caller of a request for a lease, and check that the mount can keep the lease if it
+ * has the option `keep`.  Once a lease is granted, a shortage of resources never stops its renewal.
+ *
+ * @tid: the calling thread, as in a FUSE request.
+ * Return: 0; -ENOSPC if the request must be refused.  The reason is logged. */
+int leases_admit(struct lease_table *t, uid_t uid, uint32_t tid, struct lineage *ret_lineage);
+
 /* `keep` was written: renew it for as long as `process` lives; then lease_table.on_keeper_gone() is
  * told.
  *
- * Return: 0; -ESRCH the process has ended; other negative errno. */
+ * Return: 0; -ESRCH if the process has exited; -ENOSPC as for leases_admit(). */
 int leases_keep(struct lease *h, struct process_id process);
 
 /* It was made on a mount with the option `keep`: see above.  lease_table.on_keeper_gone() is told
@@ -55,6 +62,9 @@ void lease_unkeep(struct lease *h);
 void lease_file_opened(struct lease *h);
 void lease_file_closing(struct lease *h, uint32_t tid);
 void lease_file_closed(struct lease *h);
+
+/* The callback of lease_table.watches: pass on or release the leases of a process that exited. */
+void lease_keeper_exited(struct process_watch *w);
 
 /* ---- For lease_saved.c ---- */
 

@@ -18,13 +18,13 @@ void leases_init(struct lease_table *t,
                  void *arg)
 {
     *t = (struct lease_table){
-        .loop = loop,
         .saved = saved,
         .processes = processes,
         .on_keeper_gone = on_keeper_gone,
         .arg = arg,
     };
     TAILQ_INIT(&t->ended);
+    process_watches_init(&t->watches, loop, processes, lease_keeper_exited);
 }
 
 void lease_changed(struct lease *h)

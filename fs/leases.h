@@ -12,6 +12,7 @@
 #define HOLDFAST_FS_LEASES_H
 
 #include "fs/process.h"
+#include "fs/process_watch.h"
 #include "fs/saved.h"
 #include "raftstore/client/lease.h"
 
@@ -28,7 +29,6 @@ enum lease_state {
 };
 
 struct lease_path;
-struct keeper;
 struct succession;
 
 struct lease {
@@ -53,7 +53,7 @@ struct lease {
     char *moves_to;        /* A request of the kernel renames it to this; owned, or NULL. */
     uint64_t moved_index;  /* Log index of the last news of another path. */
     struct client_lease *deadline; /* LIVE: follows the deadline. */
-    struct keeper *keeper;         /* `keep`: the process that it hangs on; NULL: none. */
+    struct process_watch *keeper;  /* `keep`: the process that it hangs on; NULL: none. */
     struct succession *succession; /* Option `keep`: and who inherits from it; NULL: nobody. */
     bool keeper_ended;             /* The process that it hung on did, while there was no daemon. */
     bool is_open;                  /* The file that acquired it is. */
@@ -63,7 +63,7 @@ struct lease {
     UT_hash_handle hh;             /* By token. */
     TAILQ_ENTRY(lease) in_path;    /* Of lease_path.leases; the newest last. */
     TAILQ_ENTRY(lease) in_ended;   /* Of lease_table.ended, the oldest first. */
-    TAILQ_ENTRY(lease) in_keeper;  /* Of keeper.leases. */
+    TAILQ_ENTRY(lease) in_keeper;  /* Of process_watch.leases. */
 };
 TAILQ_HEAD(lease_list, lease);
 
@@ -79,13 +79,12 @@ struct lease_table {
     struct lease_path *by_path; /* uthash. */
     struct lease_list ended;    /* Remembered. */
     unsigned n_ended;
-    struct keeper *keepers; /* uthash, by process. */
+    struct process_watches watches; /* Holders of kept leases, and their heirs. */
     struct client *client;
     struct saved_state *saved;
     bool closed;        /* leases_close(): nothing is followed any more. */
     bool keep_all;      /* Option `keep`: each new one is kept from the beginning. */
     bool unseen_by_uid; /* Option `unseen`: see above. */
-    uv_loop_t *loop;
     struct process_table *processes;
     void (*on_keeper_gone)(void *arg, struct lease *h); /* The process of a kept lease has ended. */
     void (*on_lost)(void *arg, struct lease *h); /* One was lost; NULL: nobody wants to know. */

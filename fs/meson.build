@@ -117,6 +117,7 @@ fs_logic_sources = files(
   'ops_xattr.c',
   'path_events.c',
   'poller.c',
+  'process_watch.c',
   'restore.c',
   'user_rate.c',
   'root.c',

@@ -1,21 +1,27 @@
 #include "fs/process.h"
 
 #include "raftstore/base/buf.h"
+#include "raftstore/base/log.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/ioctl.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <uthash.h>
 
-#define TABLE_MAX 256u /* Processes remembered; each costs a descriptor. */
+/* Each cached process costs a descriptor, so the cache uses at most an eighth of the limit. */
+#define TABLE_MAX     256u
+#define TABLE_DIVISOR 8u
 
 /* PIDFD_GET_INFO as the kernel's include/uapi/linux/pidfd.h has it since Linux 6.15; the headers of
  * Debian are older. */
@@ -37,15 +43,43 @@ struct process_entry {
     uint32_t session;         /* Its session's id. */
     bool reaper;              /* It adopts orphans, and is known for that by its name. */
     bool init;                /* First process of a pid name space: a container's. */
-    int pidfd;                /* Readable once the process has ended. */
+    int pidfd;                /* Readable after the exit.  Negative: the errno of pidfd_open(2). */
+    bool is_finished;         /* The process has exited, and the pidfd is closed. */
+    enum process_end end;     /* Valid if `is_finished`. */
     unsigned n_refs;          /* The table's is one. */
     UT_hash_handle hh;
 };
 
 struct process_table {
     struct process_entry *by_pid; /* uthash. */
-    bool is_blind; /* /proc is another pid name space's, where our pids are others. */
+    unsigned n_max;               /* The cache is emptied at this size. */
+    bool proc_is_ours;            /* /proc is known to belong to the daemon's PID namespace. */
 };
+
+/* A descriptor that is closed to make room for reading /proc when no other one is free.  It is
+ * global because the descriptor limit is. */
+static int spare_fd = -1;
+
+static void spare_open(void)
+{
+    if (spare_fd < 0)
+        spare_fd = eventfd(0, EFD_CLOEXEC);
+}
+
+static void spare_close(void)
+{
+    if (spare_fd >= 0)
+        (void)close(spare_fd);
+    spare_fd = -1;
+}
+
+unsigned process_descriptor_limit(void)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_cur > INT32_MAX)
+        return INT32_MAX;
+    return (unsigned)limit.rlim_cur;
+}
 
 #define NAME_SPACE_MACHINE 0xeffffffcu /* Inode of the machine's own pid name space. */
 
@@ -60,13 +94,11 @@ uint64_t process_name_space(void)
 struct process_table *process_table_new(void)
 {
     struct process_table *t = xcalloc(1, sizeof *t);
-    char own[16], self[16] = "";
-    (void)snprintf(own, sizeof own, "%d", (int)getpid());
-    t->is_blind = readlink("/proc/self", self, sizeof self - 1) < 0 || strcmp(self, own) != 0;
+    spare_open();
     return t;
 }
 
-void process_entry_ref(struct process_entry *p)
+static void process_entry_ref(struct process_entry *p)
 {
     p->n_refs++;
 }
@@ -75,7 +107,8 @@ void process_entry_unref(struct process_entry *p)
 {
     if (--p->n_refs > 0)
         return;
-    (void)close(p->pidfd);
+    if (p->pidfd >= 0)
+        (void)close(p->pidfd);
     free(p);
 }
 
@@ -99,30 +132,55 @@ void process_table_free(struct process_table *t)
     if (t == NULL)
         return;
     process_drop_all(t);
+    spare_close();
     free(t);
 }
 
 /* Make room; only where no entry is in use. */
 static void process_trim(struct process_table *t)
 {
-    if (HASH_COUNT(t->by_pid) >= TABLE_MAX)
+    if (HASH_COUNT(t->by_pid) >= t->n_max)
         process_drop_all(t);
 }
 
-/* Read a small file of /proc/PID as a string.  Return: false when it can't be read. */
-static bool read_proc(uint32_t pid, const char *name, char *out, size_t size)
+/* Return: the number of bytes read, or a negative errno. */
+static ssize_t read_file(const char *path, char *out, size_t size)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    ssize_t n = read(fd, out, size);
+    n = n < 0 ? -errno : n;
+    (void)close(fd);
+    return n;
+}
+
+/* Read a small file of /proc/PID as a string.
+ *
+ * Return: 0; -ESRCH if no process has this pid; -EACCES if /proc hides the process; another
+ * negative errno if the read failed, which implies nothing about the process. */
+static int read_proc(uint32_t pid, const char *name, char *out, size_t size)
 {
     char path[64];
     (void)snprintf(path, sizeof path, "/proc/%u/%s", pid, name);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    ssize_t n = read(fd, out, size - 1);
-    (void)close(fd);
-    if (n <= 0)
-        return false;
-    out[n] = '\0';
-    return true;
+    ssize_t n = read_file(path, out, size - 1);
+    if (n == -EMFILE || n == -ENFILE) {
+        spare_close();
+        n = read_file(path, out, size - 1);
+    }
+    spare_open();
+    if (n > 0) {
+        out[n] = '\0';
+        return 0;
+    }
+    if (n == -ESRCH || (kill((pid_t)pid, 0) < 0 && errno == ESRCH))
+        return -ESRCH;
+    if (n == -ENOENT || n == -EACCES || n == -EPERM) /* hidepid=, or a security module. */
+        return -EACCES;
+    int error = n < 0 ? (int)-n : EIO;
+    LOG_WARN_LIMITED("cannot read /proc; check the daemon's descriptor and memory limits",
+                     "path=%s error=\"%s\"", path, strerror(error));
+    return -error;
 }
 
 /* What /proc/PID/stat tells. */
@@ -131,11 +189,14 @@ struct stat_line {
     uint32_t parent;   /* ppid. */
     uint32_t session;  /* session. */
     uint64_t start;    /* starttime. */
+    int n_threads;     /* num_threads, which includes a main thread that has exited. */
     int exit_code;     /* exit_code: of a zombie, as of waitpid(). */
     char name[16 + 1]; /* comm. */
 };
 
-#define STAT_EXIT_CODE 52u /* Number of that field; the name is the second one. */
+/* Field numbers as in proc(5); the name is field 2. */
+#define STAT_N_THREADS 20u
+#define STAT_EXIT_CODE 52u
 
 /* A field behind the name.  Return: 0 where the kernel has none. */
 static int stat_number(const char *behind_name, unsigned field)
@@ -146,15 +207,17 @@ static int stat_number(const char *behind_name, unsigned field)
     return at != NULL ? (int)strtol(at, NULL, 10) : 0;
 }
 
-static bool read_stat(uint32_t pid, struct stat_line *ret)
+/* Return: as read_proc(). */
+static int read_stat(uint32_t pid, struct stat_line *ret)
 {
     char text[1024];
-    if (!read_proc(pid, "stat", text, sizeof text))
-        return false;
+    int r = read_proc(pid, "stat", text, sizeof text);
+    if (r < 0)
+        return r;
     /* The name may hold anything, so the last ')' ends it. */
     char *name = strchr(text, '('), *end = strrchr(text, ')');
     if (name == NULL || end == NULL || end < name)
-        return false;
+        return -EIO;
     struct stat_line s = {0};
     size_t name_size = (size_t)(end - name - 1);
     memcpy(s.name, name + 1, name_size < 16 ? name_size : 16);
@@ -162,11 +225,12 @@ static bool read_stat(uint32_t pid, struct stat_line *ret)
     if (sscanf(end + 1,
                " %c %u %*d %u %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %*d %*d %llu",
                &s.state, &s.parent, &s.session, &start) != 4)
-        return false;
+        return -EIO;
     s.start = start;
     s.exit_code = stat_number(end + 1, STAT_EXIT_CODE);
+    s.n_threads = stat_number(end + 1, STAT_N_THREADS);
     *ret = s;
-    return true;
+    return 0;
 }
 
 /* A number behind "KEY:" in /proc/PID/status; the last one of the line. */
@@ -213,110 +277,184 @@ static bool is_reaper(const char *name)
     return false;
 }
 
-/* Is its innermost pid 1? */
-static bool is_init(uint32_t pid)
+/* What /proc/PID/status reports. */
+struct status_lines {
+    uint32_t leader; /* Tgid: the process that the thread belongs to. */
+    bool is_init;    /* Its pid in the innermost namespace is 1. */
+};
+
+/* Return: as read_proc(). */
+static int read_status(uint32_t tid, struct status_lines *ret)
 {
     char text[4096];
     uint32_t inner;
-    return !read_proc(pid, "status", text, sizeof text) ||
-           (status_number(text, "\nNSpid:", &inner) && inner == 1);
+    int r = read_proc(tid, "status", text, sizeof text);
+    if (r < 0)
+        return r;
+    ret->is_init = status_number(text, "\nNSpid:", &inner) && inner == 1;
+    return status_number(text, "\nTgid:", &ret->leader) ? 0 : -EIO;
 }
 
+/* Return: a pidfd (close-on-exec); -ESRCH if no process has this pid; another negative errno. */
 static int open_pidfd(uint32_t pid)
 {
-    int fd = (int)syscall(SYS_pidfd_open, (pid_t)pid, 0u); /* Close-on-exec by itself. */
-    return fd < 0 ? -errno : fd;
+    int fd = (int)syscall(SYS_pidfd_open, (pid_t)pid, 0u);
+    if (fd >= 0)
+        return fd;
+    int error = errno;
+    if (error == ESRCH || error == EINVAL || error == ENOENT) /* The last two: pid is a thread. */
+        return -ESRCH;
+    LOG_WARN_LIMITED("cannot open a pidfd; check the daemon's descriptor and memory limits",
+                     "pid=%u error=\"%s\"", pid, strerror(error));
+    return -error;
 }
 
-static bool has_ended(int pidfd)
+enum liveness { RUNNING, EXITED, UNKNOWN };
+
+static enum liveness pidfd_liveness(int pidfd)
 {
     struct pollfd p = {.fd = pidfd, .events = POLLIN};
-    return poll(&p, 1, 0) != 0;
+    int n = pidfd >= 0 ? poll(&p, 1, 0) : -1;
+    return n < 0 ? UNKNOWN : n > 0 ? EXITED : RUNNING;
 }
 
-/* Read a process afresh.  The pidfd is opened first: if it says "alive" afterwards, all that was
- * read in between is of that one process. */
-static struct process_entry *process_read(struct process_table *t, uint32_t pid)
+/* Read /proc/PID/stat of a running process.  If the pidfd was opened earlier and the process still
+ * runs afterwards, the data cannot belong to another process with the same pid.
+ *
+ * @pidfd: negative if none could be opened.
+ * Return: as read_proc(); -ESRCH also for a zombie. */
+static int read_running(uint32_t pid, int pidfd, struct stat_line *ret)
+{
+    int r = read_stat(pid, ret);
+    enum liveness liveness = pidfd_liveness(pidfd);
+    /* The state is that of the main thread, which may exit before the other threads. */
+    if (r == 0 && liveness == UNKNOWN && (ret->state == 'Z' || ret->state == 'X') &&
+        ret->n_threads <= 1)
+        liveness = EXITED;
+    return liveness == EXITED ? -ESRCH : r;
+}
+
+/* Add a running process to the table.  An entry without a pidfd is valid for one lookup only.
+ *
+ * Return: as read_running(); -ESRCH also if `pid` is not the main thread. */
+static int process_read(struct process_table *t, uint32_t pid, struct process_entry **ret)
 {
     struct stat_line s;
+    struct status_lines status;
     int fd = open_pidfd(pid);
-    if (fd < 0)
-        return NULL;
-    /* The state is that of the main thread, which may have ended before the others. */
-    if (!read_stat(pid, &s) || has_ended(fd)) {
-        (void)close(fd);
-        return NULL;
+    if (fd == -ESRCH)
+        return fd;
+    /* If descriptors are short, the next process_trim() frees those of the cache. */
+    unsigned share = fd < 0 ? 0 : process_descriptor_limit() / TABLE_DIVISOR;
+    t->n_max = share < TABLE_MAX ? share : TABLE_MAX;
+    int status_error = read_status(pid, &status);
+    int r = read_running(pid, fd, &s);
+    if (r == 0)
+        r = status_error == 0 && status.leader != pid ? -ESRCH : status_error;
+    if (r < 0) {
+        if (fd >= 0)
+            (void)close(fd);
+        return r;
     }
     struct process_entry *p = xcalloc(1, sizeof *p);
     p->id = (struct process_id){pid, s.start};
     p->parent.pid = s.parent;
     p->session = s.session;
     p->reaper = is_reaper(s.name);
-    p->init = is_init(pid);
+    p->init = status.is_init;
     p->pidfd = fd;
     p->n_refs = 1;
     HASH_ADD(hh, t->by_pid, id.pid, sizeof p->id.pid, p);
-    return p;
+    *ret = p;
+    return 0;
 }
 
-/* The living process with this pid, which must be a thread group's leader. */
-static struct process_entry *process_get(struct process_table *t, uint32_t pid)
+/* Find the running process with this pid.  Return: as process_read(). */
+static int process_get(struct process_table *t, uint32_t pid, struct process_entry **ret)
 {
     struct process_entry *p;
     HASH_FIND(hh, t->by_pid, &pid, sizeof pid, p);
-    if (p != NULL && has_ended(p->pidfd)) {
-        process_drop(t, p);
-        p = NULL;
+    if (p != NULL && pidfd_liveness(p->pidfd) == RUNNING) {
+        *ret = p;
+        return 0;
     }
-    return p != NULL ? p : process_read(t, pid);
+    if (p != NULL)
+        process_drop(t, p);
+    return process_read(t, pid, ret);
+}
+
+/* Like process_get(), but -ESRCH also if another process has reused the pid. */
+static int process_find(struct process_table *t, struct process_id id, struct process_entry **ret)
+{
+    process_trim(t);
+    int r = id.pid != 0 ? process_get(t, id.pid, ret) : -ESRCH;
+    return r == 0 && !process_equal((*ret)->id, id) ? -ESRCH : r;
+}
+
+/* Return: 0; -ESRCH if /proc is missing or belongs to another PID namespace; another negative
+ * errno. */
+static int check_proc(struct process_table *t)
+{
+    char own[16], self[16] = "";
+    if (t->proc_is_ours)
+        return 0;
+    if (readlink("/proc/self", self, sizeof self - 1) < 0)
+        return errno == ENOENT ? -ESRCH : -errno;
+    (void)snprintf(own, sizeof own, "%d", (int)getpid());
+    t->proc_is_ours = strcmp(self, own) == 0;
+    return t->proc_is_ours ? 0 : -ESRCH;
+}
+
+/* Return: as read_running(); -ESRCH also for a thread outside the daemon's PID namespace. */
+static int find_thread(struct process_table *t, uint32_t tid, struct process_entry **ret)
+{
+    struct status_lines status;
+    int r = tid != 0 ? check_proc(t) : -ESRCH;
+    if (r < 0)
+        return r;
+    process_trim(t);
+    r = process_get(t, tid, ret);
+    if (r != -ESRCH)
+        return r;
+    r = read_status(tid, &status);
+    if (r < 0)
+        return r;
+    return status.leader != tid ? process_get(t, status.leader, ret) : -ESRCH;
 }
 
 struct process_id process_of_thread(struct process_table *t, uint32_t tid)
 {
-    struct process_id none = {0, 0};
-    if (tid == 0 || t->is_blind)
-        return none;
-    process_trim(t);
-    /* pidfd_open() takes leaders only; so a thread that is none falls through. */
-    struct process_entry *p = process_get(t, tid);
-    if (p != NULL)
-        return p->id;
-    char text[4096];
-    uint32_t leader;
-    if (!read_proc(tid, "status", text, sizeof text) || !status_number(text, "\nTgid:", &leader) ||
-        leader == tid)
-        return none;
-    p = process_get(t, leader);
-    return p != NULL ? p->id : none;
+    struct process_entry *p;
+    return find_thread(t, tid, &p) == 0 ? p->id : (struct process_id){0, 0};
 }
 
-/* The living parent of `*p`; NULL: it is outside our pid name space, or it can't be told.
+/* Find the parent of `*p`.  A cached parent is valid while it runs, because the kernel reparents a
+ * child only when its parent exits.  In that case `*p` is replaced by a fresh entry.
  *
- * An entry's parent is right as long as that process lives, since only its death makes the kernel
- * give the child away; then the child (`*p`) is read again. */
-static struct process_entry *process_parent(struct process_table *t, struct process_entry **p)
+ * Return: as read_proc(); -ESRCH also if the parent is outside the daemon's PID namespace. */
+static int
+process_parent(struct process_table *t, struct process_entry **p, struct process_entry **ret)
 {
-    for (int attempt = 0; attempt < 3; attempt++) {
-        struct process_entry *child = *p;
-        struct process_entry *parent =
-            child->parent.pid != 0 ? process_get(t, child->parent.pid) : NULL;
+    for (int attempt = 0; attempt < 3 && (*p)->parent.pid != 0; attempt++) {
+        struct process_entry *child = *p, *parent;
+        int r = process_get(t, child->parent.pid, &parent);
+        if (r < 0 && r != -ESRCH)
+            return r;
         bool known = child->parent.start != 0;
-        /* No parent is younger than its child: that would be a recycled pid. */
-        if (parent != NULL && (known ? parent->id.start == child->parent.start
-                                     : parent->id.start <= child->id.start)) {
+        /* A parent that is younger than its child has a recycled pid. */
+        if (r == 0 && (known ? parent->id.start == child->parent.start
+                             : parent->id.start <= child->id.start)) {
             child->parent.start = parent->id.start;
-            return parent;
+            *ret = parent;
+            return 0;
         }
-        if (child->parent.pid == 0)
-            return NULL;
         struct process_id id = child->id;
         process_drop(t, child);
-        child = process_read(t, id.pid);
-        if (child == NULL || !process_equal(child->id, id))
-            return NULL;
-        *p = child;
+        r = process_read(t, id.pid, p);
+        if (r < 0 || !process_equal((*p)->id, id))
+            return r < 0 ? r : -ESRCH;
     }
-    return NULL;
+    return -ESRCH;
 }
 
 /* Did the parent adopt it, as far as can be told?  Then it is no heir. */
@@ -350,6 +488,8 @@ static bool recall_lineage(const struct process_table *t, struct process_id id, 
     l->n = l->n_heirs = 0;
     for (struct process_entry *p = process_recall(t, id), *parent; p != NULL && !whole;
          p = parent) {
+        if (p->pidfd < 0)
+            return false;
         all[l->n] = (struct pollfd){.fd = p->pidfd, .events = POLLIN};
         l->ids[l->n++] = p->id;
         if (!heirs_end)
@@ -361,52 +501,69 @@ static bool recall_lineage(const struct process_table *t, struct process_id id, 
     return whole && poll(all, l->n, 0) == 0;
 }
 
-bool process_lineage(struct process_table *t, struct process_id id, struct lineage *ret_lineage)
+/* A failed read fails the whole lineage, because a truncated one would release a kept lease when a
+ * helper exits although its script still runs.
+ *
+ * Return: as read_running(). */
+static int read_lineage(struct process_table *t, struct process_id id, struct lineage *l)
 {
-    struct lineage *l = ret_lineage;
+    struct process_entry *p, *parent;
     bool heirs_end = false;
     if (recall_lineage(t, id, l))
-        return true;
+        return 0;
     l->n = l->n_heirs = 0;
-    if (id.pid == 0)
-        return false;
-    process_trim(t);
-    struct process_entry *p = process_get(t, id.pid);
-    if (p == NULL || !process_equal(p->id, id))
-        return false;
-    while (p != NULL && l->n < LINEAGE_MAX) {
+    int r = process_find(t, id, &p);
+    if (r < 0)
+        return r;
+    while (l->n < LINEAGE_MAX) {
         l->ids[l->n++] = p->id;
         if (!heirs_end)
             l->n_heirs = l->n;
-        struct process_entry *parent = process_parent(t, &p);
-        if (parent != NULL && is_adopted(p, parent))
-            heirs_end = true;
+        r = process_parent(t, &p, &parent);
+        if (r == -ESRCH || r == -EACCES)
+            break;
+        if (r < 0) {
+            l->n = l->n_heirs = 0;
+            return r;
+        }
+        heirs_end = heirs_end || is_adopted(p, parent);
         p = parent;
     }
-    return true;
+    return 0;
+}
+
+bool process_lineage(struct process_table *t, struct process_id id, struct lineage *ret_lineage)
+{
+    return read_lineage(t, id, ret_lineage) == 0;
+}
+
+int process_identify(struct process_table *t, uint32_t tid, struct lineage *ret_lineage)
+{
+    struct process_entry *p;
+    ret_lineage->n = ret_lineage->n_heirs = 0;
+    int r = find_thread(t, tid, &p);
+    if (r == 0)
+        r = read_lineage(t, p->id, ret_lineage);
+    return r == -ESRCH ? 0 : r;
 }
 
 bool process_alive(struct process_table *t, struct process_id id)
 {
-    if (id.pid == 0)
-        return false;
-    process_trim(t);
-    struct process_entry *p = process_get(t, id.pid);
-    return p != NULL && process_equal(p->id, id);
+    struct process_entry *p;
+    return process_find(t, id, &p) != -ESRCH;
 }
 
-struct process_entry *process_entry_get(struct process_table *t, struct process_id id)
+int process_entry_get(struct process_table *t, struct process_id id, struct process_entry **ret)
 {
-    struct process_entry *p;
-    HASH_FIND(hh, t->by_pid, &id.pid, sizeof id.pid, p);
-    if (p == NULL) {
-        process_trim(t);
-        p = process_get(t, id.pid);
+    struct process_entry *p = process_recall(t, id);
+    if (p == NULL || (p->pidfd < 0 && !p->is_finished)) {
+        int r = process_find(t, id, &p);
+        if (r < 0 || p->pidfd < 0)
+            return r < 0 ? r : p->pidfd;
     }
-    if (p == NULL || !process_equal(p->id, id))
-        return NULL;
     process_entry_ref(p);
-    return p;
+    *ret = p;
+    return 0;
 }
 
 int process_entry_pidfd(const struct process_entry *p)
@@ -416,7 +573,7 @@ int process_entry_pidfd(const struct process_entry *p)
 
 bool process_entry_ended(const struct process_entry *p)
 {
-    return has_ended(p->pidfd);
+    return p->is_finished || pidfd_liveness(p->pidfd) == EXITED;
 }
 
 struct process_job process_job_of(struct process_id id)
@@ -440,7 +597,7 @@ static bool reaped_status(int pidfd, int *ret)
 static bool zombie_status(struct process_id id, int *ret)
 {
     struct stat_line s;
-    if (!read_stat(id.pid, &s) || s.start != id.start || s.state != 'Z')
+    if (read_stat(id.pid, &s) < 0 || s.start != id.start || s.state != 'Z')
         return false;
     *ret = s.exit_code;
     return true;
@@ -456,11 +613,23 @@ static enum process_end end_of(int status)
 enum process_end process_entry_end(const struct process_entry *p)
 {
     int status = 0;
+    if (p->is_finished)
+        return p->end;
     /* The third look is for who was reaped between the first two. */
     if (!reaped_status(p->pidfd, &status) && !zombie_status(p->id, &status) &&
         !reaped_status(p->pidfd, &status))
         return PROCESS_ENDED_WELL;
     return end_of(status);
+}
+
+void process_entry_finish(struct process_entry *p)
+{
+    if (p->is_finished)
+        return;
+    p->end = process_entry_end(p);
+    p->is_finished = true;
+    (void)close(p->pidfd);
+    p->pidfd = -ESRCH;
 }
 
 enum process_end process_end_of(struct process_id id)
@@ -473,11 +642,16 @@ int process_signal(struct process_id id, int number)
 {
     struct stat_line s;
     int fd = id.pid == 0 ? -ESRCH : open_pidfd(id.pid);
-    if (fd < 0)
+    if (fd == -ESRCH)
         return fd;
-    int r = -ESRCH;
-    if (read_stat(id.pid, &s) && s.start == id.start && !has_ended(fd))
-        r = syscall(SYS_pidfd_send_signal, fd, number, NULL, 0u) < 0 ? -errno : 0;
-    (void)close(fd);
+    int r = read_running(id.pid, fd, &s);
+    if (r == 0 && s.start != id.start)
+        r = -ESRCH;
+    /* Without a pidfd, the check of the start time just above is what guards against pid reuse. */
+    if (r == 0 && (fd >= 0 ? syscall(SYS_pidfd_send_signal, fd, number, NULL, 0u)
+                           : kill((pid_t)id.pid, number)) < 0)
+        r = -errno;
+    if (fd >= 0)
+        (void)close(fd);
     return r;
 }

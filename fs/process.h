@@ -5,7 +5,10 @@
  *
  * The table remembers what was read from /proc, with a pidfd per process: an entry counts only
  * while its pidfd says that the process lives, so nothing stale is ever used, and the chain of a
- * caller costs one poll(2) instead of two files per ancestor.  One thread. */
+ * caller costs one poll(2) instead of two files per ancestor.  One thread.
+ *
+ * A failed system call (EMFILE, ENOMEM, an unreadable /proc) never counts as the exit of a process:
+ * only -ESRCH does.  The lookups also work when the daemon has no free descriptor. */
 #ifndef HOLDFAST_FS_PROCESS_H
 #define HOLDFAST_FS_PROCESS_H
 
@@ -56,6 +59,9 @@ void process_table_free(struct process_table *t);
  * does not tell.  Of callers outside it nothing can be known. */
 uint64_t process_name_space(void);
 
+/* Return the current limit on open descriptors (RLIMIT_NOFILE). */
+unsigned process_descriptor_limit(void);
+
 /* The process that a thread belongs to.
  *
  * @tid: thread id as in a FUSE request; 0 gives {0, 0}.
@@ -67,7 +73,13 @@ struct process_id process_of_thread(struct process_table *t, uint32_t tid);
  * Return: false (and n = 0) when the process is gone or /proc does not tell. */
 bool process_lineage(struct process_table *t, struct process_id id, struct lineage *ret_lineage);
 
-/* Does it live still?  A zombie does not. */
+/* Read the lineage of the process that a thread belongs to, and report why that fails.
+ *
+ * Return: 0, with n = 0 if the thread has exited or is outside the daemon's PID namespace; -EACCES
+ * if /proc hides the thread; another negative errno if /proc cannot be read. */
+int process_identify(struct process_table *t, uint32_t tid, struct lineage *ret_lineage);
+
+/* Return false only if the process is known to have exited.  A zombie has. */
 bool process_alive(struct process_table *t, struct process_id id);
 
 /* Is `id` in the lineage? */
@@ -97,12 +109,13 @@ struct process_job process_job_of(struct process_id id);
  * table has it after process_lineage(), of the process and its ancestors, even if they have ended
  * since.
  *
- * Return: with a reference for the caller; NULL: it is gone, or /proc does not tell. */
-struct process_entry *process_entry_get(struct process_table *t, struct process_id id);
-void process_entry_ref(struct process_entry *p);
+ * @ret: with a reference for the caller.
+ * Return: 0; -ESRCH if the process has exited; another negative errno if it may still be running
+ * but cannot be inspected, or no pidfd can be opened. */
+int process_entry_get(struct process_table *t, struct process_id id, struct process_entry **ret);
 void process_entry_unref(struct process_entry *p);
 
-/* Its descriptor, which lives as long: it polls readable once the process has ended. */
+/* Return the pidfd, which becomes readable at the exit.  Valid until process_entry_finish(). */
 int process_entry_pidfd(const struct process_entry *p);
 
 bool process_entry_ended(const struct process_entry *p);
@@ -110,10 +123,14 @@ bool process_entry_ended(const struct process_entry *p);
 /* How has it ended?  Only after that. */
 enum process_end process_entry_end(const struct process_entry *p);
 
-/* The same of a process that nobody remembers: as long as its parent has not asked for its status. */
+/* After the exit: record how the process ended, and close the pidfd. */
+void process_entry_finish(struct process_entry *p);
+
+/* Like process_entry_end() for a process without an entry.  Accurate only until it is reaped. */
 enum process_end process_end_of(struct process_id id);
 
-/* Send it a signal.  Return: 0; -ESRCH it is gone; other negative errno. */
+/* Send a signal.  Return: 0; -ESRCH if the process has exited; -EPERM or -EACCES if the daemon may
+ * not signal or inspect it; another negative errno if a retry may succeed. */
 int process_signal(struct process_id id, int number);
 
 #endif

@@ -10,6 +10,13 @@ shared_library(
   override_options: ['b_sanitize=none'], # It is loaded before a sanitizer's own library.
 )
 shared_library(
+  'failproc',
+  files('failproc.c'),
+  name_prefix: '',
+  dependencies: cc.find_library('dl', required: false),
+  override_options: ['b_sanitize=none'],
+)
+shared_library(
   'deathio',
   files('deathio.c'),
   name_prefix: '',

@@ -59,6 +59,17 @@ bool process_lineage(struct process_table *t, struct process_id id, struct linea
     return true;
 }
 
+int process_identify(struct process_table *t, uint32_t tid, struct lineage *ret_lineage)
+{
+    (void)process_lineage(t, process_of_thread(t, tid), ret_lineage);
+    return 0;
+}
+
+unsigned process_descriptor_limit(void)
+{
+    return 65536;
+}
+
 /* Nobody here is signaled. */
 /* Nobody here copies a descriptor. */
 bool open_files_has(uint32_t tid, const char *path)
@@ -87,15 +98,18 @@ struct process_entry {
     unsigned n_refs;
 };
 
-struct process_entry *process_entry_get(struct process_table *t, struct process_id id)
+int process_entry_get(struct process_table *t, struct process_id id, struct process_entry **ret)
 {
     struct process_entry entry = {id, 1};
-    return process_alive(t, id) ? xmemdup(&entry, sizeof entry) : NULL;
+    if (!process_alive(t, id))
+        return -ESRCH;
+    *ret = xmemdup(&entry, sizeof entry);
+    return 0;
 }
 
-void process_entry_ref(struct process_entry *p)
+void process_entry_finish(struct process_entry *p)
 {
-    p->n_refs++;
+    (void)p;
 }
 
 void process_entry_unref(struct process_entry *p)

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include <errno.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -13,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -103,7 +105,8 @@ static void test_unknown(void **state)
     me.start++; /* The pid of another process. */
     assert_false(process_lineage(table, me, &l));
     assert_false(process_alive(table, me));
-    assert_null(process_entry_get(table, me));
+    struct process_entry *entry;
+    assert_int_equal(process_entry_get(table, me, &entry), -ESRCH);
 }
 
 static void *thread_main(void *arg)
@@ -181,8 +184,8 @@ static void test_death(void **state)
     assert_true(process_lineage(table, id, &l));
     assert_true(l.n >= 2 && process_equal(l.ids[1], self()));
     assert_true(lineage_contains(&l, self()));
-    struct process_entry *entry = process_entry_get(table, id);
-    assert_non_null(entry);
+    struct process_entry *entry, *again;
+    assert_int_equal(process_entry_get(table, id, &entry), 0);
     struct pollfd p = {.fd = process_entry_pidfd(entry), .events = POLLIN};
     assert_int_equal(poll(&p, 1, 0), 0);
     assert_false(process_entry_ended(entry));
@@ -192,7 +195,7 @@ static void test_death(void **state)
     assert_false(process_lineage(table, id, &l));
     assert_int_equal(waitpid(c.pid, NULL, 0), c.pid);
     assert_false(process_alive(table, id));
-    assert_null(process_entry_get(table, id)); /* Forgotten, but for who has a reference. */
+    assert_int_equal(process_entry_get(table, id, &again), -ESRCH);
     assert_true(process_entry_ended(entry));
     process_entry_unref(entry);
 }
@@ -311,8 +314,8 @@ static void test_how_ended(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct child c = spawn_to_end(cases[i].status);
         struct process_id id = process_of_thread(table, (uint32_t)c.pid);
-        struct process_entry *entry = process_entry_get(table, id);
-        assert_non_null(entry);
+        struct process_entry *entry;
+        assert_int_equal(process_entry_get(table, id, &entry), 0);
         if (cases[i].number != 0)
             assert_int_equal(kill(c.pid, cases[i].number), 0);
         (void)close(c.fd);
@@ -323,6 +326,10 @@ static void test_how_ended(void **state)
         enum process_end end = process_entry_end(entry);
         if (end != cases[i].end) /* Before Linux 6.15 nobody can tell. */
             assert_int_equal(end, PROCESS_ENDED_WELL);
+        process_entry_finish(entry);
+        assert_true(poll(&p, 1, 0) == 1 && p.revents == POLLNVAL); /* The pidfd is closed. */
+        assert_true(process_entry_ended(entry));
+        assert_int_equal(process_entry_end(entry), end);
         process_entry_unref(entry);
     }
 }
@@ -347,6 +354,69 @@ static void test_many(void **state)
         reap((struct child){children[i].pid, dup(0)});
     for (int i = 0; i < N; i++)
         assert_false(process_alive(table, ids[i]));
+}
+
+static rlim_t set_descriptor_limit(rlim_t n)
+{
+    struct rlimit limit;
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){n, limit.rlim_max}), 0);
+    return limit.rlim_cur;
+}
+
+/* Return the id of a child without caching it in `table`. */
+static struct process_id uncached_id(struct child c)
+{
+    struct process_id id = process_of_thread(table, (uint32_t)c.pid);
+    process_table_free(table);
+    table = process_table_new();
+    return id;
+}
+
+static void test_no_free_descriptor(void **state)
+{
+    struct lineage l;
+    struct process_entry *entry;
+    siginfo_t info;
+    struct child c = spawn();
+    struct process_id id = uncached_id(c), recycled = {id.pid, id.start + 1};
+    (void)state;
+    int first_free = dup(c.fd);
+    (void)close(first_free);
+    rlim_t old = set_descriptor_limit((rlim_t)first_free);
+    assert_int_equal(process_identify(table, id.pid, &l), 0);
+    assert_true(l.n >= 2 && process_equal(l.ids[0], id) && process_equal(l.ids[1], self()));
+    assert_int_equal(process_entry_get(table, id, &entry), -EMFILE);
+    assert_true(process_alive(table, id));
+    assert_false(process_alive(table, recycled));
+    assert_int_equal(process_signal(recycled, SIGTERM), -ESRCH);
+    assert_int_equal(process_signal(id, SIGKILL), 0);
+    assert_int_equal(waitid(P_PID, (id_t)c.pid, &info, WEXITED | WNOWAIT), 0);
+    assert_int_equal(info.si_status, SIGKILL);
+    assert_false(process_alive(table, id)); /* A zombie has exited. */
+    (void)set_descriptor_limit(old);
+    reap(c);
+}
+
+/* With a limit of 0 even the spare descriptor is useless, and poll(2) fails too. */
+static void test_error_is_not_an_exit(void **state)
+{
+    struct lineage l;
+    struct process_entry *entry;
+    struct child c = spawn();
+    struct process_id id = process_of_thread(table, (uint32_t)c.pid);
+    (void)state;
+    assert_int_equal(process_entry_get(table, id, &entry), 0);
+    rlim_t old = set_descriptor_limit(0);
+    assert_false(process_entry_ended(entry));
+    assert_true(process_alive(table, id));
+    assert_true(process_equal(heirs_living(table, &id, 1), id));
+    assert_int_equal(process_identify(table, id.pid, &l), -EMFILE);
+    assert_int_equal(process_signal(id, SIGKILL), -EMFILE);
+    reap(c);
+    assert_false(process_alive(table, id));
+    (void)set_descriptor_limit(old);
+    process_entry_unref(entry);
 }
 
 static void test_owner(void **state)
@@ -414,6 +484,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_job, setup, teardown),
         cmocka_unit_test_setup_teardown(test_how_ended, setup, teardown),
         cmocka_unit_test_setup_teardown(test_many, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_no_free_descriptor, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_error_is_not_an_exit, setup, teardown),
         cmocka_unit_test(test_owner),
         cmocka_unit_test(test_owner_malformed),
     };
