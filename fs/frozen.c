@@ -1,7 +1,6 @@
 #include "fs/frozen.h"
 
 #include "fs/fs.h"
-#include "fs/lock_lost.h"
 #include "fs/saved_parts.h"
 #include "raftstore/wire/pack.h"
 
@@ -49,7 +48,7 @@ void frozen_add(struct fs *fs, struct process_id process)
     if (process.pid == 0 || is_frozen(fs, process))
         return;
     remember(fs, process, 0);
-    lock_lost_signal(process, SIGSTOP);
+    signal_queue_send(&fs->signals, process, SIGSTOP);
 }
 
 void frozen_signal(struct fs *fs, int number)
@@ -57,7 +56,7 @@ void frozen_signal(struct fs *fs, int number)
     const struct frozen *f;
     LIST_FOREACH(f, &fs->frozen, link)
     {
-        lock_lost_signal(f->process, number);
+        signal_queue_send(&fs->signals, f->process, number);
     }
     frozen_free(fs);
 }
@@ -76,9 +75,10 @@ void frozen_free(struct fs *fs)
  * any more. */
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
+    struct fs *fs = arg;
     struct process_id process = saved_process_id(((const Saved__Frozen *)message)->process);
-    remember(arg, process, place);
-    lock_lost_signal(process, SIGSTOP);
+    remember(fs, process, place);
+    signal_queue_send(&fs->signals, process, SIGSTOP);
     return true;
 }
 

@@ -112,6 +112,7 @@ void fs_init(struct fs *fs,
     saved_init(&fs->saved, records);
     LIST_INIT(&fs->frozen);
     fs->grace.on_session_end = lock_lost_grace_ended;
+    signal_queue_init(&fs->signals, loop);
     fs->processes = process_table_new();
     fs->control = control_new(fs);
     inode_table_init(&fs->inodes, &fs->saved);
@@ -227,6 +228,7 @@ void fs_close(struct fs *fs)
     poll_close(fs);
     locking_close(fs);
     leases_close(&fs->leases);
+    signal_queue_close(&fs->signals);
 }
 
 void fs_on_gap(struct fs *fs)

@@ -18,6 +18,7 @@
 #include "fs/path_events.h"
 #include "fs/process.h"
 #include "fs/saved.h"
+#include "fs/signal_queue.h"
 #include "raftstore/client/client.h"
 
 #include <bsd/sys/queue.h>
@@ -83,6 +84,7 @@ struct fs {
     struct name_searches name_searches;
     struct frozen_list frozen;
     struct grace grace;
+    struct signal_queue signals;
     struct process_id signaled; /* Who got the last signal for a lost lock. */
     bool closed;                /* fs_close(): the client goes, the kernel is told no more. */
     bool failed;                /* The embedded store can't go on: everything is EIO. */

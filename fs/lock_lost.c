@@ -15,14 +15,6 @@
 #include <signal.h>
 #include <stdlib.h>
 
-void lock_lost_signal(struct process_id process, int number)
-{
-    if (process.pid == 0)
-        return;
-    int r = process_signal(process, number);
-    LOG_INFO("signal for a lost lock", "pid=%u signal=%d result=%d", process.pid, number, r);
-}
-
 /* Who is told of a locker's loss. */
 static struct process_id process_of(const struct locker *l)
 {
@@ -84,7 +76,7 @@ static void on_lost(struct fs *fs, struct locker *l)
         l->told = true;
     if (o->lost_signal != 0 && !process_equal(process, fs->signaled)) {
         fs->signaled = process; /* One signal is enough for the many locks of one process. */
-        lock_lost_signal(process, o->lost_signal);
+        signal_queue_send(&fs->signals, process, o->lost_signal);
     }
     grace_begin(fs, process, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
 }
@@ -160,9 +152,9 @@ void lock_lost(struct fs *fs, struct locker *l)
     lose(l);
     locking_release(l); /* What is left of it; `l` may be gone. */
     if (o->lost_freeze)
-        lock_lost_signal(process, SIGKILL); /* There is nothing to be resumed. */
+        signal_queue_send(&fs->signals, process, SIGKILL); /* There is nothing to be resumed. */
     else if (o->lost_signal != 0)
-        lock_lost_signal(process, o->lost_signal);
+        signal_queue_send(&fs->signals, process, o->lost_signal);
     grace_begin(fs, process, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
 }
 
@@ -220,7 +212,7 @@ void lease_lost(struct fs *fs, struct lease *h)
         return;
     struct process_id process = leases_heir(&fs->leases, h);
     /* A lease is never resumed, so there is nothing to freeze for. */
-    lock_lost_signal(process, o->lost_freeze ? SIGKILL : o->lost_signal);
+    signal_queue_send(&fs->signals, process, o->lost_freeze ? SIGKILL : o->lost_signal);
     if (h->deadline != NULL) /* Otherwise the lease ended earlier. */
         grace_begin(fs, process, GRACE_LOCK,
                     client_lease_grace_end_boot_ns(h->deadline, h->grace_ms));

@@ -22,9 +22,6 @@ void lock_lost_restored(struct fs *fs);
 /* The grace period of a lost session has ended: release the locks that were kept for it. */
 void lock_lost_grace_ended(struct fs *fs);
 
-/* A signal about a lost lock.  @process: pid 0: nobody. */
-void lock_lost_signal(struct process_id process, int number);
-
 /* One lock is gone, though the session lives.  `l` may be, too, afterwards. */
 void lock_lost(struct fs *fs, struct locker *l);
 

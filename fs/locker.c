@@ -323,8 +323,11 @@ void locker_set_process(struct locker *l, uid_t uid, struct process_id process)
     free(l->heirs);
     l->heirs = NULL;
     l->n_heirs = 0;
-    if (!process_lineage(l->file->fs->processes, process, &lineage) || lineage.n_heirs == 0)
+    if (process.pid == 0)
         return;
+    /* If its ancestors cannot be read, the process itself must still get the lost= signal. */
+    if (!process_lineage(l->file->fs->processes, process, &lineage))
+        lineage = (struct lineage){.n = 1, .n_heirs = 1, .ids = {process}};
     l->n_heirs = lineage.n_heirs;
     l->heirs = xmemdup(lineage.ids, lineage.n_heirs * sizeof l->heirs[0]);
 }

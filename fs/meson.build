@@ -121,6 +121,7 @@ fs_logic_sources = files(
   'restore.c',
   'user_rate.c',
   'root.c',
+  'signal_queue.c',
   'snapshot.c',
   'snapshot_open.c',
   'tree_lock.c',

@@ -4,18 +4,41 @@
 #include "fs/cluster.h"
 #include "fs/errno_table.h"
 #include "fs/locking.h"
+#include "fs/ops_lock.h"
 #include "fs/tree_lock.h"
+#include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/file.h>
 
-void ops_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int op)
+/* With lost=, refuse a lock if the mount cannot find out which process to signal. */
+static void start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)
 {
-    struct lock_want want = {
+    const struct options *o = h->fs->options;
+    const struct fuse_ctx *caller = fuse_req_ctx(req);
+    struct lineage lineage;
+    int r = want->mode != RANGE_NONE && (o->lost_signal != 0 || o->lost_freeze)
+                ? process_identify(h->fs->processes, (uint32_t)caller->pid, &lineage)
+                : 0;
+    if (r == 0 || r == -EACCES) { /* A hidden process is treated like one in another namespace. */
+        locking_start(req, h, owner, want);
+        return;
+    }
+    LOG_WARN_LIMITED("lock refused: cannot inspect the calling process for lost=; check the "
+                     "mount's descriptor and memory limits",
+                     "uid=%u pid=%d error=\"%s\"", caller->uid, caller->pid, strerror(-r));
+    /* Some programs continue without the lock after any error other than EWOULDBLOCK. */
+    (void)fuse_reply_err(req, want->sleep ? ENOLCK : EWOULDBLOCK);
+}
+
+struct lock_want lock_want_of_flock(int op)
+{
+    return (struct lock_want){
         .kind = LOCKER_FLOCK,
         .mode = (op & LOCK_EX) != 0   ? RANGE_EXCLUSIVE
                 : (op & LOCK_SH) != 0 ? RANGE_SHARED
@@ -23,6 +46,11 @@ void ops_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int op
         .sleep = (op & LOCK_NB) == 0,
         .end = RANGE_END,
     };
+}
+
+void ops_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int op)
+{
+    struct lock_want want = lock_want_of_flock(op);
     struct handle *h = handle_of(req, fi);
     (void)ino;
     if (h == NULL)
@@ -33,7 +61,7 @@ void ops_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int op
     if (error != 0)
         (void)fuse_reply_err(req, error);
     else
-        locking_start(req, h, fi->lock_owner, &want);
+        start(req, h, fi->lock_owner, &want);
 }
 
 /* A tree lock has no parts, and is none for fcntl(2). */
@@ -46,13 +74,14 @@ static bool refuse_tree(fuse_req_t req, const struct handle *h)
 }
 
 /* libfuse has made the range absolute; a length of 0 means: to the end. */
-static struct lock_want want_of(const struct flock *lock)
+struct lock_want lock_want_of_fcntl(const struct flock *lock, bool sleep)
 {
     return (struct lock_want){
         .kind = LOCKER_FCNTL,
         .mode = lock->l_type == F_WRLCK   ? RANGE_EXCLUSIVE
                 : lock->l_type == F_RDLCK ? RANGE_SHARED
                                           : RANGE_NONE,
+        .sleep = sleep,
         .start = (uint64_t)lock->l_start,
         .end = lock->l_len == 0 ? RANGE_END : (uint64_t)lock->l_start + (uint64_t)lock->l_len - 1,
         .pid = lock->l_pid > 0 ? (uint32_t)lock->l_pid : 0,
@@ -62,12 +91,11 @@ static struct lock_want want_of(const struct flock *lock)
 void ops_setlk(
     fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock, int sleep)
 {
-    struct lock_want want = want_of(lock);
+    struct lock_want want = lock_want_of_fcntl(lock, sleep != 0);
     struct handle *h = handle_of(req, fi);
     (void)ino;
-    want.sleep = sleep != 0;
     if (h != NULL && (want.mode == RANGE_NONE || !refuse_tree(req, h)))
-        locking_start(req, h, fi->lock_owner, &want);
+        start(req, h, fi->lock_owner, &want);
 }
 
 struct getlk {
@@ -180,7 +208,7 @@ void ops_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct
     g->handle = h;
     handle_ref(h);
     g->owner = fi->lock_owner;
-    g->want = want_of(lock);
+    g->want = lock_want_of_fcntl(lock, false);
     int error = ask(g);
     if (error == 0)
         return;
