@@ -5,14 +5,16 @@
 
 #include <stdlib.h>
 
-/* Return: the number of the caller's supplementary groups. */
-static size_t groups_of(fuse_req_t req, gid_t **ret)
+/* Read the caller's supplementary groups from /proc.  Return: false if that fails. */
+static bool read_groups(fuse_req_t req, struct relay_user *user)
 {
     int n = fuse_req_getgroups(req, 0, NULL);
-    gid_t *groups = n > 0 ? xcalloc((size_t)n, sizeof groups[0]) : NULL;
-    int n_now = n > 0 ? fuse_req_getgroups(req, n, groups) : 0;
-    *ret = groups;
-    return n_now <= 0 ? 0 : (size_t)(n_now < n ? n_now : n);
+    if (n <= 0)
+        return n == 0;
+    user->groups = xcalloc((size_t)n, sizeof user->groups[0]);
+    int n_now = fuse_req_getgroups(req, n, user->groups);
+    user->n_groups = n_now <= 0 ? 0 : (size_t)(n_now < n ? n_now : n);
+    return n_now >= 0;
 }
 
 bool permission_by_mode(fuse_req_t req, const struct inode *inode, unsigned access)
@@ -21,8 +23,12 @@ bool permission_by_mode(fuse_req_t req, const struct inode *inode, unsigned acce
     struct relay_user user = {.uid = caller->uid, .gid = caller->gid};
     if (caller->uid == 0)
         return true;
-    user.n_groups = groups_of(req, &user.groups);
+    bool has_groups = read_groups(req, &user);
     bool may = relay_user_may(&user, inode->uid, inode->gid, inode->perm, access);
+    if (!has_groups) { /* The caller may be in a group to which the mode denies this access. */
+        user.gid = inode->gid;
+        may = may && relay_user_may(&user, inode->uid, inode->gid, inode->perm, access);
+    }
     free(user.groups);
     return may;
 }
