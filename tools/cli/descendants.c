@@ -6,15 +6,20 @@
 #include "run.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/eventfd.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
-#define PASSES_MAX 16   /* Rounds of signalling those who may make new ones meanwhile. */
-#define ABOVE_MAX  1000 /* Processes above us that are looked at. */
+#define PASSES_MAX  16   /* Rounds of signalling those who may make new ones meanwhile. */
+#define ABOVE_MAX   1000 /* Processes above us that are looked at. */
+#define RETRY_NS    (50 * 1000 * 1000) /* Pause before /proc is scanned again after an error. */
+#define RETRIES_MAX 10
 
 struct process {
     pid_t pid;
@@ -27,19 +32,26 @@ struct process {
 struct processes {
     struct process *list; /* Owned. */
     size_t n;
+    bool incomplete; /* An error such as ENOMEM may have hidden running processes. */
 };
+
+/* Closed during a scan of /proc, so that the scan works even if no other descriptor is free. */
+static int spare_fd = -1;
 
 /* ---- What /proc tells ------------------------------------------------------------------- */
 
+/* Return: false with errno set on failure. */
 static bool read_file(pid_t pid, const char *name, char *text, size_t size)
 {
     char path[64];
     (void)snprintf(path, sizeof path, "/proc/%ld/%s", (long)pid, name);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t n = fd < 0 ? -1 : read(fd, text, size - 1);
+    int error = n < 0 ? errno : EIO;
     if (fd >= 0)
         (void)close(fd);
     text[n > 0 ? n : 0] = '\0';
+    errno = error;
     return n > 0;
 }
 
@@ -78,6 +90,7 @@ static bool proc_is_ours(void)
 {
     char name[24];
     uint64_t pid;
+    errno = ENOENT; /* The result for another namespace, as opposed to a failed readlink(). */
     ssize_t n = readlink("/proc/self", name, sizeof name - 1);
     name[n > 0 ? n : 0] = '\0';
     return text_number(name, &pid) == 0 && pid == (uint64_t)getpid();
@@ -120,25 +133,53 @@ char *environment_above(const char *name)
     return value;
 }
 
-/* All processes, in the order of their parents. */
-static struct processes list_all(void)
+/* Does this errno mean that a process has exited or is hidden (hidepid=)? */
+static bool is_absent(int error)
+{
+    return error == ENOENT || error == ESRCH || error == EACCES || error == EPERM;
+}
+
+/* List all processes, but fill in only their pids. */
+static struct processes list_pids(void)
 {
     DIR *proc = proc_is_ours() ? opendir("/proc") : NULL;
-    const struct dirent *e;
-    struct processes all = {0};
+    struct processes all = {.incomplete = proc == NULL && !is_absent(errno)};
     size_t n_alloc = 0;
     uint64_t pid;
-    while (proc != NULL && (e = readdir(proc)) != NULL) {
+    while (proc != NULL) {
+        errno = 0;
+        const struct dirent *e = readdir(proc);
+        if (e == NULL) {
+            all.incomplete = errno != 0;
+            (void)closedir(proc);
+            break;
+        }
         if (text_number(e->d_name, &pid) < 0 || pid > INT32_MAX)
             continue;
         if (all.n == n_alloc) {
             n_alloc = n_alloc == 0 ? 256 : 2 * n_alloc;
             all.list = xrealloc(all.list, n_alloc * sizeof *all.list);
         }
-        all.n += read_process((pid_t)pid, &all.list[all.n]);
+        all.list[all.n++].pid = (pid_t)pid;
     }
-    if (proc != NULL)
-        (void)closedir(proc);
+    return all;
+}
+
+/* All processes, in the order of their parents.  Uses one descriptor at a time. */
+static struct processes list_all(void)
+{
+    if (spare_fd >= 0)
+        (void)close(spare_fd);
+    struct processes all = list_pids();
+    size_t n_pids = all.n;
+    all.n = 0;
+    for (size_t i = 0; i < n_pids; i++) {
+        if (read_process(all.list[i].pid, &all.list[all.n]))
+            all.n++;
+        else if (!is_absent(errno))
+            all.incomplete = true;
+    }
+    spare_fd = eventfd(0, EFD_CLOEXEC);
     if (all.n > 0)
         qsort(all.list, all.n, sizeof *all.list, by_parent);
     return all;
@@ -207,12 +248,27 @@ static bool is_run(pid_t pid)
 static struct processes list_tree(const struct descendants *d, enum whom whom)
 {
     struct processes all = list_all();
-    struct processes tree = {xcalloc(all.n + 1, sizeof *tree.list), 0};
+    struct processes tree = {xcalloc(all.n + 1, sizeof *tree.list), 0, all.incomplete};
     add_children(d, whom, &all, getpid(), &tree);
     for (size_t i = 0; i < tree.n; i++)
         if (whom == EVERYBODY || !is_run(tree.list[i].pid))
             add_children(d, whom, &all, tree.list[i].pid, &tree);
     free(all.list);
+    return tree;
+}
+
+/* For signals, which are sent only once: retry an incomplete scan for up to half a second. */
+static struct processes list_tree_retrying(const struct descendants *d, enum whom whom)
+{
+    struct processes tree = list_tree(d, whom);
+    for (unsigned i = 0; tree.incomplete && i < RETRIES_MAX; i++) {
+        free(tree.list);
+        (void)nanosleep(&(struct timespec){.tv_nsec = RETRY_NS}, NULL);
+        tree = list_tree(d, whom);
+    }
+    if (tree.incomplete)
+        (void)cli_fail(0, "cannot read /proc, so descendants of the command may miss a signal; "
+                          "check the memory and descriptor limits");
     return tree;
 }
 
@@ -226,8 +282,13 @@ static bool have_children(void)
 
 void descendants_init(struct descendants *d)
 {
+    struct sigevent event = {.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGCHLD};
     *d = (struct descendants){0};
-    if (!have_children())
+    if (spare_fd < 0)
+        spare_fd = eventfd(0, EFD_CLOEXEC);
+    /* Without the timer, earlier children count as descendants and the locks outlast them. */
+    d->has_rescan = have_children() && timer_create(CLOCK_MONOTONIC, &event, &d->rescan) == 0;
+    if (!d->has_rescan)
         return;
     struct processes tree = list_tree(d, EVERYBODY);
     for (size_t i = 0; i < tree.n && tree.list[i].parent == getpid(); i++)
@@ -237,6 +298,8 @@ void descendants_init(struct descendants *d)
 
 void descendants_deinit(struct descendants *d)
 {
+    if (d->has_rescan)
+        (void)timer_delete(d->rescan);
     free(d->strangers.list);
     free(d->told.list);
 }
@@ -255,7 +318,9 @@ bool descendants_are_left(const struct descendants *d)
         return true;
     struct processes tree = list_tree(d, EVERYBODY);
     free(tree.list);
-    return tree.n > 0;
+    if (tree.incomplete) /* Fails only for invalid arguments. */
+        (void)timer_settime(d->rescan, 0, &(struct itimerspec){.it_value.tv_nsec = RETRY_NS}, NULL);
+    return tree.n > 0 || tree.incomplete;
 }
 
 char *descendants_text(const struct descendants *d)
@@ -278,7 +343,7 @@ void descendants_know(struct descendants *d, pid_t group)
     d->told.n = 0;
     if (group == -1)
         return;
-    struct processes tree = list_tree(d, TO_BE_TOLD);
+    struct processes tree = list_tree_retrying(d, TO_BE_TOLD);
     for (size_t i = 0; i < tree.n; i++)
         if (tree.list[i].group == group)
             pids_add(&d->told, tree.list[i].pid);
@@ -287,7 +352,7 @@ void descendants_know(struct descendants *d, pid_t group)
 
 void descendants_signal(struct descendants *d, int number, pid_t command)
 {
-    struct processes tree = list_tree(d, UNTOLD); /* Before anybody begins to clean up. */
+    struct processes tree = list_tree_retrying(d, UNTOLD); /* Before cleanup begins. */
     if (command != 0)
         (void)kill(command, number);
     for (size_t i = 0; i < tree.n; i++) {
@@ -305,7 +370,7 @@ void descendants_stop(const struct descendants *d, int number, pid_t command)
     if (command != 0)
         (void)kill(command, number); /* At once. */
     for (unsigned i = 0; again && i < PASSES_MAX; i++) {
-        struct processes now = list_tree(d, EVERYBODY);
+        struct processes now = list_tree_retrying(d, EVERYBODY);
         again = false;
         for (size_t k = 0; k < now.n; k++) {
             const struct process *p = &now.list[k];

@@ -71,6 +71,8 @@ struct pids {
 struct descendants {
     struct pids strangers; /* Those children. */
     struct pids told;      /* Who knows of the last signal to end by. */
+    timer_t rescan;        /* Raises SIGCHLD to repeat a failed scan of /proc. */
+    bool has_rescan;       /* True whenever earlier children are listed. */
 };
 
 /* To be called before the command is started. */
@@ -79,7 +81,8 @@ void descendants_deinit(struct descendants *d);
 /* A child of ours is no more. */
 void descendants_reaped(struct descendants *d, pid_t pid);
 
-/* Is there any?  Those that ended were reaped. */
+/* Is any descendant left?  Call after reaping.  If /proc cannot be read, the result is true, and
+ * SIGCHLD is raised shortly afterwards so that the caller checks again. */
 bool descendants_are_left(const struct descendants *d);
 
 /* They for a sentence: "process 12345 (sleep)"; malloc()ed.  NULL: none can be seen. */
