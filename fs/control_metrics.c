@@ -86,8 +86,7 @@ static void add_holds(struct fs *fs, struct buf *out)
     prometheus_labelled(&p, "kind", "flock", n.locks[LOCKER_FLOCK]);
     prometheus_labelled(&p, "kind", "fcntl", n.locks[LOCKER_FCNTL]);
     prometheus_single(out, "holdfast_mount_rate_limited_total", "counter",
-                      "Requests for locks refused for their user's rate.",
-                      user_rate_n_refused(fs->rate));
+                      "Lock requests delayed or refused by rate=.", user_rate_n_limited(fs->rate));
     prometheus_single(out, "holdfast_mount_waiters", "gauge", "Lock calls that wait.", n.waiting);
     p = prometheus_begin(out, "holdfast_mount_lost_holds_total", "counter",
                          "Holds lost: not renewed in time, or broken.");

@@ -226,6 +226,7 @@ void fs_close(struct fs *fs)
     path_events_close(&fs->path_events);
     lock_rechecks_close(&fs->rechecks);
     poll_close(fs);
+    user_rate_close(fs->rate);
     locking_close(fs);
     leases_close(&fs->leases);
     signal_queue_close(&fs->signals);

@@ -33,6 +33,12 @@ struct lock_want {
 /* Begin; answers the request. */
 void locking_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want);
 
+/* Is this the restart of an interrupted call that still has its place in the cluster's queue? */
+bool locking_has_place(const struct handle *h,
+                       uint64_t owner,
+                       const struct lock_want *want,
+                       pid_t thread);
+
 /* A process closed a descriptor: its fcntl locks on that file go, answered by nobody. */
 void locking_flush(const struct handle *h, uint64_t owner);
 

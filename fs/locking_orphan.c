@@ -241,6 +241,15 @@ lock_request_find_place(struct locker *l, const struct lock_want *want, pid_t th
     return NULL;
 }
 
+bool locking_has_place(const struct handle *h,
+                       uint64_t owner,
+                       const struct lock_want *want,
+                       pid_t thread)
+{
+    struct locker *l = locker_find(h, want->kind, owner);
+    return l != NULL && lock_request_find_place(l, want, thread) != NULL;
+}
+
 void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *h)
 {
     struct locker *l = r->locker;

@@ -1,25 +1,39 @@
-/* -o rate=: how often a user of the mount may ask for locks.
+/* The mount option rate=: limits how often each user requests locks.
  *
- * A token bucket per uid stands before what acquires: open(O_CREAT|O_EXCL), mkdir, symlink, link,
- * flock, and fcntl locks.  What gives back or keeps a lock is never limited: release, unlock,
- * renew. Refusals never reach the cluster: EAGAIN, and EBUSY for flock and fcntl, where EAGAIN
- * means that somebody else holds the lock. */
+ * Each uid has a token bucket.  open(O_CREAT|O_EXCL), mkdir, symlink and link fail with EAGAIN when
+ * it is empty.  Releases, unlocks and renewals are never limited.
+ *
+ * flock and fcntl are delayed instead, because many programs continue without the lock after any
+ * error other than EWOULDBLOCK.  The calls of one user wait for tokens in the order of arrival:
+ *
+ * | call         | wait                               | interrupted by a signal                  |
+ * |--------------|------------------------------------|------------------------------------------|
+ * | blocking     | unlimited                          | EINTR; a restarted call keeps its place  |
+ * | non-blocking | EWOULDBLOCK if it would exceed     | EWOULDBLOCK                              |
+ * |              | USER_RATE_DELAY_MS or timeout=     |                                          |
+ *
+ * A delayed call blocks a thread, so the kernel's limits on threads bound the queues.  After a
+ * daemon restart the buckets are full, and delayed calls queue again in their original order. */
 #ifndef HOLDFAST_FS_USER_RATE_H
 #define HOLDFAST_FS_USER_RATE_H
 
 #include "fs/fs.h"
 
+#define USER_RATE_DELAY_MS 2000u
+
 struct user_rate;
 
-/* Put the limit of fs->options->rate before the operations of a table (what it allows goes to
- * them); fs_deinit() frees what it needs.  Without rate= the table stays as it is. */
+/* Wrap the operations of a table in the limit of fs->options->rate, if there is one. */
 void user_rate_install(struct fs *fs, struct fuse_lowlevel_ops *ops);
 
-/* Take from the bucket of a user who asks otherwise than by a file.  Return: false: too many. */
+/* Take a token for a request that cannot be delayed.  Return: false if it must be refused. */
 bool user_rate_allows(struct user_rate *rate, uid_t uid); /* NULL: no limit. */
 
-/* Requests refused so far; 0 for NULL. */
-uint64_t user_rate_n_refused(const struct user_rate *rate);
+/* Return the number of requests that were delayed or refused; 0 for NULL. */
+uint64_t user_rate_n_limited(const struct user_rate *rate);
+
+/* The mount is closing: fail the delayed calls with EIO.  NULL is ignored. */
+void user_rate_close(struct user_rate *rate);
 
 void user_rate_free(struct user_rate *rate); /* NULL is fine. */
 

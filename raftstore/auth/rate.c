@@ -231,6 +231,13 @@ bool rate_would_take(const struct rate_table *table,
     return false;
 }
 
+uint64_t rate_wait_ns(const struct rate_table *table, struct bytes key, uint64_t now_ns)
+{
+    uint32_t name = find(table, siphash(table->secret, key));
+    uint64_t missing_ns = name != 0 ? missing(entry_at(table, name), now_ns) : 0;
+    return has_one(table, missing_ns) ? 0 : missing_ns - table->step_ns * (table->burst - 1);
+}
+
 const struct rate_state *rate_tighter(const struct rate_state *a, const struct rate_state *b)
 {
     if (a->retry_after_s != b->retry_after_s)

@@ -76,6 +76,9 @@ bool rate_would_take(const struct rate_table *table,
                      uint64_t now_ns,
                      struct rate_state *ret);
 
+/* Return the nanoseconds until rate_take() succeeds; 0 if it would now. */
+uint64_t rate_wait_ns(const struct rate_table *table, struct bytes key, uint64_t now_ns);
+
 /* The state that binds more, of two buckets that one request took from: the one to tell. */
 const struct rate_state *rate_tighter(const struct rate_state *a, const struct rate_state *b);
 

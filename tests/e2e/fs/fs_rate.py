@@ -25,10 +25,10 @@ def test_rate(m):
         fcntl.flock(f, fcntl.LOCK_EX)
     # That were seven.
     fcntl.lockf(fd, fcntl.LOCK_UN)
-    with fails("EBUSY"):
+    with fails("EAGAIN"):
         fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    with fails("EBUSY"):
-        fcntl.flock(fd, fcntl.LOCK_SH)
+    with fails("EAGAIN"):
+        fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
     with fails("EAGAIN"):
         acquire(paths[2])
     with fails("EAGAIN"):
