@@ -96,6 +96,7 @@ def test_unmount_fails_delayed_calls():
         code = "import fcntl, sys; fcntl.flock(open(sys.argv[1], 'a'), fcntl.LOCK_EX)"
         with subprocess.Popen([sys.executable, "-c", code, m.path("job")], stderr=subprocess.DEVNULL) as delayed:
             wait_until(lambda: limited(m) == 1)
+            assert is_blocked(delayed.pid)
             m.daemon.stop()
             assert delayed.wait(60) == 1
 
