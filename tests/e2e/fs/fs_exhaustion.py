@@ -8,9 +8,10 @@ import os
 import resource
 import signal
 import subprocess
+import tempfile
 
 from fs_survives import kill
-from mountlib import (BUILD, NOBODY, Helper, Mount, check_kept, daemon_pid, fails, in_child, is_running,
+from mountlib import (BUILD, NOBODY, Helper, Mount, Node, check_kept, daemon_pid, fails, in_child, is_running,
                       read_files, say, show, take, wait_until)
 
 # seconds: 20
@@ -70,6 +71,13 @@ def holders():
         for process in started:
             process.kill()
             process.wait()
+
+
+@contextlib.contextmanager
+def node_address():
+    with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base, contextlib.closing(Node(base)) as node:
+        node.wait_ready()
+        yield node.address
 
 
 def wait_released(path):
@@ -174,7 +182,8 @@ def test_failed_check_does_not_pass_authority_to_the_parent():
 
 
 def test_lost_signal_without_free_descriptors():
-    with FaultyMount("lost=TERM") as m, holders() as start:
+    """The node is a separate process, because an embedded store stops when it cannot open a file."""
+    with node_address() as address, FaultyMount("lost=TERM", address) as m, holders() as start:
         path = m.path("job")
         holder = start(path)
         kill(m)  # Empties the cache of processes.
