@@ -51,10 +51,9 @@ static void kill_cancel(struct pending_kill *k)
 
 static void kill_send(struct pending_kill *k)
 {
-    int r = process_signal(k->process, SIGKILL);
-    if (r != -ESRCH)
-        LOG_WARN("grace period ended: killing the holder of a lost lock", "pid=%u result=%d",
-                 k->process.pid, r);
+    if (process_alive(k->fs->processes, k->process))
+        LOG_WARN("grace period ended: killing the holder of a lost lock", "pid=%u", k->process.pid);
+    signal_queue_send(&k->fs->signals, k->process, SIGKILL);
     kill_cancel(k);
 }
 

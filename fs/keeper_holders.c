@@ -57,7 +57,7 @@ static void add(struct holders *h,
 
 static void add_locker(struct holders *h, const Saved__Locker *m, uint64_t deadline_boot_ns)
 {
-    if (m != NULL && m->n_ranges > 0 && m->adopted == 0 && !m->lost &&
+    if (m != NULL && (m->n_ranges > 0 || m->range_records > 0) && m->adopted == 0 && !m->lost &&
         m->n_heir_pids == m->n_heir_starts)
         add(h, HOLDER_SESSION, deadline_boot_ns, h->options->grace_ms, m->heir_pids, m->heir_starts,
             m->n_heir_pids);

@@ -20,6 +20,11 @@ TAKE = {
     "flock": 'exec 3>"$1"; flock 3',
     "lease": 'set -C; exec 3>"$1"',
     "kept": 'set -C; exec 3>"$1"; echo keep >&3',
+    "ranges": """exec python3 -c 'import fcntl, sys, time
+f = open(sys.argv[1], "w")
+for i in range(100): fcntl.lockf(f, fcntl.LOCK_EX, 1, 2 * i)
+print("held", flush=True)
+time.sleep(600)' "$1" """,
 }
 
 
@@ -112,11 +117,11 @@ def grace_without_daemon(t, c):
     ignore = "trap '' USR1; "
     signaled = hold(t, m, "lease", ignore)
     wait_for("the daemon's signal", 60, lambda: f"pid={signaled.pid} signal=" in m.process.text())
-    holders = [signaled, hold(t, m, "flock", ignore), hold(t, m, "kept", ignore)]
+    holders = [signaled, *(hold(t, m, kind, ignore) for kind in ("flock", "kept", "ranges"))]
     break_mount(c, m)
     check(m.process.wait(60) != 0, "a mount without a daemon exited with status 0")
     unmount(m.dir, lazily=True)
-    equal([p.wait(60) for p in holders], [-signal.SIGKILL] * 3, "the signals that ended the holders")
+    equal([p.wait(60) for p in holders], [-signal.SIGKILL] * 4, "the signals that ended the holders")
 
 
 def main(t):
