@@ -29,7 +29,7 @@ static struct watch_user *user_find(const struct process_watches *all, uid_t uid
 static bool fits_share(const struct process_watches *all, uid_t uid, unsigned n_more)
 {
     const struct watch_user *u = user_find(all, uid);
-    unsigned budget = process_descriptor_limit() / 2, total = all->n_pidfds + n_more;
+    unsigned budget = process_descriptor_limit() / 3, total = all->n_pidfds + n_more;
     return total <= budget && (u != NULL ? u->n_pidfds : 0) + n_more <= 2 * (budget - total);
 }
 

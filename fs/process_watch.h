@@ -3,9 +3,9 @@
  * A watch normally waits on a pidfd, which reports the exit immediately and preserves the exit
  * status.  All leases share one watch per process, and its pidfd is closed at the exit.
  *
- * Watches use at most half of the daemon's descriptors.  Each pidfd is charged to the user who
- * first needed it, and a user may hold at most twice as many as remain free.  One user therefore
- * gets a third of the descriptor limit, and always leaves some to the next.
+ * Watches use at most a third of the daemon's descriptors, because the mount's socket may use half.
+ * Each pidfd is charged to the user who first needed it, and a user may hold at most twice as many
+ * as remain free.  Every user therefore leaves some to the next.
  *
  * process_watches_admit() lets the mount refuse a lease beyond that share.  A lease that is already
  * granted must be renewed regardless, so a watch that gets no pidfd checks /proc periodically. */

@@ -108,7 +108,7 @@ def test_one_user_cannot_use_up_the_descriptors():
     with FaultyMount("keep,allow_other") as m, holders() as start:
         os.chmod(m.dir, 0o1777)
         granted = [p for p in (start(m.path(f"greedy{i}"), NOBODY) for i in range(LIMIT // 2)) if p is not None]
-        assert LIMIT // 4 < len(granted) <= LIMIT // 3, len(granted)
+        assert LIMIT // 6 < len(granted) <= LIMIT * 2 // 9, len(granted)
         assert f"uid={NOBODY} " in m.log() and "share" in m.log()
 
         def is_refused():
