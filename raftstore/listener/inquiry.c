@@ -69,8 +69,7 @@ static bool look_at(void *arg, struct bytes path, const struct lock_hold_view *h
 static bool look(void *arg, const struct lock_hold_view *h)
 {
     struct holder_search *s = arg;
-    const struct lock_command *c = s->command;
-    return h->start > c->end || c->start > h->end || look_at(arg, c->paths[0], h);
+    return look_at(arg, s->command->paths[0], h);
 }
 
 /* The client to ask about a hold; NULL: it is as the table has it. */
@@ -167,7 +166,7 @@ find_inquiry(struct listener *l, const struct lock_command *command, uint64_t af
         return NULL;
     struct holder_search s = {.command = command, .after = after};
     struct lock_node_view node = lock_lookup(state.table, command->paths[0]);
-    lock_node_holds(state.table, &node, look, &s);
+    lock_node_conflicts(state.table, &node, command->start, command->end, command->mode, look, &s);
     lock_holds_around(state.table, command->paths[0], look_at, &s);
     struct conn *holder = s.found ? holder_of(l, &s.hold, command) : NULL;
     return holder != NULL ? inquiry_about(holder, bytes_of(s.path, s.path_size), &s.hold) : NULL;

@@ -152,6 +152,33 @@ void lock_node_holds(const struct lock_table *t,
     }
 }
 
+struct conflict_visit {
+    const struct lock_table *t;
+    bool (*visit)(void *arg, const struct lock_hold_view *h);
+    void *arg;
+};
+
+static bool visit_conflict(void *arg, struct hold *h)
+{
+    const struct conflict_visit *c = arg;
+    struct lock_hold_view v = view_hold(c->t, h);
+    return c->visit(c->arg, &v);
+}
+
+void lock_node_conflicts(const struct lock_table *t,
+                         const struct lock_node_view *node,
+                         uint64_t start,
+                         uint64_t end,
+                         enum lock_mode mode,
+                         bool (*visit)(void *arg, const struct lock_hold_view *h),
+                         void *arg)
+{
+    const struct path_node *n = lock_of(node);
+    struct conflict_visit c = {t, visit, arg};
+    if (n != NULL)
+        (void)holds_visit(n, start, end, mode != LOCK_EXCLUSIVE, visit_conflict, &c);
+}
+
 struct holds_visit {
     const struct lock_table *t;
     bool (*visit)(void *arg, struct bytes path, const struct lock_hold_view *h);

@@ -102,6 +102,16 @@ void lock_node_holds(const struct lock_table *t,
                      const struct lock_node_view *node,
                      bool (*visit)(void *arg, const struct lock_hold_view *h), /* false: stop. */
                      void *arg);
+/* Visit the holds whose range and mode conflict with a request for bytes start..end, in no
+ * particular order and regardless of their owner.  Other holds cost only logarithmic time. */
+void lock_node_conflicts(const struct lock_table *t,
+                         const struct lock_node_view *node,
+                         uint64_t start,
+                         uint64_t end,
+                         enum lock_mode mode,
+                         bool (*visit)(void *arg,
+                                       const struct lock_hold_view *h), /* false: stop. */
+                         void *arg);
 void lock_node_waiters(const struct lock_table *t,
                        const struct lock_node_view *node,
                        bool (*visit)(void *arg,

@@ -211,7 +211,11 @@ static Hf__Node *node_make(struct gather *g, const struct lock_node_view *v)
         out->file = file_make(g, &v->file);
     size_t n_holds = v->n_holds < ENTRIES_MAX ? v->n_holds : ENTRIES_MAX;
     out->holds = arena_alloc(g->arena, (n_holds + 1) * sizeof(Hf__Hold *));
-    lock_node_holds(g->table, v, hold_visit, &filling);
+    if (g->against != NULL)
+        lock_node_conflicts(g->table, v, g->against->start, UINT64_MAX - g->against->end_inverted,
+                            (enum lock_mode)g->against->against, hold_visit, &filling);
+    else
+        lock_node_holds(g->table, v, hold_visit, &filling);
     if (!g->brief && v->n_waiters > 0) {
         size_t n = v->n_waiters < ENTRIES_MAX ? v->n_waiters : ENTRIES_MAX;
         out->waiters = arena_alloc(g->arena, n * sizeof(Hf__Waiter *));

@@ -20,11 +20,9 @@ TAKE = {
     "flock": 'exec 3>"$1"; flock 3',
     "lease": 'set -C; exec 3>"$1"',
     "kept": 'set -C; exec 3>"$1"; echo keep >&3',
-    "ranges": """exec python3 -c 'import fcntl, sys, time
-f = open(sys.argv[1], "w")
-for i in range(100): fcntl.lockf(f, fcntl.LOCK_EX, 1, 2 * i)
-print("held", flush=True)
-time.sleep(600)' "$1" """,
+    "ranges": "exec python3 -uc 'import fcntl, sys, time; f = open(sys.argv[1], \"w\"); "
+              "[fcntl.lockf(f, fcntl.LOCK_EX, 1, 2 * i) for i in range(100)]; "
+              "print(\"held\"); time.sleep(600)' \"$1\"",
 }
 
 

@@ -1,19 +1,21 @@
 """One process holds many byte ranges: their cost is linear, and they survive a daemon restart."""
+import contextlib
 import fcntl
 import os
 import struct
+import tempfile
 
 from fs_survives import kill
-from mountlib import daemon_pid, in_child, read_files
+from mountlib import Mount, Node, daemon_pid, fails, in_child, read_files
 from seed import rng
 
-# seconds: 6
+# seconds: 15
 FLOCK = "hhqqi"  # struct flock
 
 
-def cpu_ns(m):
-    """Return the CPU time of the daemon's main thread."""
-    (text,) = read_files(f"/proc/{daemon_pid(m)}/schedstat").values()
+def cpu_ns(pid):
+    """Return the CPU time of the main thread of a process."""
+    (text,) = read_files(f"/proc/{pid}/schedstat").values()
     return int(text.split()[0])
 
 
@@ -64,11 +66,45 @@ def test_cost_is_independent_of_held_ranges(m):
         fcntl.lockf(many, fcntl.LOCK_EX, 1, 4 * i)
     cost = {few: 0, many: 0}
     for fd in (few, many) * 5:  # Alternating exposes both files to the same machine load.
-        before = cpu_ns(m)
+        before = cpu_ns(daemon_pid(m))
         for i in range(100):
             fcntl.lockf(fd, fcntl.LOCK_EX, 1, 400 * i + 2)
             fcntl.lockf(fd, fcntl.LOCK_UN, 1, 400 * i + 2)
-        cost[fd] += cpu_ns(m) - before
+        cost[fd] += cpu_ns(daemon_pid(m)) - before
     assert cost[many] < 3 * cost[few], f"{cost[many]} ns with 10000 ranges, {cost[few]} ns with none"
     os.close(few)
     os.close(many)
+
+
+@contextlib.contextmanager
+def running_node():
+    with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base, contextlib.closing(Node(base)) as node:
+        node.wait_ready()
+        yield node
+
+
+def test_cost_of_conflicts_is_independent_of_held_ranges(_):
+    """The node finds a conflicting range without visiting the others."""
+    with running_node() as node, Mount("", node.address) as m:
+        sizes = {"few": 20, "many": 20000}
+        fds = {name: os.open(m.path(name), os.O_CREAT | os.O_RDWR) for name in sizes}
+        for name, n in sizes.items():
+            for i in range(n):
+                fcntl.lockf(fds[name], fcntl.LOCK_EX, 1, 2 * i)
+
+        def conflict(name):
+            fd = os.open(m.path(name), os.O_RDWR)
+            last = struct.pack(FLOCK, fcntl.F_WRLCK, os.SEEK_SET, 2 * (sizes[name] - 1), 1, 0)
+            for _ in range(100):
+                assert struct.unpack(FLOCK, fcntl.fcntl(fd, fcntl.F_GETLK, last))[0] == fcntl.F_WRLCK
+                with fails("EAGAIN"):
+                    fcntl.fcntl(fd, fcntl.F_SETLK, last)
+
+        cost = dict.fromkeys(sizes, 0)
+        for name in (*sizes,) * 5:
+            before = cpu_ns(node.daemon.pid)
+            in_child(lambda: conflict(name))
+            cost[name] += cpu_ns(node.daemon.pid) - before
+        assert cost["many"] < 2 * cost["few"], f"CPU time of the node in ns: {cost}"
+        for fd in fds.values():
+            os.close(fd)
