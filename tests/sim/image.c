@@ -24,6 +24,7 @@ static int image_visit(void *arg, const struct lock_row *row)
     switch (r->type) {
     case LOCK_ROW_DIRECTORY:
         r->directory.path = keep(i, r->directory.path);
+        r->directory.user = keep(i, r->directory.user);
         break;
     case LOCK_ROW_SESSION:
         r->session.host = keep(i, r->session.host);
@@ -32,12 +33,14 @@ static int image_visit(void *arg, const struct lock_row *row)
         r->hold.path = keep(i, r->hold.path);
         r->hold.owner = keep(i, r->hold.owner);
         r->hold.note = keep(i, r->hold.note);
+        r->hold.user = keep(i, r->hold.user);
         break;
     case LOCK_ROW_WAITER:
         for (unsigned k = 0; k < r->waiter.n_paths; k++)
             r->waiter.paths[k] = keep(i, r->waiter.paths[k]);
         r->waiter.owner = keep(i, r->waiter.owner);
         r->waiter.note = keep(i, r->waiter.note);
+        r->waiter.user = keep(i, r->waiter.user);
         break;
     case LOCK_ROW_DELAY:
         r->delay.path = keep(i, r->delay.path);
@@ -48,6 +51,7 @@ static int image_visit(void *arg, const struct lock_row *row)
     case LOCK_ROW_FILE:
         r->file.path = keep(i, r->file.path);
         r->file.text = keep(i, r->file.text);
+        r->file.user = keep(i, r->file.user);
         break;
     case LOCK_ROW_ALIAS:
     case LOCK_ROW_META:
