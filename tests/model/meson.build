@@ -30,11 +30,24 @@ test(
   'model_identity',
   executable(
     'model_identity',
-    files('identity/clients.c', 'identity/main.c', 'identity/oracle.c', 'identity/state.c'),
+    files('identity/clients.c', 'identity/main.c', 'identity/oracle.c', 'identity/state.c', 'replicas.c'),
     include_directories: root_inc,
     dependencies: [base_dep, lock_dep],
   ),
   args: ['1', '300', '1000'],
+  suite: 'model',
+  timeout: 300,
+)
+
+test(
+  'model_fairness',
+  executable(
+    'model_fairness',
+    files('fairness/jobs.c', 'fairness/main.c', 'fairness/oracle.c', 'replicas.c'),
+    include_directories: root_inc,
+    dependencies: [base_dep, lock_dep],
+  ),
+  args: ['1', '1000'],
   suite: 'model',
   timeout: 300,
 )

@@ -298,6 +298,25 @@ static void acquire_by_api(struct clients *g)
     g->command.lock_delay_ms = chance(g, 10) ? 20 : 0;
 }
 
+/* Half of the requests reuse an owner, as a retry or another user with the same name would. */
+static void acquire_from_pool(struct clients *g)
+{
+    const struct state *s = g->state;
+    size_t n = s->n_holds + s->n_waiters, i = below(g, n + 1);
+    acquire_by_api(g);
+    if (s->level < LOCK_LEVEL_FAIRNESS)
+        return;
+    g->command.flags |= LOCK_F_ANY;
+    g->command.agent = 0;
+    while (g->command.n_paths < POOL_PATHS && chance(g, 70))
+        add_path(g, chance(g, 80) ? any_name(g) : chance(g, 50) ? any_directory(g) : "d/.holdfast");
+    const struct request *r = i < s->n_holds ? &s->holds[i] : &s->waiters[i - s->n_holds];
+    if (i < n && r->kind == LOCK_KIND_API && chance(g, 50)) {
+        memcpy(g->owner, r->owner, sizeof g->owner);
+        g->command.owner = bytes_str(g->owner);
+    }
+}
+
 static void acquire_tree(struct clients *g)
 {
     char path[STATE_PATH_MAX] = ".holdfast";
@@ -332,7 +351,7 @@ static void cancel_waiter(struct clients *g)
 static void let_time_pass(struct clients *g)
 {
     g->command.op = LOCK_OP_TICK;
-    g->stamp_ns += below(g, SESSION_TTL_MS / 2) * NS_PER_MS;
+    g->stamp_ns += below(g, SESSION_TTL_MS / 2) * g->unit_ms * NS_PER_MS;
 }
 
 static void choose_command(struct clients *g)
@@ -341,11 +360,13 @@ static void choose_command(struct clients *g)
         unsigned percent;
         void (*build)(struct clients *g);
     } choices[] = {
-        {20, lock_descriptor}, {4, unlock_descriptor}, {9, close_descriptor}, {2, write_descriptor},
-        {6, create_file},      {9, remove_file},       {9, rename_file},      {2, rename_directory},
-        {6, link_file},        {4, make_directory},    {2, remove_directory}, {4, create_lease},
-        {9, use_hold},         {3, acquire_by_api},    {4, acquire_tree},     {5, keep_alive},
-        {1, cancel_waiter},    {1, let_time_pass},
+        {17, lock_descriptor},  {4, unlock_descriptor}, {9, close_descriptor},
+        {2, write_descriptor},  {6, create_file},       {9, remove_file},
+        {9, rename_file},       {2, rename_directory},  {6, link_file},
+        {4, make_directory},    {2, remove_directory},  {4, create_lease},
+        {9, use_hold},          {3, acquire_by_api},    {4, acquire_tree},
+        {5, keep_alive},        {1, cancel_waiter},     {1, let_time_pass},
+        {3, acquire_from_pool},
     };
     uint64_t left = below(g, 100);
     size_t i = 0;
@@ -354,10 +375,39 @@ static void choose_command(struct clients *g)
     choices[i].build(g);
 }
 
+static void choose_user(struct clients *g)
+{
+    static const char *const subjects[] = {"", "", "", "alice", "bob"};
+    g->command.uid = 1000 + (uint32_t)below(g, 3);
+    if (g->client == &g->all[CLIENTS - 1])
+        g->command.subject = bytes_str(subjects[below(g, COUNT(subjects))]);
+    if (g->command.kind == LOCK_KIND_API && g->command.subject.size == 0)
+        g->command.pid = 1 + (uint32_t)below(g, 2);
+}
+
+/* Also sent at that level, to change the quotas while they are in use. */
+static void raise_to_fairness(struct clients *g)
+{
+    struct lock_limits *l = &g->command.limits;
+    g->command.op = LOCK_OP_LEVEL;
+    g->command.level = LOCK_LEVEL_FAIRNESS;
+    if (!g->has_low_quotas)
+        return;
+    *l = lock_limits_default();
+    l->holds_max = 2 + below(g, 10);
+    l->holds_per_session_max = 2 + below(g, 6);
+    l->directories_max = 1 + below(g, 3);
+    l->files_max = 1 + below(g, 5);
+    l->file_bytes_max = 1 + below(g, 30);
+}
+
 void clients_init(struct clients *g, uint64_t seed)
 {
     *g = (struct clients){.random = {seed}};
     g->rise_at = chance(g, 70) ? 1 : 2 + below(g, 300);
+    g->fair_at = chance(g, 35) ? 0 : g->rise_at + 1 + (chance(g, 50) ? 0 : below(g, 400));
+    g->unit_ms = g->fair_at != 0 && chance(g, 70) ? 100 : 1;
+    g->has_low_quotas = chance(g, 40);
     g->n_names = 3 + (unsigned)below(g, COUNT(names) - 2);
     g->tree_percent = chance(g, 40) ? 0 : 20 + (unsigned)below(g, 80);
 }
@@ -381,13 +431,20 @@ const struct lock_command *clients_next(struct clients *g, const struct state *s
     if (++g->n_commands == g->rise_at || s->level == 0) {
         c->op = LOCK_OP_LEVEL;
         c->level = g->n_commands == g->rise_at ? LOCK_LEVEL_IDENTITY : LOCK_LEVEL_TREES;
+    } else if (g->n_commands == g->fair_at || (s->level >= LOCK_LEVEL_FAIRNESS && chance(g, 1))) {
+        raise_to_fairness(g);
     } else if (c->session_id == 0) {
         c->op = LOCK_OP_SESSION_OPEN;
         c->ttl_ms = SESSION_TTL_MS;
+        c->host = bytes_str(i % 2 == 0 ? "web1" : "web2");
     } else {
         choose_command(g);
+        choose_user(g);
     }
-    c->stamp_ns = g->stamp_ns += NS_PER_MS;
+    c->ttl_ms *= g->unit_ms;
+    c->wait_ms *= g->unit_ms;
+    c->lock_delay_ms *= g->unit_ms;
+    c->stamp_ns = g->stamp_ns += g->unit_ms * NS_PER_MS;
     return c;
 }
 

@@ -7,6 +7,7 @@
 
 #define CLIENTS     4
 #define DESCRIPTORS 5 /* Per client. */
+#define POOL_PATHS  4
 
 /* An open file.  Its path and parent are those of the open call, so they become stale. */
 struct descriptor {
@@ -27,6 +28,9 @@ struct clients {
     struct client all[CLIENTS];
     uint64_t stamp_ns, n_commands, n_owners;
     uint64_t rise_at; /* The command that raises the level to LOCK_LEVEL_IDENTITY. */
+    uint64_t fair_at; /* Likewise to LOCK_LEVEL_FAIRNESS; 0: none does. */
+    uint64_t unit_ms; /* Scales all durations.  Waiters yield only in slow runs. */
+    bool has_low_quotas;
     unsigned n_names, tree_percent;
 
     /* The command that is being built. */
@@ -34,7 +38,7 @@ struct clients {
     struct client *client;
     bool with_ids;
     struct lock_command command;
-    char paths[2][STATE_PATH_MAX];
+    char paths[POOL_PATHS][STATE_PATH_MAX];
     char owner[16];
 };
 

@@ -10,70 +10,17 @@
 #include <stdlib.h>
 
 #include "raftstore/base/buf.h"
-#include "raftstore/lock/restore.h"
 #include "tests/model/identity/clients.h"
 #include "tests/model/identity/oracle.h"
-
-#define IMPORT_EVERY 7
+#include "tests/model/replicas.h"
 
 struct run {
-    struct lock_table *plain, *imported, *muted;
+    struct replicas replicas;
     struct clients clients;
     struct oracle oracle;
     struct state states[2];
     bool trace;
 };
-
-static int import_row(void *arg, const struct lock_row *row)
-{
-    return lock_import_row(arg, row);
-}
-
-static bool same_digest(const struct lock_table *a, const struct lock_table *b)
-{
-    struct lock_digest x = lock_digest(a), y = lock_digest(b);
-    return x.lo == y.lo && x.hi == y.hi;
-}
-
-static bool same_result(const struct lock_result *a, const struct lock_result *b)
-{
-    return a->code == b->code && a->token == b->token && a->file_id == b->file_id;
-}
-
-static bool same_effects(const struct lock_effects *a, const struct lock_effects *b)
-{
-    bool same = same_result(&a->result, &b->result) && a->n == b->n;
-    for (size_t i = 0; i < a->n && same; i++) {
-        const struct lock_effect *x = &a->list[i], *y = &b->list[i];
-        same = x->type == y->type && x->code == y->code && x->session_id == y->session_id &&
-               x->token == y->token && x->fencing_token == y->fencing_token &&
-               x->file_id == y->file_id && bytes_equal(x->path, y->path) &&
-               bytes_equal(x->path2, y->path2);
-    }
-    return same;
-}
-
-static const char *check_replicas(struct run *r, uint64_t index, const struct step *step)
-{
-    struct lock_effects got;
-    lock_step(r->imported, index, step->command, &got);
-    if (!same_effects(step->effects, &got) || !same_digest(r->plain, r->imported))
-        return "the imported table differs";
-    lock_step(r->muted, index, step->command, &got);
-    if (got.n != 0 || !same_result(&step->effects->result, &got.result))
-        return "the muted table responds differently";
-    if (index % IMPORT_EVERY != 0)
-        return NULL;
-    lock_table_mute(r->muted, false);
-    if (!same_digest(r->plain, r->muted))
-        return "the muted table has a different digest";
-    lock_table_mute(r->muted, true);
-    lock_table_free(r->imported);
-    r->imported = lock_table_new();
-    if (lock_export(r->plain, import_row, r->imported) != 0 || lock_import_finish(r->imported) != 0)
-        return "the exported table cannot be imported";
-    return NULL;
-}
 
 static void print_command(uint64_t index, const struct lock_command *c)
 {
@@ -94,15 +41,13 @@ static const char *run_command(struct run *r, uint64_t index)
     struct step step = {before, after, clients_next(&r->clients, before), &effects};
     if (r->trace)
         print_command(index, step.command);
-    lock_step(r->plain, index, step.command, &effects);
-    state_read(after, r->plain);
+    const char *why = replicas_step(&r->replicas, index, step.command, &effects);
+    state_read(after, r->replicas.plain);
     if (r->trace) {
         printf("  result: %s\n", lock_code_name(effects.result.code));
         state_print(after);
     }
-    const char *why = lock_check(r->plain);
     why = why != NULL ? why : oracle_check(&r->oracle, &step);
-    why = why != NULL ? why : check_replicas(r, index, &step);
     clients_result(&r->clients, &effects.result);
     return why;
 }
@@ -111,11 +56,8 @@ static bool run_seed(uint64_t seed, uint64_t n_commands, bool trace)
 {
     struct run *r = xcalloc(1, sizeof *r);
     const char *why = NULL;
-    r->plain = lock_table_new();
-    r->imported = lock_table_new();
-    r->muted = lock_table_new();
+    replicas_init(&r->replicas);
     r->trace = trace;
-    lock_table_mute(r->muted, true);
     clients_init(&r->clients, seed);
     for (uint64_t index = 1; index <= n_commands && why == NULL; index++) {
         why = run_command(r, index);
@@ -123,9 +65,7 @@ static bool run_seed(uint64_t seed, uint64_t n_commands, bool trace)
             printf("FAILED: %s; replay with: %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", why, seed,
                    seed, index);
     }
-    lock_table_free(r->plain);
-    lock_table_free(r->imported);
-    lock_table_free(r->muted);
+    replicas_deinit(&r->replicas);
     free(r);
     return why == NULL;
 }

@@ -48,7 +48,9 @@ conflict(const struct state *s, const struct request *a, const struct request *b
     if ((!a->exclusive && !b->exclusive) || strcmp(a->owner, b->owner) == 0)
         return false;
     uint64_t file_id = across_links ? state_file_id(s, b->path) : 0;
-    if (is_tree(a) && (tree_covers(a, b->path) || tree_covers_file(s, a, file_id)))
+    /* The lease of an empty directory does not block a tree lock. */
+    bool is_exempt = b->kind == LOCK_KIND_DIRECTORY && s->level >= LOCK_LEVEL_FAIRNESS;
+    if (is_tree(a) && !is_exempt && (tree_covers(a, b->path) || tree_covers_file(s, a, file_id)))
         return true;
     if (a->start > b->end || b->start > a->end)
         return false;
@@ -102,8 +104,11 @@ static const char *check_bound(const struct state *s, const struct request *list
 static const char *check_release(const struct step *step)
 {
     const struct lock_command *c = step->command;
-    if (c->op != LOCK_OP_RELEASE || c->token != 0 || step->effects->result.code == LOCK_NO_SESSION)
+    const struct lock_result *r = &step->effects->result;
+    if (c->op != LOCK_OP_RELEASE || c->token != 0 || r->code == LOCK_NO_SESSION)
         return NULL;
+    if (r->code == LOCK_LIMIT && c->start > 0 && c->end != LOCK_RANGE_END)
+        return NULL; /* Splitting a hold may exceed a quota. */
     for (size_t i = 0; i < step->after->n_holds; i++) {
         const struct request *h = &step->after->holds[i];
         if (bytes_equal(bytes_str(h->owner), c->owner) && clients_bound_file(h->owner) != 0 &&

@@ -1,0 +1,32 @@
+/* An oracle for the order of grants.  It sees only commands and their effects, and shares no code
+ * with the lock table.  The model test and the simulator both use it.
+ *
+ * Exclusion:  conflicting locks are never held together, and an owner holds one lock of a pool.
+ * Order:      a request overtakes a conflicting waiter only if one hold has blocked that waiter for
+ *             1.5 s.  The time doubles whenever the waiter is overtaken because of a newer hold.
+ * Progress:   if nothing changes for 2.5 s plus the time that the oldest waiter has waited, no
+ *             request is queued or refused unless it conflicts with a holder.
+ * Starvation: the oldest waiter is granted within (n + 2) * H of becoming the oldest.  H is the
+ *             longest hold time so far, and n counts the terms of 1.5 s, 3 s, 6 s, ... up to H.
+ *
+ * The workload must use a new owner for each request except the retry of a pool request, and must
+ * not rename or convert holds, release a part of one, or use lock delays. */
+#ifndef HOLDFAST_TESTS_MODEL_FAIRNESS_ORACLE_H
+#define HOLDFAST_TESTS_MODEL_FAIRNESS_ORACLE_H
+
+#include "raftstore/lock/lock.h"
+
+struct fairness;
+
+struct fairness *fairness_new(void);
+void fairness_free(struct fairness *f); /* NULL is accepted. */
+
+/* Return: NULL, or a description of the violation that is valid until the next call. */
+const char *fairness_check(struct fairness *f,
+                           const struct lock_command *command,
+                           const struct lock_effects *effects);
+
+/* How often a waiter has been overtaken. */
+uint64_t fairness_overtakings(const struct fairness *f);
+
+#endif
