@@ -76,8 +76,13 @@ void check_effects(struct node *n,
                    const struct lock_command *command,
                    const struct lock_effects *effects)
 {
-    if (!history_at(n->world, index)->set)
-        ledger_add(n->world, replica_table(n->replica), index, command, effects);
+    struct world *w = n->world;
+    if (history_at(w, index)->set)
+        return;
+    ledger_add(w, replica_table(n->replica), index, command, effects);
+    const char *why = w->fairness != NULL ? fairness_check(w->fairness, command, effects) : NULL;
+    if (why != NULL)
+        world_fail(w, "%s", why);
 }
 
 /* ---- Leaders and reads ------------------------------------------------------------------- */
@@ -333,7 +338,9 @@ static bool is_member(const struct node *leader, const struct node *n)
 static void check_end_client(struct world *w, struct client *c, const struct lock_table *t)
 {
     const struct request *last = &c->requests[SLOT_OP];
-    if (last->active && client_clock_ns(w, c) > last->first_ns + w->stretch * 4000 * MS)
+    bool may_wait = w->options.overlap && last->op == LOCK_OP_ACQUIRE; /* The oracle bounds it. */
+    if (last->active && !may_wait &&
+        client_clock_ns(w, c) > last->first_ns + w->stretch * 4000 * MS)
         world_fail(w, "client %u waits for an answer since %.3f s", c->number,
                    (double)(client_clock_ns(w, c) - last->first_ns) / 1e9);
     uint64_t done = c->app != NULL     ? app_counts(c->app).done_after_heal
@@ -458,6 +465,7 @@ void check_free(struct world *w)
 {
     free(w->history);
     ledger_free(w->ledger);
+    fairness_free(w->fairness);
     files_free(w->files);
     free(w->closed);
     free(w->terms);

@@ -8,6 +8,7 @@
 #include "raftstore/lock/view.h"
 
 #define RETRY_NS (250 * MS)
+#define WRITERS  2u /* With options.overlap: the first clients. */
 
 uint64_t client_clock_ns(const struct world *w, const struct client *c)
 {
@@ -140,7 +141,8 @@ static void ask_session(struct world *w, struct client *c)
 {
     Hf__Command m = HF__COMMAND__INIT;
     m.op = LOCK_OP_SESSION_OPEN;
-    m.ttl_ms = world_lasting(w, 800, 3000);
+    /* A waiter can starve only if its session outlasts the faults. */
+    m.ttl_ms = w->options.overlap ? 20000 : world_lasting(w, 800, 3000);
     request_command(w, c, SLOT_OP, &m, 0);
 }
 
@@ -179,6 +181,13 @@ static void ask_acquire(struct world *w, struct client *c, unsigned path)
     /* Some as O_EXCL does it, without a look before. */
     if (m.ttl_ms != 0 && m.limit == 0 && m.mode == LOCK_EXCLUSIVE && world_chance(w, 300))
         m.kind = LOCK_KIND_EXCL;
+    if (w->options.overlap) {
+        m.mode = c->number < WRITERS ? LOCK_EXCLUSIVE : LOCK_SHARED;
+        m.kind = LOCK_KIND_API;
+        m.limit = 0;
+        m.ttl_ms = 0;
+        m.wait_ms = LOCK_WAIT_FOREVER;
+    }
     request_command(w, c, SLOT_OP, &m, path);
 }
 
@@ -386,10 +395,32 @@ static void client_give_back(struct world *w, struct client *c)
     }
 }
 
+/* Readers hold path 0 for overlapping periods.  One writer wants that path, and the other the tree.
+ * With an odd seed one reader also locks path 1, which deadlocks unless the tree waiter yields. */
+static void client_act_overlapping(struct world *w, struct client *c)
+{
+    static const uint64_t hold_ms[] = {100, 1000, 4000, 8000};
+    bool is_writer = c->number < WRITERS;
+    unsigned path = c->number == 0 && has_level(w, LOCK_LEVEL_TREES) ? TREE : 0;
+    if (c->beliefs[0].token == 0 && c->beliefs[1].token == 0 && c->beliefs[TREE].token == 0) {
+        c->release_at_ns = 0;
+        if (!is_writer || world_chance(w, 30))
+            ask_acquire(w, c, path);
+    } else if (c->release_at_ns == 0) {
+        uint64_t ns = is_writer ? 100 * MS : hold_ms[w->options.seed / 2 % 4] * MS;
+        c->release_at_ns = w->now_ns + world_between(w, ns / 2, ns);
+    } else if (w->now_ns >= c->release_at_ns) {
+        client_give_back(w, c);
+    } else if (w->options.seed % 2 == 1 && c->number == WRITERS && c->beliefs[1].token == 0 &&
+               world_chance(w, 200)) {
+        ask_acquire(w, c, 1);
+    }
+}
+
 void client_think(struct world *w, struct client *c)
 {
     uint64_t now_ns = client_clock_ns(w, c);
-    uint64_t pace = w->healed ? 1 : w->pace;
+    uint64_t pace = w->healed || w->options.overlap ? 1 : w->pace;
     world_event(w, EVENT_CLIENT, c->number, pace * world_lasting(w, 5 * MS, 120 * MS));
     check_heard(w, c);
     if (c->mount != NULL) {
@@ -417,6 +448,8 @@ void client_think(struct world *w, struct client *c)
     bool quiet = world_is_quiet(w);
     if (!c->requests[SLOT_OP].active && quiet)
         client_give_back(w, c);
+    else if (!c->requests[SLOT_OP].active && w->options.overlap)
+        client_act_overlapping(w, c);
     else if (!c->requests[SLOT_OP].active && world_chance(w, 700))
         client_act(w, c);
 }

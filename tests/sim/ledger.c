@@ -1,7 +1,8 @@
 /* What the log says, command by command, as whoever applies it first is told by the lock table: and
  * whether the table keeps to it.  Tokens increase; no lease and no session ends before the latest
  * deadline that it was given; a request is executed once, and a repetition is told the same; who
- * came first is served first; cluster time does not run back, nor ahead of real time. */
+ * came first is served first; cluster time does not run back, nor ahead of real time.  From
+ * LOCK_LEVEL_FAIRNESS on, a request may overtake a waiter that one hold has blocked for too long. */
 #include "tests/sim/sim.h"
 
 #include <stdio.h>
@@ -12,14 +13,17 @@
 
 #define SESSION_COUNT_MASK ((UINT64_C(1) << 40) - 1) /* Above it is the client's salt. */
 #define TIME_SLACK_NS      (1 * MS)
+#define PATIENCE_NS        (1500 * MS)
 
 /* A request of a session, by its number. */
 struct told {
     bool executed;
     enum lock_code code;
     uint64_t token;
-    uint64_t place; /* In the order in which requests began to wait; 0 = it never did. */
-    bool known;     /* Its owner held something there when it began to. */
+    uint64_t place;       /* In the order in which requests began to wait; 0 = it never did. */
+    bool known;           /* Its owner held something there when it began to. */
+    unsigned n_yields;    /* A lower bound: a yield is visible only if a request overtakes. */
+    uint64_t yield_token; /* The newest token when the latest yield became visible. */
 };
 
 struct session_record {
@@ -37,6 +41,8 @@ struct token_record {
     uint64_t taken_index; /* Where others took it away: a break, or a release by its token. */
     uint64_t owner_sum;   /* check_hash() of its owner. */
     uint64_t path_sum;    /* check_hash() of the path at which its lock stands now. */
+    uint64_t granted_ns, start, end; /* As granted, like `exclusive`. */
+    bool exclusive;
     bool expired;
     bool has_parts; /* Of fcntl: a part of it may end, and the rest goes on. */
 };
@@ -48,7 +54,8 @@ struct ledger {
     size_t n_tokens, n_tokens_alloc;
     struct session_record *sessions; /* By their count. */
     size_t n_sessions;
-    const struct lock_effect *ended; /* The last one of the command that is looked at. */
+    const struct lock_effect *ended;       /* The last one of the command that is looked at. */
+    const struct lock_effect *effects_end; /* Of the current command. */
     struct buf by_name; /* check_hash() of each owner that has asked for a name, not a file. */
     struct buf robbed;  /* Owners of what was taken away, a line each. */
 };
@@ -102,6 +109,10 @@ static void token_granted(struct world *w, const struct lock_effect *e)
         .promised_ns = e->deadline_ns,
         .owner_sum = check_hash(e->owner),
         .path_sum = check_hash(e->path),
+        .granted_ns = l->last_stamp_ns,
+        .start = e->start,
+        .end = e->end,
+        .exclusive = e->mode == LOCK_EXCLUSIVE,
         .has_parts = e->kind == LOCK_KIND_POSIX || e->kind == LOCK_KIND_OFD,
     };
 }
@@ -335,6 +346,8 @@ struct line {
     const struct lock_effect *granted;
     uint64_t place; /* Of the request that was granted. */
     bool known;     /* Its owner held something here before: it may go first, or nobody could. */
+    const struct lock_table *table;
+    bool at_tree; /* The visited waiters are those for the tree lock. */
 };
 
 static bool visit_own(void *arg, const struct lock_hold_view *h)
@@ -344,14 +357,60 @@ static bool visit_own(void *arg, const struct lock_hold_view *h)
     return !l->known;
 }
 
+/* The table shows the state after the command, which may have ended the hold after the grant. */
+static bool existed_at_grant(const struct line *l, const struct token_record *h)
+{
+    struct lock_hold_view view;
+    struct bytes path;
+    for (const struct lock_effect *e = l->granted; e < l->world->ledger->effects_end; e++) {
+        if ((e->type == LOCK_EFFECT_ENDED && e->token == h->token) ||
+            (e->type == LOCK_EFFECT_CONVERTED && h->ended_ns == 0 &&
+             check_hash(e->owner) == h->owner_sum))
+            return true;
+    }
+    return lock_find_token(l->table, h->token, &view, &path);
+}
+
+/* Return: the oldest hold that conflicted with the waiter at the time of the grant, or NULL. */
+static const struct token_record *oldest_blocker(const struct line *l,
+                                                 const struct lock_waiter_view *v)
+{
+    const struct ledger *ledger = l->world->ledger;
+    uint64_t tree_sum = check_hash(bytes_str(LOCK_COMPONENT_RESERVED));
+    uint64_t path_sum = check_hash(l->granted->path), owner_sum = check_hash(v->owner);
+    for (const struct token_record *h = ledger->tokens; h->token < l->granted->token; h++) {
+        bool overlaps = l->at_tree || h->path_sum == tree_sum ||
+                        (h->path_sum == path_sum && h->start <= v->end && v->start <= h->end);
+        if (overlaps && h->owner_sum != owner_sum && (h->exclusive || v->mode == LOCK_EXCLUSIVE) &&
+            existed_at_grant(l, h))
+            return h;
+    }
+    return NULL;
+}
+
+/* One hold must have blocked the waiter for its patience, which doubles with each yield. */
+static bool may_overtake(const struct line *l, const struct lock_waiter_view *v, struct told *t)
+{
+    const struct token_record *h = oldest_blocker(l, v);
+    if (h == NULL || lock_level(l->table) < LOCK_LEVEL_FAIRNESS)
+        return false;
+    if (h->token > t->yield_token) { /* The hold that caused the previous yield has ended. */
+        t->n_yields++;
+        t->yield_token = l->granted->token - 1;
+    }
+    l->world->n_overtakings++;
+    uint64_t since_ns = h->granted_ns > v->since_ns ? h->granted_ns : v->since_ns;
+    return l->world->ledger->last_stamp_ns - since_ns >= PATIENCE_NS << (t->n_yields - 1);
+}
+
 static bool visit_waiter(void *arg, const struct lock_waiter_view *v)
 {
     struct line *l = arg;
     const struct lock_effect *e = l->granted;
-    const struct told *t = told_at(l->world->ledger, v->session_id, v->seq);
+    struct told *t = told_at(l->world->ledger, v->session_id, v->seq);
     if (t != NULL && t->place != 0 && t->place < l->place && v->start <= e->end &&
         e->start <= v->end && !bytes_equal(v->owner, e->owner) &&
-        (v->mode == LOCK_EXCLUSIVE || e->mode == LOCK_EXCLUSIVE)) {
+        (v->mode == LOCK_EXCLUSIVE || e->mode == LOCK_EXCLUSIVE) && !may_overtake(l, v, t)) {
         world_fail(l->world,
                    "token %llu is granted before request %llu of session %llu, which came earlier",
                    (unsigned long long)e->token, (unsigned long long)v->seq,
@@ -371,10 +430,12 @@ static bool owner_holds(struct world *w, const struct lock_table *t, const struc
     return l.known;
 }
 
-/* Who holds something else in a tree that somebody waits for may go first. */
-static bool tree_is_awaited(const struct lock_table *t)
+/* A request may go first if the tree has waiters and the caller holds another lock in it.  From
+ * LOCK_LEVEL_FAIRNESS on, this applies only to requests that cannot wait. */
+static bool may_be_nested(const struct lock_table *t, const struct lock_command *c)
 {
-    return lock_lookup(t, bytes_str(LOCK_COMPONENT_RESERVED)).n_waiters > 0;
+    return (c->wait_ms == 0 || lock_level(t) < LOCK_LEVEL_FAIRNESS) &&
+           lock_lookup(t, bytes_str(LOCK_COMPONENT_RESERVED)).n_waiters > 0;
 }
 
 static void turn_check(struct world *w,
@@ -389,12 +450,17 @@ static void turn_check(struct world *w,
     bool waited = e->waited && told != NULL;
     /* Nor does anybody come between a lease and the lock of its holder that takes its place. */
     bool follows = (c->flags & LOCK_F_LEAVE) != 0 && ended != NULL && ended->token == c->token;
-    struct line l = {w, e, waited ? told->place : UINT64_MAX,
-                     grows || follows || (waited ? told->known : tree_is_awaited(t))};
-    struct lock_node_view node = lock_lookup(t, e->path);
-    if (node.type != LOCK_NODE_LOCK || node.n_waiters == 0)
+    struct line l = {
+        .world = w,
+        .granted = e,
+        .place = waited ? told->place : UINT64_MAX,
+        .table = t,
+        .at_tree = lock_name_is_tree(e->path),
+    };
+    if (grows || follows || (waited ? told->known : may_be_nested(t, c)) || owner_holds(w, t, e))
         return;
-    if (!l.known && !owner_holds(w, t, e))
+    struct lock_node_view node = lock_lookup(t, e->path);
+    if (node.type == LOCK_NODE_LOCK)
         lock_node_waiters(t, &node, visit_waiter, &l);
 }
 
@@ -431,7 +497,7 @@ static void effect_check(struct world *w,
         told = told_at(l, e->session_id, e->seq);
         if (told != NULL) {
             told->place = ++l->last_place;
-            told->known = owner_holds(w, t, e) || tree_is_awaited(t);
+            told->known = owner_holds(w, t, e) || may_be_nested(t, c);
         }
         break;
     case LOCK_EFFECT_GRANTED:
@@ -492,6 +558,7 @@ void ledger_add(struct world *w,
     w->ledger->index = index;
     time_check(w, command->stamp_ns);
     w->ledger->ended = NULL;
+    w->ledger->effects_end = effects->n > 0 ? effects->list + effects->n : NULL;
     note_name_request(w->ledger, command);
     if (command->parent_id != 0)
         world_trace(w, "command %u: %.*s file %llu flags %x token %llu %.*s: %s", command->op,

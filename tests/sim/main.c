@@ -53,6 +53,7 @@ static int usage(void)
             "usage: sim [--seed N | --seeds A-B] [--seconds S] [--nodes N] [--trace]\n"
             "           [--members]          change the membership, with two spare nodes\n"
             "           [--mounts]           all clients are mounts\n"
+            "           [--overlap]          writers and tree waiters against overlapping readers\n"
             "           [--budget S]         begin no seed after S seconds of real time\n"
             "           [--rule-off NAME]    break a rule of the replica, to see it noticed\n"
             "           [--expect-failure]   succeed when some seed fails\n"
@@ -123,6 +124,8 @@ static bool arguments_parse(struct arguments *a, int argc, char **argv)
             a->options.members = true;
         else if (strcmp(argv[i], "--mounts") == 0)
             a->options.mounts = true;
+        else if (strcmp(argv[i], "--overlap") == 0)
+            a->options.overlap = true;
         else if (strcmp(argv[i], "--expect-failure") == 0)
             a->expect_failure = true;
         else if (i + 1 < argc && option_parse(a, argv[i], argv[i + 1]))
@@ -136,7 +139,7 @@ static bool arguments_parse(struct arguments *a, int argc, char **argv)
 struct totals {
     uint64_t seeds, events, entries, elections, crashes, images, snapshots, done, grants, reads,
         changes, shared_slots, renamed, trees, torn, failed_writes, rotten, refused, refused_images,
-        replaced, by_loop;
+        replaced, by_loop, overtakings;
     uint64_t *leaderless_ns; /* Owned; of the runs in which a leader died in peace. */
     size_t n_leaderless;
     uint64_t digest; /* Of all that happened. */
@@ -202,6 +205,7 @@ static void totals_add(struct totals *t, const struct world *w)
     t->snapshots += w->n_snapshots;
     t->changes += w->n_changes;
     t->shared_slots += w->n_shared_slots;
+    t->overtakings += w->n_overtakings;
     t->torn += w->n_torn;
     t->by_loop += w->n_by_loop;
     t->failed_writes += w->n_failed_writes;
@@ -257,14 +261,14 @@ static void totals_print(const struct totals *t)
 {
     printf("%llu seeds, %llu events, %llu entries, %llu elections, %llu crashes, %llu snapshots, "
            "%llu images, %llu changes, %llu answers, %llu grants, %llu reads, %llu shared slots, "
-           "%llu renamed, %llu trees\n",
+           "%llu renamed, %llu trees, %llu overtakings\n",
            (unsigned long long)t->seeds, (unsigned long long)t->events,
            (unsigned long long)t->entries, (unsigned long long)t->elections,
            (unsigned long long)t->crashes, (unsigned long long)t->snapshots,
            (unsigned long long)t->images, (unsigned long long)t->changes,
            (unsigned long long)t->done, (unsigned long long)t->grants, (unsigned long long)t->reads,
            (unsigned long long)t->shared_slots, (unsigned long long)t->renamed,
-           (unsigned long long)t->trees);
+           (unsigned long long)t->trees, (unsigned long long)t->overtakings);
     printf(
         "the disks: %llu torn writes, %llu failed ones, %llu rotten, %llu starts and %llu images "
         "refused, %llu nodes replaced, %llu writes by the loop\n",
@@ -316,6 +320,8 @@ static bool seed_run(struct arguments *a, uint64_t seed, struct world *w, struct
                w->failure);
         printf("once more, with a trace: tests/sim/run --seed %llu%s%s", (unsigned long long)seed,
                a->options.members ? " --members" : "", a->options.mounts ? " --mounts" : "");
+        if (a->options.overlap)
+            printf(" --overlap --seconds %llu", (unsigned long long)a->options.seconds);
         if (a->options.nodes != 0)
             printf(" --nodes %u", a->options.nodes);
         printf("\n");

@@ -13,6 +13,7 @@ sim_exe = executable(
   fs_pure_sources,
   fs_logic_sources,
   files(
+    '../model/fairness/oracle.c',
     'alarm.c',
     'app.c',
     'cable.c',
@@ -102,6 +103,15 @@ test(
   'sim-single',
   sim_exe,
   args: ['--seeds', '1-20', '--nodes', '1'],
+  suite: 'sim',
+  timeout: 180,
+)
+
+# The runs are longer than usual, so that a writer has time to exceed the starvation bound.
+test(
+  'sim-overlap',
+  sim_exe,
+  args: ['--seeds', '1-16', '--overlap', '--seconds', '90'],
   suite: 'sim',
   timeout: 180,
 )

@@ -14,6 +14,7 @@
 #include "raftstore/lock/restore.h"
 #include "raftstore/replica/replica.h"
 #include "raftstore/wire/pack.h"
+#include "tests/model/fairness/oracle.h"
 #include "tests/sim/app.h"
 #include "tests/sim/mount.h"
 #include "tests/sim/serve.h"
@@ -190,6 +191,7 @@ struct client {
     uint64_t stale_ns[LOCKS]; /* Since when it believes against what it has heard; 0 = not. */
     uint64_t n_done, n_grants, n_reads, n_waited, n_renamed, n_trees;
     uint64_t done_after_heal;
+    uint64_t release_at_ns; /* With options.overlap: when it releases its locks; 0 = not chosen. */
 };
 
 /* ---- Checks ------------------------------------------------------------------------------ */
@@ -216,6 +218,7 @@ struct options {
     unsigned nodes; /* 0 = 3 or 5, by seed. */
     bool members;   /* Change the membership, with two spare nodes. */
     bool mounts;    /* All clients are mounts, as far as there is room. */
+    bool overlap;   /* Writers and tree waiters compete with a stream of overlapping readers. */
 };
 
 #define SPARES 2
@@ -267,6 +270,7 @@ struct world {
     uint64_t applied_max; /* Newest index that any node has ever applied. */
     uint64_t acked_index;
     struct ledger *ledger;
+    struct fairness *fairness;   /* NULL without options.overlap. */
     struct files *files;         /* files.c. */
     struct closed_owner *closed; /* closed.c. */
     size_t n_closed;
@@ -276,6 +280,7 @@ struct world {
     char failure[512];
 
     /* What happened. */
+    uint64_t n_overtakings;
     uint64_t n_shared_slots; /* Beliefs in a slot beside another's. */
     uint64_t n_events, n_crashes, n_elections, n_images, n_snapshots, n_transfers, n_entries,
         n_changes;

@@ -260,7 +260,7 @@ static void world_time_outs(struct world *w)
 /* A few busy clients, or dozens; and in some runs there is time between what they do. */
 static void world_clients(struct world *w)
 {
-    bool crowd = world_chance(w, 200);
+    bool crowd = world_chance(w, 200) && !w->options.overlap;
     w->n_clients = (unsigned)(crowd ? world_between(w, 2 * CLIENTS_FEW, CLIENTS_MAX)
                                     : world_between(w, 4, CLIENTS_FEW));
     w->meddles = world_chance(w, 300);
@@ -276,16 +276,19 @@ static void world_init(struct world *w, const struct options *o)
     arena_init(&w->arena);
     w->ledger = ledger_new();
     w->files = files_new();
+    w->fairness = o->overlap ? fairness_new() : NULL;
     w->n_voters = o->nodes != 0 ? o->nodes : world_chance(w, 700) ? 3 : 5;
     w->rots = !o->members && w->n_voters >= 3 && world_chance(w, 300);
     w->n_nodes = w->n_voters + (o->members || w->rots ? SPARES : 0);
-    w->stretch = world_chance(w, 300) ? STRETCH : 1;
+    w->stretch = world_chance(w, 300) && !o->overlap ? STRETCH : 1;
     world_clients(w);
     world_members(w);
     world_time_outs(w);
     unsigned kinds = (unsigned)world_below(w, 3);
     if (o->mounts)
         kinds = 3;
+    if (o->overlap)
+        kinds = 0;
     for (unsigned i = 0; i < w->n_nodes; i++) {
         struct node *n = &w->nodes[i];
         n->world = w;
