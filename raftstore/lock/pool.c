@@ -3,7 +3,8 @@
  * An owner gets at most one lock of the pool.  If it already holds one, the request is for that
  * lock.  Otherwise the locks are tried in order, and then a single waiter queues on all of them.
  * The waiter repeats the check for an existing hold when its turn comes, because a retry of the
- * same request may have been granted in the meantime. */
+ * same request may have been granted in the meantime.  That check covers only the waiter's own
+ * locks, so while an owner waits in the pool, its other requests are limited to those locks. */
 #include "raftstore/lock/subtree.h"
 
 static bool pool_valid(const struct lock_table *t, const struct lock_command *c)
@@ -67,6 +68,19 @@ static void add_if_independent(struct lock_command *busy, struct bytes path)
     busy->paths[busy->n_paths++] = path;
 }
 
+/* Return: a bit for each path that the request may get. */
+static uint64_t eligible_paths(const struct op *o)
+{
+    _Static_assert(LOCK_POOL_MAX <= 64, "each path has a bit");
+    uint64_t awaited = 0;
+    for (unsigned i = 0; i < o->c->n_paths; i++) {
+        const struct path_node *lock = lock_at(o, i);
+        if (lock != NULL && owner_waits(lock, o->c->owner))
+            awaited |= UINT64_C(1) << i;
+    }
+    return awaited != 0 ? awaited : UINT64_MAX;
+}
+
 /* Try each lock in order.  A path that cannot be a lock, such as a directory, is skipped.
  *
  * @busy: receives the paths that are worth waiting for.
@@ -75,15 +89,18 @@ static enum lock_code try_each(const struct op *o, struct lock_command *busy)
 {
     enum lock_code best = LOCK_OK;
     unsigned best_index = 0;
+    uint64_t eligible = eligible_paths(o);
     busy->n_paths = 0;
     for (unsigned i = 0; i < o->c->n_paths; i++) {
+        if ((eligible >> i & 1) == 0)
+            continue;
         enum lock_code code = acquire_one(o, i, 0);
         bool is_busy = code == LOCK_CONFLICT || code == LOCK_DELAYED;
         if (!is_busy && code != LOCK_IS_DIR && code != LOCK_NOT_DIR && code != LOCK_NO_PARENT) {
             busy->n_paths = 0;
             return code;
         }
-        if (i == 0 || code == LOCK_CONFLICT || (is_busy && busy->n_paths == 0)) {
+        if (best == LOCK_OK || code == LOCK_CONFLICT || (is_busy && busy->n_paths == 0)) {
             best = code;
             best_index = i;
         }
