@@ -6,13 +6,18 @@
  * authenticated subject into the owner name. */
 #include "raftstore/lock/identity.h"
 
+static bool is_same_user(void *arg, struct hold *h)
+{
+    const struct acquisition *r = arg;
+    return h->uid == r->uid || (h->pid == 0 && r->pid == 0);
+}
+
+/* An owner's holds may have different uids, and their order changes when a snapshot is loaded, so
+ * every hold in the range is checked. */
 static bool is_held_by_other_user(const struct path_node *lock, const struct acquisition *r)
 {
-    if (lock == NULL)
-        return false;
-    struct owner_cursor own = owner_holds(lock, r->claim.owner);
-    const struct hold *h = owner_next(&own);
-    return h != NULL && h->uid != r->uid && (h->pid != 0 || r->pid != 0);
+    return lock != NULL && !own_visit(lock, r->claim.owner, r->claim.start, r->claim.end,
+                                      is_same_user, (void *)(uintptr_t)r);
 }
 
 static bool is_tree_held_by_other_user(const struct path_node *directory,

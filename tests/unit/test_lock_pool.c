@@ -37,6 +37,21 @@ static void test_waiting_retry(void **state)
         {"s2 acquire p/b,p/a by=me X ttl=900 any wait=inf seq=1", "ok #2 d1000 index=1 again@100"});
 }
 
+/* A retry must not take a lock that the waiting first attempt had to skip. */
+static void test_retry_after_skipped_path(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"s1 mkdir d", "ok | mkdir d"},
+           {"s1 acquire a by=other X", "ok #1 | granted a other X#1"},
+           {"s1 acquire d,a by=me X any wait=inf",
+            "queued index=1 | queued a me X; wanted a other X#1"},
+           {"s1 rmdir d", "ok | rmdir d"},
+           {"s1 acquire d,a by=me X any wait=inf", "queued index=1 | queued a me X"},
+           {"s1 release a by=other",
+            "ok | ended a other X#1 released; granted a me X#2 s1/3; granted a me X#2 s1/5"});
+}
+
 /* Directories and repeated names do not spoil the rest of a pool. */
 static void test_unusable_paths(void **state)
 {
@@ -84,12 +99,28 @@ static void test_same_owner_two_users(void **state)
         {"s2 acquire c by=gateway X ttl=900 uid=2", "ok #5 d1000 | renewed c gateway X#5"});
 }
 
+/* The result must not depend on which of the owner's holds comes first. */
+static void test_owner_with_holds_of_two_users(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"s1 acquire a by=o S range=0-9 uid=1 pid=10", "ok #1 | granted a o S#1[0-9]"},
+           {"s1 acquire a by=o S range=20-29 uid=2 pid=20 kind=posix",
+            "ok #2 | granted a o S#2[20-29]"},
+           {"s1 acquire a by=o X uid=1 pid=10", "not_owner"},
+           {"s1 acquire a by=o X uid=2 pid=20", "not_owner"});
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_one_per_owner),        cmocka_unit_test(test_waiting_retry),
-        cmocka_unit_test(test_unusable_paths),       cmocka_unit_test(test_older_level),
+        cmocka_unit_test(test_one_per_owner),
+        cmocka_unit_test(test_waiting_retry),
+        cmocka_unit_test(test_unusable_paths),
+        cmocka_unit_test(test_older_level),
         cmocka_unit_test(test_same_owner_two_users),
+        cmocka_unit_test(test_owner_with_holds_of_two_users),
+        cmocka_unit_test(test_retry_after_skipped_path),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
