@@ -28,7 +28,8 @@ static struct bytes image_begin(uint8_t about)
     static struct bytes made[256]; /* Kept, as their tables are. */
     struct replica_image ident = {50, 3, 1, bytes_of(conf, sizeof conf)};
     struct bytes *image = &made[about];
-    int rv = image->size > 0 ? 0 : image_write_bytes(rows_table(about), &ident, image);
+    int rv =
+        image->size > 0 ? 0 : image_write_bytes(rows_table(about, about >= 128), &ident, image);
     fuzz_require(rv == 0, "no image: %d", rv);
     return bytes_of(xmemdup(image->data, image->size), image->size);
 }

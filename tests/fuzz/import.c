@@ -3,7 +3,8 @@
  * A liar knows the rules: the digest in the meta row is made to fit what the rows say, so that
  * nothing hides behind it.  What is accepted must be as good as any table (rows.h).
  *
- * Input: a byte for the table to start from, then edits of its rows. */
+ * Input: a byte for the table to start from, then edits of its rows.  Each input runs twice, the
+ * second time on a table at LOCK_LEVEL_FAIRNESS. */
 #include "tests/fuzz/fuzz.h"
 
 #include <stdlib.h>
@@ -20,6 +21,7 @@ struct rows {
     unsigned n;
     uint8_t *kept[ROWS_MAX * 4]; /* Owned copies of the rows' bytes. */
     unsigned n_kept;
+    bool at_level5;
 };
 
 static void keep(struct rows *r, struct bytes *b)
@@ -156,17 +158,32 @@ static const struct number numbers_file[] = {
     U32(file.gid),        U32(file.perm),       {0, 0},
 };
 
+static const struct number numbers_alias[] = {U64(alias.token), U64(alias.hold_token), {0, 0}};
+
 static const struct number *const numbers[] = {
     [LOCK_ROW_META] = numbers_meta,       [LOCK_ROW_DIRECTORY] = numbers_directory,
     [LOCK_ROW_SESSION] = numbers_session, [LOCK_ROW_RESULT] = numbers_result,
     [LOCK_ROW_HOLD] = numbers_hold,       [LOCK_ROW_WAITER] = numbers_waiter,
     [LOCK_ROW_DELAY] = numbers_delay,     [LOCK_ROW_NODE] = numbers_node,
-    [LOCK_ROW_FILE] = numbers_file,
+    [LOCK_ROW_FILE] = numbers_file,       [LOCK_ROW_ALIAS] = numbers_alias,
 };
 
-static void edit_number(struct lock_row *row, struct feed *f)
+/* The fields of level 5 have their own lists, so that stored inputs keep their meaning. */
+static const struct number level5_meta[] = {
+    U64(meta.review_ns),
+    U64(meta.limits.files_max),
+    U64(meta.limits.file_bytes_max),
+    {0, 0},
+};
+static const struct number level5_waiter[] = {
+    U64(waiter.blocker),
+    U64(waiter.yield_ns),
+    U32(waiter.n_yields),
+    {0, 0},
+};
+
+static void edit_number(struct lock_row *row, const struct number *n, struct feed *f)
 {
-    const struct number *n = numbers[row->type];
     unsigned count = 0;
     while (n[count].size > 0)
         count++;
@@ -191,6 +208,25 @@ static void edit_bytes(struct rows *r, struct lock_row *row, struct feed *f)
     struct bytes *b = row_bytes(row, feed_below(f, n));
     *b = feed_bytes(f, 255);
     keep(r, b);
+}
+
+static struct bytes *row_user(struct lock_row *r)
+{
+    return r->type == LOCK_ROW_DIRECTORY ? &r->directory.user
+           : r->type == LOCK_ROW_HOLD    ? &r->hold.user
+           : r->type == LOCK_ROW_WAITER  ? &r->waiter.user
+           : r->type == LOCK_ROW_FILE    ? &r->file.user
+                                         : NULL;
+}
+
+static void edit_level5(struct lock_row *row, struct feed *f)
+{
+    if (row->type == LOCK_ROW_META)
+        edit_number(row, level5_meta, f);
+    else if (row->type == LOCK_ROW_WAITER && feed_below(f, 4) != 0)
+        edit_number(row, level5_waiter, f);
+    else if (row_user(row) != NULL)
+        *row_user(row) = feed_bytes(f, 255);
 }
 
 /* The number, or the text, of another row of its kind. */
@@ -231,7 +267,10 @@ static void edit(struct rows *r, struct feed *f)
         }
         /* fall through */
     default:
-        edit_number(row, f);
+        if (r->at_level5 && (how & 7) == 7)
+            edit_level5(row, f);
+        else
+            edit_number(row, numbers[row->type], f);
         break;
     }
 }
@@ -248,11 +287,12 @@ static struct lock_table *import(struct rows *r)
     return t;
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void run(struct feed f, bool at_level5)
 {
-    struct feed f = feed_of(data, size);
     struct rows *r = xcalloc(1, sizeof *r);
-    (void)lock_export(rows_table(feed_u8(&f)), collect, r); /* The visitor never stops it. */
+    const struct lock_table *original = rows_table(feed_u8(&f), at_level5);
+    r->at_level5 = at_level5;
+    (void)lock_export(original, collect, r); /* The visitor never stops it. */
     for (unsigned i = 0; i < EDITS_MAX && feed_u8(&f) % 8 != 0; i++)
         edit(r, &f);
     struct lock_table *t = import(r);
@@ -267,5 +307,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (unsigned i = 0; i < r->n_kept; i++)
         free(r->kept[i]);
     free(r);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    run(feed_of(data, size), false);
+    run(feed_of(data, size), true);
     return 0;
 }

@@ -1,13 +1,16 @@
 /* Commands of the lock table, against the naive model (tests/model): every result and effect is
  * the model's, the digests of a table and of one that is exported and imported now and then are
- * equal, and every invariant holds.
+ * equal, and every invariant holds.  A second pass raises the level to LOCK_LEVEL_FAIRNESS in mid-run
+ * and compares three replicas instead (level5.h).
  *
  * Input: two bytes choose what the run is about, then each four bytes are a command. */
 #include "tests/fuzz/fuzz.h"
 
 #include "raftstore/lock/restore.h"
+#include "tests/fuzz/level5.h"
 #include "tests/model/compare.h"
 #include "tests/model/generate.h"
+#include "tests/model/replicas.h"
 
 #define COMMANDS_MAX 400u
 
@@ -32,22 +35,56 @@ static void check(struct model *m, const struct lock_table *t)
     fuzz_require(compare_state(m, t), "the table is not the model's");
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static uint64_t feed_number(struct feed *f, unsigned n_bytes)
 {
-    struct feed f = feed_of(data, size);
+    uint64_t number = 0;
+    for (unsigned i = 0; i < n_bytes; i++)
+        number |= (uint64_t)feed_u8(f) << (8 * i);
+    return number;
+}
+
+/* The model only guides the generator here.  Its state drifts away from that of the table. */
+static void run_at_level5(struct feed f)
+{
+    struct generator g;
+    struct model *m = model_new();
+    struct replicas replicas;
+    uint64_t about = feed_number(&f, 2), index = 0;
+    uint64_t rise_at = 1 + about % (1 + (size_t)(f.end - f.next) / 16); /* In the first quarter. */
+    generator_init(&g, about);
+    replicas_init(&replicas);
+    for (unsigned step = 1; step <= COMMANDS_MAX && !feed_is_empty(&f); step++) {
+        struct lock_command c, raise = level5_raise(about);
+        struct lock_result ignored;
+        struct lock_effects got;
+        const char *why = step == rise_at ? replicas_step(&replicas, ++index, &raise, &got) : NULL;
+        g.random.state = feed_number(&f, 4);
+        generator_next(&g, m, &c);
+        model_step(m, step, &c, &ignored);
+        struct lock_command varied = level5_vary(&c);
+        why = why != NULL ? why : replicas_step(&replicas, ++index, &varied, &got);
+        if (why != NULL) {
+            print_command(&varied);
+            fuzz_fail("step %u of the level 5 pass: %s", step, why);
+        }
+        generator_result(&g, &c, &got.result);
+    }
+    replicas_deinit(&replicas);
+    generator_deinit(&g);
+    model_free(m);
+}
+
+static void run_against_model(struct feed f)
+{
     struct generator g;
     struct model *m = model_new();
     struct lock_table *t = lock_table_new(), *again = lock_table_new();
-    uint64_t about = feed_u8(&f);
-    about |= (uint64_t)feed_u8(&f) << 8;
-    generator_init(&g, about);
+    generator_init(&g, feed_number(&f, 2));
     for (unsigned step = 1; step <= COMMANDS_MAX && !feed_is_empty(&f); step++) {
         struct lock_command c;
         struct lock_result want;
         struct lock_effects got;
-        uint64_t choice = 0;
-        for (unsigned i = 0; i < 4; i++)
-            choice |= (uint64_t)feed_u8(&f) << (8 * i);
+        uint64_t choice = feed_number(&f, 4);
         g.random.state = choice;
         generator_next(&g, m, &c);
         model_step(m, step, &c, &want);
@@ -71,5 +108,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     model_free(m);
     lock_table_free(t);
     lock_table_free(again);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    run_against_model(feed_of(data, size));
+    run_at_level5(feed_of(data, size));
     return 0;
 }

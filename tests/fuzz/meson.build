@@ -14,6 +14,7 @@ fuzz_model = files(
   '../model/model_ops.c',
   '../model/model_trees.c',
   '../model/model_wait.c',
+  'level5.c',
 )
 fuzz_targets = {
   'auth': {
@@ -55,7 +56,7 @@ fuzz_targets = {
     'dependencies': client_deps,
   },
   'lock': {
-    'sources': [files('lock.c'), fuzz_model],
+    'sources': [files('../model/replicas.c', 'lock.c'), fuzz_model],
     'dependencies': [base_dep, lock_dep],
   },
   'log': {

@@ -1,6 +1,7 @@
 #include "tests/fuzz/rows.h"
 
 #include "raftstore/lock/restore.h"
+#include "tests/fuzz/level5.h"
 #include "tests/model/generate.h"
 
 #define COMMANDS 60u
@@ -8,33 +9,38 @@
 /* ---- Tables to start from ---------------------------------------------------------------- */
 
 /* Commands as the model's generator makes them; the model keeps it informed. */
-static uint64_t run(struct lock_table *t, uint64_t about, unsigned n, uint64_t index)
+static void run(struct lock_table *t, uint64_t about, bool at_level5)
 {
+    uint64_t index = 0;
     struct generator g;
     struct model *m = model_new();
     generator_init(&g, about);
-    for (unsigned i = 0; i < n; i++) {
-        struct lock_command c;
+    for (unsigned i = 0; i < COMMANDS; i++) {
+        struct lock_command c, raise = level5_raise(about);
         struct lock_result want;
         struct lock_effects got;
+        if (at_level5 && i == about % (COMMANDS / 2))
+            lock_step(t, ++index, &raise, &got);
         generator_next(&g, m, &c);
         model_step(m, ++index, &c, &want);
+        if (at_level5)
+            c = level5_vary(&c);
         lock_step(t, index, &c, &got);
         generator_result(&g, &c, &got.result);
     }
     generator_deinit(&g);
     model_free(m);
-    return index;
 }
 
-const struct lock_table *rows_table(uint8_t about)
+const struct lock_table *rows_table(uint8_t about, bool at_level5)
 {
-    static struct lock_table *made[256]; /* Kept: making one takes longer than most runs. */
-    if (made[about] == NULL) {
-        made[about] = lock_table_new();
-        (void)run(made[about], about, COMMANDS, 0);
+    static struct lock_table *made[2][256]; /* Kept: making one takes longer than most runs. */
+    struct lock_table **t = &made[at_level5][about];
+    if (*t == NULL) {
+        *t = lock_table_new();
+        run(*t, about, at_level5);
     }
-    return made[about];
+    return *t;
 }
 
 /* ---- What was accepted ------------------------------------------------------------------- */
@@ -172,6 +178,8 @@ void rows_accepted(struct lock_table *t, struct feed *f)
     for (unsigned i = 0; i < 40 && !feed_is_empty(f); i++) {
         struct lock_command c;
         command(&k, f, UINT64_C(1000000) + i, &c);
+        if (lock_level(t) >= LOCK_LEVEL_FAIRNESS)
+            c = level5_vary(&c);
         lock_step(t, 1000 + i, &c, &effects);
     }
     check(t, "in use");
