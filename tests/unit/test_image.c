@@ -518,6 +518,65 @@ static void test_format_below_identity(void **state)
                      0);
 }
 
+/* Give every column that format 7 added a value other than its default. */
+static struct lock_table *table_with_fairness(void)
+{
+    const uint64_t ms = 1000000;
+    const uint32_t any = LOCK_F_ANY | LOCK_F_PARENTS;
+    struct lock_limits limits = lock_limits_default();
+    limits.files_max = 11;
+    limits.file_bytes_max = 222;
+    const struct lock_command steps[] = {
+        {.op = LOCK_OP_LEVEL, .level = LOCK_LEVEL_FAIRNESS, .limits = limits},
+        {.op = LOCK_OP_SESSION_OPEN, .ttl_ms = LOCK_TTL_MS_MAX, .host = bytes_str("web1")},
+        {.op = LOCK_OP_ACQUIRE, .flags = LOCK_F_PARENTS, .mode = LOCK_SHARED, .uid = 1},
+        {.op = LOCK_OP_ACQUIRE, .mode = LOCK_SHARED, .uid = 2},
+        {.op = LOCK_OP_ACQUIRE, .flags = any, .subject = bytes_str("alice")},
+        {.op = LOCK_OP_TICK, .stamp_ns = 500 * ms},
+        {.op = LOCK_OP_TICK, .stamp_ns = 2000 * ms}, /* The waiter yields to token 1. */
+        {.op = LOCK_OP_BREAK, .token = 1},
+        {.op = LOCK_OP_TICK, .stamp_ns = 2500 * ms}, /* Its patience with token 2 is 3 s. */
+        {.op = LOCK_OP_WRITE, .flags = LOCK_F_MAKE, .paths = {bytes_str("f")}, .uid = 3},
+    };
+    struct lock_table *t = lock_table_new();
+    char names[LOCK_POOL_MAX][8], owner[8];
+    for (unsigned i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        struct lock_command k = steps[i];
+        struct lock_effects e;
+        k.n_paths = k.flags == any ? LOCK_POOL_MAX : 1;
+        for (unsigned j = 0; j < k.n_paths && k.op != LOCK_OP_WRITE; j++) {
+            (void)snprintf(names[j], sizeof names[j], "d/%u", j % LOCK_POOL_MAX);
+            k.paths[j] = bytes_str(k.flags == any ? names[j] : "d/.holdfast");
+        }
+        (void)snprintf(owner, sizeof owner, "o%u", i);
+        k.owner = bytes_str(owner);
+        k.session_id = 1;
+        k.seq = 1 + i;
+        k.mode = k.mode != 0 ? k.mode : LOCK_EXCLUSIVE;
+        k.end = LOCK_RANGE_END;
+        k.wait_ms = LOCK_WAIT_FOREVER;
+        lock_step(t, 1 + i, &k, &e);
+        assert_int_equal(e.result.code, k.flags == any ? LOCK_QUEUED : LOCK_OK);
+    }
+    return t;
+}
+
+static void test_fairness_format(void **state)
+{
+    (void)state;
+    write_and_compare(table_with_fairness());
+    assert_int_equal(query_number("PRAGMA user_version"), 7);
+    assert_int_equal(query_number("SELECT value FROM meta WHERE key = 'files_max'"), 11);
+    assert_int_equal(query_number("SELECT value FROM meta WHERE key = 'file_bytes_max'"), 222);
+    assert_int_equal(query_number("SELECT value FROM meta WHERE key = 'review_ns'"), 3000000000);
+    assert_int_equal(query_number("SELECT uid FROM lock WHERE user = 'web1:2'"), 2);
+    assert_int_equal(query_number("SELECT uid FROM file WHERE user = 'web1:3'"), 3);
+    assert_int_equal(query_number("SELECT count(*) FROM directory WHERE user = 'web1:1'"), 1);
+    assert_int_equal(query_number("SELECT blocker FROM waiter WHERE user = 'http/alice'"), 2);
+    assert_int_equal(query_number("SELECT n_yields FROM waiter"), 1);
+    assert_int_equal(query_number("SELECT yield_ns FROM waiter"), 5500000000);
+}
+
 static void test_unwritable(void **state)
 {
     (void)state;
@@ -544,6 +603,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_columns_kept, setup, teardown),
         cmocka_unit_test_setup_teardown(test_identity_format, setup, teardown),
         cmocka_unit_test_setup_teardown(test_format_below_identity, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_fairness_format, setup, teardown),
         cmocka_unit_test_setup_teardown(test_unwritable, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
