@@ -100,7 +100,8 @@ static struct lock_result submit(struct run *r, struct session *s, struct lock_c
         c->seq = ++s->seq;
     }
     const char *why = replicas_step(&r->replicas, ++r->index, c, &effects);
-    why = why != NULL ? why : fairness_check(r->oracle, c, &effects);
+    if (why == NULL && r->failure == NULL) /* Another call would overwrite its description. */
+        why = fairness_check(r->oracle, c, &effects);
     enum lock_code code = effects.result.code;
     if (why == NULL && code != LOCK_OK && code != LOCK_QUEUED && code != LOCK_CONFLICT)
         why = code == LOCK_DEADLOCK ? "a sound job was refused as a deadlock" : "a command failed";
