@@ -545,8 +545,14 @@ static void reply_rename(struct world *w,
                          const struct lock_result *r)
 {
     bool stays = r->code == LOCK_EXISTS || r->code == LOCK_DELAYED;
-    if (r->code != LOCK_OK && !stays)
-        return; /* Lost. */
+    if (r->code != LOCK_OK && !stays) {
+        /* A hold that was acquired through a hard link is not renamed, but it still exists. */
+        if (q->moving.session_bound) {
+            c->beliefs[q->path] = q->moving;
+            ask_on_hold(w, c, q->path, LOCK_OP_RELEASE);
+        }
+        return;
+    }
     unsigned path = stays ? q->path : q->to;
     c->beliefs[path] = q->moving;
     c->n_renamed += !stays;
