@@ -157,6 +157,7 @@ scan_list(struct lock_table *t, struct crowd *c, bool front, uint64_t start, uin
         struct waiter *w = l->waiter;
         if (w->start > end || w->end < start)
             continue;
+        waiter_recheck_yield(t, w);
         bool covers = w->exclusive && w->start <= start && w->end >= end && !waiter_yields(w);
         /* The other locks of a pool are scanned when they change. */
         if ((w->flags & WAITER_F_ANY) != 0 ? link_grantable(t, l) : waiter_grantable(t, w)) {

@@ -103,6 +103,12 @@ static void restart_patience(struct lock_table *t, struct waiter *w)
     digest_waiter(t, w, true);
 }
 
+void waiter_recheck_yield(struct lock_table *t, struct waiter *w)
+{
+    if (waiter_yields(w) && w->blocker != BLOCKER_UNKNOWN && !blocker_persists(t, w))
+        restart_patience(t, w);
+}
+
 static void begin_to_yield(struct lock_table *t, struct waiter *w)
 {
     digest_waiter(t, w, false);

@@ -824,6 +824,8 @@ bool claim_wants(const struct claim *c, const struct hold *h);
 
 /* May later requests overtake this waiter? */
 bool waiter_yields(const struct waiter *w);
+/* Stop yielding to a hold that still exists but no longer blocks the waiter. */
+void waiter_recheck_yield(struct lock_table *t, struct waiter *w);
 void waiters_review_soon(struct lock_table *t);      /* Holds or waiters may have changed. */
 void waiters_review(struct lock_table *t);           /* t->review_ns has passed. */
 void waiters_adopt_overtaking(struct lock_table *t); /* The level rose to LOCK_LEVEL_FAIRNESS. */

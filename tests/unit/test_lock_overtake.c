@@ -53,6 +53,20 @@ static void test_patience_doubles(void **state)
             "ok | ended f r3 S#3 released; granted f w X#4 s2/1; wanted f w X#4"});
 }
 
+/* A waiter regains its place as soon as its blocker stops conflicting with it. */
+static void test_blocker_shortened(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"s1 acquire f by=r1 S kind=posix range=0-9", "ok #1 | granted f r1 S#1[0-9]"},
+           {"s1 acquire f by=r2 S kind=posix range=5-9", "ok #2 | granted f r2 S#2[5-9]"},
+           {"s1 acquire f by=w X kind=posix range=5-9 wait=inf",
+            "queued | queued f w X[5-9]; wanted f r1 S#1[0-9]; wanted f r2 S#2[5-9]"},
+           {"@500 tick", "ok"}, {"@2000 tick", "ok"},
+           {"s1 release f by=r1 kind=posix range=5-9", "ok | ended f r1 S#1[5-9] released"},
+           {"s1 acquire f by=late S kind=posix range=5-9", "conflict"});
+}
+
 /* Two jobs that lock in a sound order complete although both trees are awaited. */
 static void test_two_tree_waiters(void **state)
 {
@@ -148,6 +162,7 @@ int main(void)
         cmocka_unit_test(test_order),
         cmocka_unit_test(test_nested_shared),
         cmocka_unit_test(test_patience_doubles),
+        cmocka_unit_test(test_blocker_shortened),
         cmocka_unit_test(test_two_tree_waiters),
         cmocka_unit_test(test_several_paths),
         cmocka_unit_test(test_semaphore),
