@@ -87,12 +87,16 @@ static bool locks_are_apart(const struct process *p)
 {
     const struct handle *h = process_handle(p, &p->files[0].fi);
     const struct locker *l;
-    if (h == NULL || h->is_of_file)
+    const struct world *w = p->mount->site.world;
+    if (h == NULL)
         return false;
     LIST_FOREACH(l, &h->lockers, in_handle)
     {
-        if (l->ranges.n > 0 &&
-            world_tokens_are_apart(p->mount->site.world, l->token, locks_token(p)))
+        if (l->ranges.n == 0 || !world_tokens_are_apart(w, l->token, locks_token(p)))
+            continue;
+        /* A lock that was taken by name before the level rose stays with that name. */
+        if (!h->is_of_file || world_token_is_of_name(w, l->token) ||
+            world_token_is_of_name(w, locks_token(p)))
             return true;
     }
     return false;
