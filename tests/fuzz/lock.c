@@ -1,7 +1,7 @@
 /* Commands of the lock table, against the naive model (tests/model): every result and effect is
  * the model's, the digests of a table and of one that is exported and imported now and then are
- * equal, and every invariant holds.  A second pass raises the level to LOCK_LEVEL_FAIRNESS in mid-run
- * and compares three replicas instead (level5.h).
+ * equal, and every invariant holds.  A second pass raises the level to LOCK_LEVEL_FAIRNESS in
+ * mid-run and compares three replicas instead (level5.h).
  *
  * Input: two bytes choose what the run is about, then each four bytes are a command. */
 #include "tests/fuzz/fuzz.h"

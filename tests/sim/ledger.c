@@ -2,7 +2,7 @@
  * whether the table keeps to it.  Tokens increase; no lease and no session ends before the latest
  * deadline that it was given; a request is executed once, and a repetition is told the same; who
  * came first is served first; cluster time does not run back, nor ahead of real time.  From
- * LOCK_LEVEL_FAIRNESS on, a request may overtake a waiter that one hold has blocked for too long. */
+ * LOCK_LEVEL_FAIRNESS on, a request may overtake a waiter that one hold has long blocked. */
 #include "tests/sim/sim.h"
 
 #include <stdio.h>
