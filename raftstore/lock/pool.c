@@ -81,7 +81,7 @@ static uint64_t eligible_paths(const struct op *o)
     return awaited != 0 ? awaited : UINT64_MAX;
 }
 
-/* Try each lock in order.  A path that cannot be a lock, such as a directory, is skipped.
+/* Try each lock in order.  A path that cannot be a lock, such as a directory, fails the request.
  *
  * @busy: receives the paths that are worth waiting for.
  * Return: LOCK_OK if one was granted, else the result that describes the pool best. */
@@ -95,17 +95,15 @@ static enum lock_code try_each(const struct op *o, struct lock_command *busy)
         if ((eligible >> i & 1) == 0)
             continue;
         enum lock_code code = acquire_one(o, i, 0);
-        bool is_busy = code == LOCK_CONFLICT || code == LOCK_DELAYED;
-        if (!is_busy && code != LOCK_IS_DIR && code != LOCK_NOT_DIR && code != LOCK_NO_PARENT) {
+        if (code != LOCK_CONFLICT && code != LOCK_DELAYED) {
             busy->n_paths = 0;
             return code;
         }
-        if (best == LOCK_OK || code == LOCK_CONFLICT || (is_busy && busy->n_paths == 0)) {
+        if (best == LOCK_OK || code == LOCK_CONFLICT) {
             best = code;
             best_index = i;
         }
-        if (is_busy)
-            add_if_independent(busy, o->c->paths[i]);
+        add_if_independent(busy, o->c->paths[i]);
     }
     *o->r = (struct lock_result){.stamp_ns = o->t->stamp_ns, .path_index = best_index};
     return best;

@@ -37,35 +37,33 @@ static void test_waiting_retry(void **state)
         {"s2 acquire p/b,p/a by=me X ttl=900 any wait=inf seq=1", "ok #2 d1000 index=1 again@100"});
 }
 
-/* A retry must not take a lock that the waiting first attempt had to skip. */
-static void test_retry_after_skipped_path(void **state)
+/* A retry must not take a lock that the waiting first attempt is not queued on. */
+static void test_retry_with_another_path(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
-           {"s1 mkdir d", "ok | mkdir d"},
            {"s1 acquire a by=other X", "ok #1 | granted a other X#1"},
-           {"s1 acquire d,a by=me X any wait=inf",
-            "queued index=1 | queued a me X; wanted a other X#1"},
-           {"s1 rmdir d", "ok | rmdir d"},
+           {"s1 acquire a by=me X any wait=inf", "queued | queued a me X; wanted a other X#1"},
            {"s1 acquire d,a by=me X any wait=inf", "queued index=1 | queued a me X"},
            {"s1 release a by=other",
-            "ok | ended a other X#1 released; granted a me X#2 s1/3; granted a me X#2 s1/5"});
+            "ok | ended a other X#1 released; granted a me X#2 s1/2; granted a me X#2 s1/3"});
 }
 
-/* Directories and repeated names do not spoil the rest of a pool. */
+/* A directory fails the request unless a free lock precedes it.  A repeated name is harmless. */
 static void test_unusable_paths(void **state)
 {
     (void)state;
-    SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
-           {"open ttl=900000 host=b", "ok s2 d900000"}, {"s1 mkdir d", "ok | mkdir d"},
-           {"s1 acquire d,a by=o1 X any", "ok #1 index=1 | granted a o1 X#1"},
-           {"s1 acquire d,a/x by=o2 X any", "is_dir"},
-           {"s1 acquire d,a,a by=o2 X any wait=inf",
-            "queued index=2 | queued a o2 X; wanted a o1 X#1"},
-           {"s1 release a by=o1", "ok | ended a o1 X#1 released; granted a o2 X#2 s1/4"},
-           {"s1 acquire d,a,a by=o2 X any wait=inf seq=4", "ok #2 index=1 again@0"},
-           {"s1 acquire b,c/../d by=o3 X any", "invalid"},
-           {"s1 acquire b,c by=o3 X any kind=flock", "invalid"});
+    SCRIPT(
+        {"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+        {"open ttl=900000 host=b", "ok s2 d900000"}, {"s1 mkdir d", "ok | mkdir d"},
+        {"s1 acquire d,a by=o1 X any", "is_dir"},
+        {"s1 acquire a,d by=o1 X any", "ok #1 | granted a o1 X#1"},
+        {"s1 acquire a,d by=o2 X any wait=inf", "is_dir index=1"},
+        {"s1 acquire a,a by=o2 X any wait=inf", "queued index=1 | queued a o2 X; wanted a o1 X#1"},
+        {"s1 release a by=o1", "ok | ended a o1 X#1 released; granted a o2 X#2 s1/5"},
+        {"s1 acquire a,a by=o2 X any wait=inf seq=5", "ok #2 again@0"},
+        {"s1 acquire b,c/../d by=o3 X any", "invalid"},
+        {"s1 acquire b,c by=o3 X any kind=flock", "invalid"});
 }
 
 /* Below level 5 the flag is refused instead of acquiring every lock. */
@@ -120,7 +118,7 @@ int main(void)
         cmocka_unit_test(test_older_level),
         cmocka_unit_test(test_same_owner_two_users),
         cmocka_unit_test(test_owner_with_holds_of_two_users),
-        cmocka_unit_test(test_retry_after_skipped_path),
+        cmocka_unit_test(test_retry_with_another_path),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
