@@ -9,7 +9,12 @@
  *
  * No deadlock: if no hold is ever released, every waiter that a hold blocks yields for good, so
  * every request that conflicts with no holder is granted.  No starvation: once the patience exceeds
- * the time for which locks are held, the waiter stops yielding and the holders drain.
+  * the time for which locks are held, the waiter stops yielding and the holders drain.
+ *
+ * Holders that keep making nested requests never drain, and each patience period stalls them.  A
+ * yield therefore also lasts at least as long as the patience has grown.  Such holders then run for
+ * about half of the time, and not for one step in each period.
+
  *
  * The waiters are reviewed together, REVIEW_MS after a change and when a patience runs out.  An
  * unchanged table is not reviewed, so idle waiters cost no log entries. */
@@ -23,11 +28,23 @@
 /* waiter.blocker if the blocking hold was not found: the waiter yields until the next review. */
 #define BLOCKER_UNKNOWN UINT64_MAX
 
+static bool is_in_minimum_yield(const struct lock_table *t, const struct waiter *w)
+{
+    return (w->flags & WAITER_F_YIELDS) != 0 && t->stamp_ns < w->yield_ns;
+}
+
 bool waiter_yields(const struct waiter *w)
 {
-    return (w->flags & WAITER_F_YIELDS) != 0 &&
-           (w->blocker == BLOCKER_UNKNOWN ||
-            tokens_find(&node_table(w->links[0].node)->tokens, w->blocker) != NULL);
+    if ((w->flags & WAITER_F_YIELDS) == 0)
+        return false;
+    const struct lock_table *t = node_table(w->links[0].node);
+    return is_in_minimum_yield(t, w) || w->blocker == BLOCKER_UNKNOWN ||
+           tokens_find(&t->tokens, w->blocker) != NULL;
+}
+
+static uint64_t patience_ms(const struct waiter *w)
+{
+    return PATIENCE_MS << w->n_yields;
 }
 
 static void review_at(struct lock_table *t, uint64_t at_ns)
@@ -99,13 +116,14 @@ static void restart_patience(struct lock_table *t, struct waiter *w)
         w->n_yields++;
     w->flags &= ~WAITER_F_YIELDS;
     w->blocker = blocker;
-    w->yield_ns = blocker == 0 ? 0 : time_after_ms(t->stamp_ns, PATIENCE_MS << w->n_yields);
+    w->yield_ns = blocker == 0 ? 0 : time_after_ms(t->stamp_ns, patience_ms(w));
     digest_waiter(t, w, true);
 }
 
 void waiter_recheck_yield(struct lock_table *t, struct waiter *w)
 {
-    if (waiter_yields(w) && w->blocker != BLOCKER_UNKNOWN && !blocker_persists(t, w))
+    if (waiter_yields(w) && !is_in_minimum_yield(t, w) && w->blocker != BLOCKER_UNKNOWN &&
+        !blocker_persists(t, w))
         restart_patience(t, w);
 }
 
@@ -113,6 +131,7 @@ static void begin_to_yield(struct lock_table *t, struct waiter *w)
 {
     digest_waiter(t, w, false);
     w->flags |= WAITER_F_YIELDS;
+    w->yield_ns = time_after_ms(t->stamp_ns, patience_ms(w) - PATIENCE_MS);
     digest_waiter(t, w, true);
     waiter_touch(t, w);
     if (w->blocker == BLOCKER_UNKNOWN)
@@ -126,13 +145,12 @@ void waiters_review(struct lock_table *t)
     t->review_ns = 0;
     TAILQ_FOREACH(w, &t->waiters, all_entry)
     {
-        if (!blocker_persists(t, w))
+        if (!is_in_minimum_yield(t, w) && !blocker_persists(t, w))
             restart_patience(t, w);
-        if (w->blocker == 0 || (w->flags & WAITER_F_YIELDS) != 0)
-            continue;
-        if (w->yield_ns <= t->stamp_ns)
+        if (w->blocker != 0 && (w->flags & WAITER_F_YIELDS) == 0 && w->yield_ns <= t->stamp_ns)
             begin_to_yield(t, w);
-        else
+        if (w->yield_ns > t->stamp_ns)
+
             review_at(t, w->yield_ns > earliest_ns ? w->yield_ns : earliest_ns);
     }
     settle(t);

@@ -252,7 +252,7 @@ struct waiter {
     uint64_t convert_token; /* Not 0: a CONVERT of this hold. */
     uint64_t mark;          /* Without an agent: of the last search that came by. */
     uint64_t blocker;       /* The token of the hold that its patience is measured against, or 0. */
-    uint64_t yield_ns;      /* When that patience runs out.  overtake.c */
+    uint64_t yield_ns;      /* When that patience, or else the minimum yield, ends. */
     struct account *account; /* Or NULL. */
     struct session *session;
     struct agent *agent;               /* Or NULL. */

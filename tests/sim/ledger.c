@@ -371,18 +371,36 @@ static bool existed_at_grant(const struct line *l, const struct token_record *h)
     return lock_find_token(l->table, h->token, &view, &path);
 }
 
+static bool
+conflicts(const struct line *l, const struct token_record *h, const struct lock_waiter_view *v)
+{
+    bool overlaps =
+        l->at_tree || h->path_sum == check_hash(bytes_str(LOCK_COMPONENT_RESERVED)) ||
+        (h->path_sum == check_hash(l->granted->path) && h->start <= v->end && v->start <= h->end);
+    return overlaps && h->owner_sum != check_hash(v->owner) &&
+           (h->exclusive || v->mode == LOCK_EXCLUSIVE);
+}
+
+/* A yield may outlast its blocker by as long as that hold blocked the waiter beyond PATIENCE_NS. */
+static bool may_be_in_minimum_yield(const struct line *l, const struct lock_waiter_view *v)
+{
+    const struct ledger *ledger = l->world->ledger;
+    for (const struct token_record *h = ledger->tokens; h->token < l->granted->token; h++) {
+        uint64_t since_ns = h->granted_ns > v->since_ns ? h->granted_ns : v->since_ns;
+        if (h->ended_ns > since_ns + PATIENCE_NS && conflicts(l, h, v) &&
+            ledger->last_stamp_ns < h->ended_ns + (h->ended_ns - since_ns - PATIENCE_NS))
+            return true;
+    }
+    return false;
+}
+
 /* Return: the oldest hold that conflicted with the waiter at the time of the grant, or NULL. */
 static const struct token_record *oldest_blocker(const struct line *l,
                                                  const struct lock_waiter_view *v)
 {
     const struct ledger *ledger = l->world->ledger;
-    uint64_t tree_sum = check_hash(bytes_str(LOCK_COMPONENT_RESERVED));
-    uint64_t path_sum = check_hash(l->granted->path), owner_sum = check_hash(v->owner);
     for (const struct token_record *h = ledger->tokens; h->token < l->granted->token; h++) {
-        bool overlaps = l->at_tree || h->path_sum == tree_sum ||
-                        (h->path_sum == path_sum && h->start <= v->end && v->start <= h->end);
-        if (overlaps && h->owner_sum != owner_sum && (h->exclusive || v->mode == LOCK_EXCLUSIVE) &&
-            existed_at_grant(l, h))
+        if (conflicts(l, h, v) && existed_at_grant(l, h))
             return h;
     }
     return NULL;
@@ -394,11 +412,13 @@ static bool may_overtake(const struct line *l, const struct lock_waiter_view *v,
     const struct token_record *h = oldest_blocker(l, v);
     if (h == NULL || lock_level(l->table) < LOCK_LEVEL_FAIRNESS)
         return false;
+    l->world->n_overtakings++;
+    if (may_be_in_minimum_yield(l, v))
+        return true;
     if (h->token > t->yield_token) { /* The hold that caused the previous yield has ended. */
         t->n_yields++;
         t->yield_token = l->granted->token - 1;
     }
-    l->world->n_overtakings++;
     uint64_t since_ns = h->granted_ns > v->since_ns ? h->granted_ns : v->since_ns;
     return l->world->ledger->last_stamp_ns - since_ns >= PATIENCE_NS << (t->n_yields - 1);
 }

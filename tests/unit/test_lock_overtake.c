@@ -34,7 +34,8 @@ static void test_nested_shared(void **state)
            {"s1 release f by=inner2", "ok | ended f inner2 S#3 released; granted f w X#4 s2/1"});
 }
 
-/* After each time that it has yielded, a waiter keeps its place twice as long. */
+/* After each time that it has yielded, a waiter keeps its place twice as long.  The second yield
+ * lasts for at least 1.5 s. */
 static void test_patience_doubles(void **state)
 {
     (void)state;
@@ -48,9 +49,12 @@ static void test_patience_doubles(void **state)
            {"@2500 s1 acquire f by=r3 S wait=inf", "queued | queued f r3 S"}, {"@5000 tick", "ok"},
            {"@5500 tick", "ok | granted f r3 S#3 s1/4; wanted f r3 S#3"},
            {"s1 release f by=r2", "ok | ended f r2 S#2 released"},
-           {"@6000 s1 acquire f by=r4 S wait=inf", "queued | queued f r4 S"}, {"@11999 tick", "ok"},
+           {"@6999 s1 acquire f by=r4 S", "ok #4 | granted f r4 S#4; wanted f r4 S#4"},
+           {"s1 release f by=r4", "ok | ended f r4 S#4 released"},
+           {"@7000 s1 acquire f by=r5 S wait=inf", "queued | queued f r5 S"}, {"@7500 tick", "ok"},
+           {"@12999 tick", "ok"},
            {"s1 release f by=r3",
-            "ok | ended f r3 S#3 released; granted f w X#4 s2/1; wanted f w X#4"});
+            "ok | ended f r3 S#3 released; granted f w X#5 s2/1; wanted f w X#5"});
 }
 
 /* A waiter regains its place as soon as its blocker stops conflicting with it. */

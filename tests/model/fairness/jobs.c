@@ -128,3 +128,13 @@ struct job job_against_stream(struct random *random, enum stream stream, uint64_
         (void)add_paths(&r, 0, LOCKS_PER_TREE);
     return single(random, r, hold_ms);
 }
+
+struct job job_nested_reader(struct random *random, uint64_t work_ms)
+{
+    struct job job = {.depth = 2};
+    for (unsigned i = 0; i < job.depth; i++) {
+        job.requests[i] = whole(locks[0], LOCK_SHARED);
+        job.requests[i].work_ms = random_below(random, work_ms + 1);
+    }
+    return job;
+}

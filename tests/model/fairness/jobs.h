@@ -48,4 +48,7 @@ enum stream {
 struct job job_of_stream(struct random *random, enum stream stream, uint64_t hold_ms);
 struct job job_against_stream(struct random *random, enum stream stream, uint64_t hold_ms);
 
+/* A shared lock inside a shared lock on the path of STREAM_READERS.  Each takes up to `work_ms`. */
+struct job job_nested_reader(struct random *random, uint64_t work_ms);
+
 #endif

@@ -4,8 +4,9 @@
  *
  * With an odd seed, processes run random jobs (jobs.h), all of which must complete.  With an even
  * seed, a stream of overlapping holders continues until one or two other processes have completed
- * their jobs.  Every command is checked by the oracle (oracle.h) and on three replicas.  A run of a
- * single seed prints every effect. */
+  * their jobs.  With every 16th seed, readers repeat a nested shared lock while a writer waits, and
+ * must not take much longer than without the writer.  Every command is checked by the oracle
+ * (oracle.h) and on three replicas.  A run of a single seed prints every effect. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,6 +19,7 @@
 #define NS_PER_MS     UINT64_C(1000000)
 #define PROCESSES_MAX 8
 #define COMMANDS_MAX  100000 /* Far more than any run needs. */
+#define NESTED_JOBS   100
 #define NEVER         LOCK_DEADLINE_NEVER
 
 struct session {
@@ -47,7 +49,7 @@ struct run {
     struct fairness *oracle;
     struct process processes[PROCESSES_MAX];
     unsigned n_processes, n_running; /* The latter excludes the stream. */
-    bool has_stream, trace;
+    bool has_stream, has_nested_readers, trace;
     enum stream stream;
     uint64_t work_ms, now_ns, index, n_owners;
     const char *failure;
@@ -150,9 +152,14 @@ static void acquire(struct run *r, struct process *p)
 static void begin_job(struct run *r, struct process *p)
 {
     p->is_releasing = false;
-    p->job = !r->has_stream    ? job_random(&r->random, r->work_ms)
-             : p->is_in_stream ? job_of_stream(&r->random, r->stream, r->work_ms)
-                               : job_against_stream(&r->random, r->stream, r->work_ms);
+    if (r->has_nested_readers && p != r->processes)
+        p->job = job_nested_reader(&r->random, r->work_ms);
+    else if (r->has_nested_readers)
+        p->job = job_against_stream(&r->random, STREAM_READERS, r->work_ms);
+    else
+        p->job = !r->has_stream    ? job_random(&r->random, r->work_ms)
+                 : p->is_in_stream ? job_of_stream(&r->random, r->stream, r->work_ms)
+                                   : job_against_stream(&r->random, r->stream, r->work_ms);
     sleep_ms(r, p, random_below(&r->random, p->is_in_stream ? r->work_ms / 8 : r->work_ms));
 }
 
@@ -180,6 +187,13 @@ static void release(struct run *r, struct process *p)
     }
 }
 
+/* A job takes at most 3.25 * work_ms.  The stalls are as long as the yields between them, and the
+ * last stall may be as long as all that came before it. */
+static uint64_t nested_readers_limit_ns(const struct run *r)
+{
+    return (4 * (NESTED_JOBS * r->work_ms * 13 / 4) + 30000) * NS_PER_MS;
+}
+
 /* Like a leader, send a tick when the table's next deadline comes before any process wakes. */
 static void run_next(struct run *r)
 {
@@ -190,6 +204,8 @@ static void run_next(struct run *r)
     r->now_ns = tick_ns < next->wake_ns ? tick_ns : next->wake_ns;
     if (r->now_ns >= LOCK_TTL_MS_MAX * NS_PER_MS) /* Only the sessions are left to expire. */
         r->failure = "deadlock: every remaining process is blocked";
+    else if (r->has_nested_readers && r->now_ns > nested_readers_limit_ns(r))
+        r->failure = "a waiting writer stalls nested readers for too long";
     else if (r->index >= COMMANDS_MAX)
         r->failure = "the jobs did not complete within the command limit";
     else if (tick_ns < next->wake_ns)
@@ -204,7 +220,8 @@ static void start(struct run *r, uint64_t seed)
 {
     static const uint64_t work_ms[] = {100, 400, 1400, 2500, 5000, 20000, 60000, 300000};
     r->random.state = seed;
-    r->has_stream = seed % 2 == 0;
+    r->has_nested_readers = seed % 16 == 0;
+    r->has_stream = seed % 2 == 0 && !r->has_nested_readers;
     r->stream = (enum stream)random_below(&r->random, STREAMS);
     r->work_ms = work_ms[random_below(&r->random, r->has_stream ? 8 : 5)];
     r->n_processes = PROCESSES_MAX - (unsigned)random_below(&r->random, 4);
@@ -217,7 +234,7 @@ static void start(struct run *r, uint64_t seed)
         p->sessions[0].id = submit(r, NULL, &open).session_id;
         p->sessions[1].id = submit(r, NULL, &open).session_id;
         p->is_in_stream = i >= r->n_running;
-        p->n_jobs_left = 4;
+        p->n_jobs_left = r->has_nested_readers && i > 0 ? NESTED_JOBS : 4;
         begin_job(r, p);
     }
 }

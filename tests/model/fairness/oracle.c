@@ -22,8 +22,9 @@ struct claim {
     uint64_t session_id, seq; /* Waiters only, like the following fields. */
     uint64_t arrival;         /* The same for all claims of a request. */
     bool is_pool;
-    unsigned n_yields;   /* A lower bound: a yield is visible only if a request overtakes. */
-    uint64_t last_token; /* The newest token when the latest yield became visible. */
+    unsigned n_yields;     /* A lower bound: a yield is visible only if a request overtakes. */
+    uint64_t last_token;   /* The newest token when the latest yield became visible. */
+    uint64_t yield_end_ns; /* A yield to a hold that has ended may last until then. */
 };
 
 struct claims {
@@ -134,10 +135,29 @@ static const struct claim *oldest_blocker(struct fairness *f, uint64_t arrival)
     return NULL;
 }
 
+static uint64_t blocked_ns(const struct fairness *f, const struct claim *h, const struct claim *w)
+{
+    return f->now_ns - (h->since_ns > w->since_ns ? h->since_ns : w->since_ns);
+}
+
+/* The patience that the hold exhausted was at most the time for which it blocked the waiter. */
+static void note_blocker_ended(struct fairness *f, const struct claim *h, const struct claim *w)
+{
+    uint64_t ns = blocked_ns(f, h, w);
+    FOR_EACH(same, &f->waiters)
+    {
+        if (same->arrival == w->arrival && ns > PATIENCE_NS &&
+            same->yield_end_ns < f->now_ns + ns - PATIENCE_NS)
+            same->yield_end_ns = f->now_ns + ns - PATIENCE_NS;
+    }
+}
+
 static void check_overtaken(struct fairness *f, struct claim *w)
 {
     const struct claim *h = oldest_blocker(f, w->arrival);
     f->n_overtakings++;
+    if (f->now_ns < w->yield_end_ns && f->level >= LOCK_LEVEL_FAIRNESS)
+        return;
     if (h == NULL || f->level < LOCK_LEVEL_FAIRNESS) {
         fail(f, "a waiter was overtaken although it was not stuck", w);
         return;
@@ -146,8 +166,7 @@ static void check_overtaken(struct fairness *f, struct claim *w)
         w->n_yields++;
         w->last_token = f->last_token;
     }
-    uint64_t blocked_ns = f->now_ns - (h->since_ns > w->since_ns ? h->since_ns : w->since_ns);
-    if (blocked_ns < PATIENCE_NS << (w->n_yields - 1))
+    if (blocked_ns(f, h, w) < PATIENCE_NS << (w->n_yields - 1))
         fail(f, "a waiter was overtaken before its patience ran out", w);
 }
 
@@ -190,10 +209,15 @@ static void on_ended(struct fairness *f, const struct lock_effect *e)
 {
     FOR_EACH(h, &f->holds)
     {
-        if (h->token == e->token) {
-            claims_remove(&f->holds, h);
-            return;
+        if (h->token != e->token)
+            continue;
+        FOR_EACH(w, &f->waiters)
+        {
+            if (compete(h, w))
+                note_blocker_ended(f, h, w);
         }
+        claims_remove(&f->holds, h);
+        return;
     }
 }
 
@@ -252,8 +276,9 @@ check_progress(struct fairness *f, const struct lock_command *c, const struct lo
 
 /* ---- Starvation ---- */
 
-/* Each round lasts at most one hold time.  The waiter may be yielding when it becomes the oldest,
- * then yields once for each patience that a hold can outlast, and then the holders drain. */
+/* The waiter may be yielding when it becomes the oldest, then yields once for each patience that a
+ * hold can outlast, and then the holders drain.  Each of these rounds lasts at most one hold time
+ * plus its minimum yield. */
 static void check_starvation(struct fairness *f)
 {
     const struct claim *oldest = &f->waiters.list[0];
@@ -261,10 +286,10 @@ static void check_starvation(struct fairness *f)
         f->oldest_arrival = oldest->arrival;
         f->oldest_since_ns = f->now_ns;
     }
-    uint64_t n_rounds = 2;
+    uint64_t bound_ns = 2 * f->longest_hold_ns;
     for (uint64_t ns = PATIENCE_NS; ns <= f->longest_hold_ns; ns *= 2)
-        n_rounds++;
-    if (f->now_ns - f->oldest_since_ns > n_rounds * f->longest_hold_ns)
+        bound_ns += f->longest_hold_ns + ns - PATIENCE_NS;
+    if (f->now_ns - f->oldest_since_ns > bound_ns)
         fail(f, "the oldest waiter starves", oldest);
 }
 

@@ -4,9 +4,11 @@
  * Exclusion:  conflicting locks are never held together, and an owner holds one lock of a pool.
  * Order:      a request overtakes a conflicting waiter only if one hold has blocked that waiter for
  *             1.5 s.  The time doubles whenever the waiter is overtaken because of a newer hold.
+ *             After that hold has ended, overtaking may continue for as long as it blocked the
+ *             waiter beyond 1.5 s.
  * Progress:   if nothing changes for 2.5 s plus the time that the oldest waiter has waited, no
  *             request is queued or refused unless it conflicts with a holder.
- * Starvation: the oldest waiter is granted within (n + 2) * H of becoming the oldest.  H is the
+ * Starvation: the oldest waiter is granted within (n + 4) * H of becoming the oldest.  H is the
  *             longest hold time so far, and n counts the terms of 1.5 s, 3 s, 6 s, ... up to H.
  *
  * The workload must use a new owner for each request except the retry of a pool request, and must
