@@ -75,7 +75,8 @@ void attr_bind(struct fs *fs, struct inode *inode, uint64_t file_id)
         return;
     struct target name = target_of_inode(inode);
     inode_bind(&fs->inodes, inode, file_id);
-    lockers_bind(fs, &name, inode);
+    struct target file = target_of_inode(inode);
+    lockers_bind(fs, &name, &file, inode);
 }
 
 void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node)

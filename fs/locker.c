@@ -403,10 +403,12 @@ static void follow(struct locker *l, const struct target *target)
     lock_file_unref(old);
 }
 
-void lockers_bind(struct fs *fs, const struct target *name, const struct inode *inode)
+void lockers_bind(struct fs *fs,
+                  const struct target *name,
+                  const struct target *file,
+                  const struct inode *inode)
 {
     struct lock_file *f = lock_file_find(fs, name);
-    struct target file = target_of_inode(inode);
     struct locker *l, *next;
     if (f == NULL)
         return;
@@ -416,10 +418,10 @@ void lockers_bind(struct fs *fs, const struct target *name, const struct inode *
         if (l->handle->inode != inode && !(f->is_moving && locker_holds(l)))
             continue;
         if (l->handle->inode->file_id == 0) /* Its holds have moved with the file. */
-            inode_bind(&fs->inodes, l->handle->inode, inode->file_id);
-        follow(l, &file);
+            inode_bind(&fs->inodes, l->handle->inode, file->file_id);
+        follow(l, file);
         if (l->leans != NULL && l->leans->handle == NULL)
-            follow(l->leans, &file);
+            follow(l->leans, file);
     }
     lock_file_unref(f);
 }

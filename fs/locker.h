@@ -104,8 +104,12 @@ bool lock_file_may_move(const struct lock_file *f);
  * `file_id`, which has the name now?  The cluster would move that lock with a rename of the name. */
 bool lockers_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id);
 
-/* `inode`, which stood for `name`, was bound to a file: its lockers are that file's now. */
-void lockers_bind(struct fs *fs, const struct target *name, const struct inode *inode);
+/* Move lockers from a name to a file: those of `inode` (may be NULL), which has just been bound to
+ * the file, and all holders if this mount is renaming the name. */
+void lockers_bind(struct fs *fs,
+                  const struct target *name,
+                  const struct target *file,
+                  const struct inode *inode);
 
 /* What the commands of a locker name. */
 struct target locker_target(const struct locker *l);

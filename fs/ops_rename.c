@@ -123,6 +123,10 @@ static void on_file_renamed(struct file_change *c, int error)
         leases_ended(left, false); /* It may be gone now. */
     if (error == 0)
         follow_rename(c);
+    /* The name may also be locked through an inode from before this file had the name. */
+    if (name != NULL && error == 0 && c->file_id != 0)
+        lockers_bind(fs, &c->target,
+                     &(struct target){c->to.path, c->to.parent_id, c->file_id, false}, NULL);
     if (name != NULL) {
         name->is_moving = false;
         locking_go_on(name);
@@ -183,14 +187,15 @@ static struct inode *source_inode(struct fs *fs, const struct names *n, const st
 }
 
 /* Return: 0, or the errno of a rename that would separate a file from this mount's locks on it. */
-static int refusal(struct fs *fs, const struct inode *source)
+static int refusal(struct fs *fs, const struct target *name, const struct inode *source)
 {
     if (source == NULL)
         return 0;
     if (source->type == S_IFDIR)
         return source->kind != INODE_DIRECTORY || fs_may_have_identity(fs) ? 0 : EOPNOTSUPP;
     struct target target = target_of_inode(source);
-    if (lockers_outlive_file_at(fs, source->path, source->file_id))
+    if (lockers_outlive_file_at(fs, source->path, source->file_id) ||
+        !lock_file_may_move(lock_file_find(fs, name)))
         return EBUSY;
     return lock_file_may_move(lock_file_find(fs, &target)) ? 0 : EBUSY;
 }
@@ -204,7 +209,7 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     struct inode *source = source_inode(fs, n, lease);
     const struct lease *replaced =
         n->replaces && fs_has_identity(fs) ? own_lease(req, n->to.path, S_IFREG) : NULL;
-    int error = old == NULL ? refusal(fs, source) : 0;
+    int error = old == NULL ? refusal(fs, &n->from, source) : 0;
     if (error != 0) {
         (void)fuse_reply_err(req, error);
         return;

@@ -225,3 +225,18 @@ def test_df(m):
     assert after.f_blocks == before.f_blocks > 0 and after.f_bfree == before.f_bfree - 4
     os.unlink(p)
     assert os.statvfs(m.dir).f_bfree == before.f_bfree
+
+
+def test_lock_of_a_name_follows_a_file_that_passes_through(m):
+    """The descriptor was opened before the name had a file, so only the rename tells where its lock went."""
+    name, passing, final = (m.path("passing-" + x) for x in ("name", "file", "final"))
+    fd = os.open(name, os.O_CREAT | os.O_RDWR)
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    with open(passing, "w", encoding="ascii") as f:
+        f.write("text")
+    os.rename(passing, name)
+    os.rename(name, final)
+    os.close(fd)
+    with open(final, encoding="ascii") as f:
+        fcntl.flock(f, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    os.unlink(final)
