@@ -108,7 +108,7 @@ static void write_log(struct node *n)
         return;
     if (node_is_alive(n))
         flush_replica(n);
-    stream_hub_flush(&n->hub);
+    stream_hub_write(&n->hub);
     (void)store_flush(n->store, false);
 }
 

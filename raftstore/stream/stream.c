@@ -16,14 +16,14 @@
 #define READ_BUFFER_BYTES (64u * 1024u)
 #define READ_AHEAD_MAX    (256u * 1024u) /* Reserved at once for the rest of a known frame. */
 #define TLS_TELL_MS       1000
-#define TURN_BYTES_MAX    (192u * 1024u) /* Some thousand requests, ten milliseconds or so. */
 #define HANDSHAKES_MAX    4u /* Steps of them in one turn: each may take a millisecond or two. */
 
 void stream_hub_init(struct stream_hub *hub, uv_loop_t *loop)
 {
-    *hub = (struct stream_hub){.loop = loop, .read_buffer = xmalloc(READ_BUFFER_BYTES)};
+    *hub = (struct stream_hub){.loop = loop, .turn = 1, .read_buffer = xmalloc(READ_BUFFER_BYTES)};
     TAILQ_INIT(&hub->dirty);
     TAILQ_INIT(&hub->rested);
+    TAILQ_INIT(&hub->waiting);
     TAILQ_INIT(&hub->queued);
     LIST_INIT(&hub->streams);
 }
@@ -80,6 +80,18 @@ static void stream_closed(uv_handle_t *handle)
         hub->emptied(hub->arg);
 }
 
+static struct stream_list *rest_list(const struct stream *s)
+{
+    return s->shares ? &s->hub->waiting : &s->hub->rested;
+}
+
+static void end_rest(struct stream *s)
+{
+    if (s->rested)
+        TAILQ_REMOVE(rest_list(s), s, rested_link);
+    s->rested = false;
+}
+
 void stream_close(struct stream *s)
 {
     if (s == NULL || s->closing)
@@ -89,8 +101,7 @@ void stream_close(struct stream *s)
     s->closing = true;
     if (s->dirty)
         TAILQ_REMOVE(&s->hub->dirty, s, dirty_link);
-    if (s->rested)
-        TAILQ_REMOVE(&s->hub->rested, s, rested_link);
+    end_rest(s);
     if (s->queued)
         TAILQ_REMOVE(&s->hub->queued, s, queued_link);
     uv_close(&s->uv.handle, stream_closed);
@@ -171,21 +182,56 @@ static void queue(struct stream *s)
     TAILQ_INSERT_TAIL(&s->hub->queued, s, queued_link);
 }
 
+static void reserve_allowance(struct stream *s, size_t size_bytes)
+{
+    struct stream_hub *hub = s->hub;
+    size_t left = STREAM_TURN_BYTES - hub->turn_bytes;
+    size_bytes = size_bytes < READ_BUFFER_BYTES ? size_bytes : READ_BUFFER_BYTES;
+    s->allowance = size_bytes < left ? size_bytes : left;
+    s->allowance_turn = hub->turn;
+    hub->turn_bytes += s->allowance;
+}
+
+/* Return how many bytes the stream may read now. */
+static size_t read_limit(struct stream *s)
+{
+    if (!s->shares)
+        return SIZE_MAX;
+    if (s->allowance_turn != s->hub->turn)
+        reserve_allowance(s, READ_BUFFER_BYTES);
+    return s->allowance;
+}
+
+/* Account for a read.  A stream that has no more input leaves its allowance to other streams. */
+static void spend_allowance(struct stream *s, size_t size_bytes, bool has_more)
+{
+    if (!s->shares || s->allowance_turn != s->hub->turn)
+        return;
+    s->allowance -= size_bytes;
+    if (has_more)
+        return;
+    s->hub->turn_bytes -= s->allowance;
+    s->allowance = 0;
+}
+
 static void stream_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
     struct stream *s = handle->data;
     (void)suggested;
-    s->put_off = s->shares && s->hub->turn_bytes >= TURN_BYTES_MAX;
+    size_t limit = read_limit(s);
+    s->put_off = limit == 0;
     if (s->put_off || (s->secure && !may_shake(s))) {
         *ret = uv_buf_init(NULL, 0); /* Read later: comes back as UV_ENOBUFS. */
         return;
     }
     if (s->in.size == 0 || s->secure) {
-        *ret = uv_buf_init((char *)s->hub->read_buffer, READ_BUFFER_BYTES);
+        *ret = uv_buf_init((char *)s->hub->read_buffer,
+                           (unsigned)(limit < READ_BUFFER_BYTES ? limit : READ_BUFFER_BYTES));
         return;
     }
     size_t want = frame_missing(s);
     want = want < 4096 ? 4096 : want > READ_AHEAD_MAX ? READ_AHEAD_MAX : want;
+    want = want < limit ? want : limit;
     uint8_t *p = buf_reserve(&s->in, want);
     *ret = uv_buf_init((char *)p, (unsigned)want);
 }
@@ -221,7 +267,7 @@ static void rest(struct stream *s)
         return;
     (void)uv_read_stop(&s->uv.stream); /* Always 0. */
     s->rested = true;
-    TAILQ_INSERT_TAIL(&s->hub->rested, s, rested_link);
+    TAILQ_INSERT_TAIL(rest_list(s), s, rested_link);
 }
 
 /* Deliver what is whole in `in`, and the end of the stream when nothing is left before it. */
@@ -262,6 +308,7 @@ static void stream_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf)
 {
     struct stream *s = handle->data;
     size_t used;
+    spend_allowance(s, n > 0 ? (size_t)n : 0, n > 0 && (size_t)n == buf->len);
     if (n == 0 || s->closing)
         return;
     if (n == UV_ENOBUFS && s->put_off) {
@@ -277,7 +324,6 @@ static void stream_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf)
         stream_end(s, (int)n);
         return;
     }
-    s->hub->turn_bytes += s->shares ? (size_t)n : 0;
     if (s->secure) {
         tls_read(s, bytes_of(buf->base, (size_t)n));
         return;
@@ -309,10 +355,7 @@ void stream_pause(struct stream *s)
         return;
     s->paused = true;
     (void)uv_read_stop(&s->uv.stream); /* Always 0. */
-    if (s->rested) {
-        s->rested = false;
-        TAILQ_REMOVE(&s->hub->rested, s, rested_link);
-    }
+    end_rest(s);
 }
 
 void stream_share(struct stream *s)
@@ -338,14 +381,31 @@ void stream_resume(struct stream *s)
         stream_read_on(s);
 }
 
+/* The kernel reports readable sockets in a stable order.  Without a reservation, the first few
+ * streams would use up every turn. */
+static void resume_waiting(struct stream_hub *hub)
+{
+    struct stream *s;
+    unsigned n = 0;
+    for (s = TAILQ_FIRST(&hub->waiting); s != NULL && n < STREAM_TURN_WAITERS;
+         s = TAILQ_NEXT(s, rested_link))
+        n++;
+    for (unsigned i = 0; i < n && (s = TAILQ_FIRST(&hub->waiting)) != NULL; i++) {
+        end_rest(s);
+        reserve_allowance(s, STREAM_TURN_BYTES / n);
+        stream_read_on(s);
+    }
+}
+
 static void hub_read_on(struct stream_hub *hub)
 {
     struct stream *s;
     hub->n_handshakes = 0;
+    hub->turn++;
     hub->turn_bytes = 0;
+    resume_waiting(hub);
     while ((s = TAILQ_FIRST(&hub->rested)) != NULL) {
-        TAILQ_REMOVE(&hub->rested, s, rested_link);
-        s->rested = false;
+        end_rest(s);
         stream_read_on(s);
     }
     while (hub->n_handshakes < HANDSHAKES_MAX && (s = TAILQ_FIRST(&hub->queued)) != NULL) {

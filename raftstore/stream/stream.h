@@ -11,8 +11,9 @@
  * with one system call at the end of a loop turn.
  *
  * Turns: what many clients send at once must not make a turn of the loop long, or a leader comes
- * late with its heartbeats.  Of the streams that share (stream_share()) a turn reads so much and no
- * more; the rest of them stand in line for the next one.
+ * late with its heartbeats.  A turn reads at most STREAM_TURN_BYTES from the streams that share
+ * (stream_share()).  Streams that have more input wait in a FIFO queue, and the next turn's bytes
+ * are divided equally among the first STREAM_TURN_WAITERS of them.
  *
  * TLS: with a context in the hub, all but Unix sockets speak TLS; frames are only exchanged once
  * both certificates are verified.  A turn of the loop does a few steps of others' handshakes at
@@ -32,6 +33,9 @@
 #include <sys/queue.h>
 #include <uv.h>
 
+#define STREAM_TURN_BYTES   (192u * 1024u) /* A few thousand requests, or about 10 ms of work. */
+#define STREAM_TURN_WAITERS 192u
+
 struct audit;
 struct stream;
 
@@ -39,17 +43,19 @@ TAILQ_HEAD(stream_list, stream);
 
 struct stream_hub {
     uv_loop_t *loop;
-    uint8_t *read_buffer;      /* Owned; shared by all streams. */
-    struct tls_context *tls;   /* For new streams, with a reference; NULL = in the clear. */
-    struct audit *audit;       /* Where failed handshakes are told; NULL = nowhere. */
-    uint64_t tls_untold;       /* Failed handshakes since that were not logged. */
-    uint64_t tls_told_ms;      /* When a failed handshake was logged last. */
-    struct stream_list dirty;  /* Have output. */
-    struct stream_list rested; /* Reading was interrupted to let others have their turn. */
-    struct stream_list queued; /* Their handshakes wait for a turn with time for them. */
+    uint8_t *read_buffer;       /* Owned; shared by all streams. */
+    struct tls_context *tls;    /* For new streams, with a reference; NULL = in the clear. */
+    struct audit *audit;        /* Where failed handshakes are told; NULL = nowhere. */
+    uint64_t tls_untold;        /* Failed handshakes since that were not logged. */
+    uint64_t tls_told_ms;       /* When a failed handshake was logged last. */
+    struct stream_list dirty;   /* Have output. */
+    struct stream_list rested;  /* Reading was interrupted to let others have their turn. */
+    struct stream_list waiting; /* Like `rested`, for streams that share. */
+    struct stream_list queued;  /* Their handshakes wait for a turn with time for them. */
     LIST_HEAD(, stream) streams;
     unsigned n_handshakes;      /* Steps of handshakes in this turn. */
-    size_t turn_bytes;          /* Read in this turn from streams that share. */
+    uint64_t turn;              /* Counts the turns of the loop. */
+    size_t turn_bytes;          /* Read or reserved in this turn by streams that share. */
     uint64_t n_rests;           /* Streams put off to the next turn, since start. */
     unsigned n_streams;         /* Not yet freed. */
     void (*emptied)(void *arg); /* n_streams became 0; NULL = nobody wants to know. */
@@ -77,7 +83,10 @@ void stream_hub_recheck(struct stream_hub *hub);
 /* Only when n_streams is 0. */
 void stream_hub_deinit(struct stream_hub *hub);
 
-/* Write what all streams have put out, and let rested ones read again. */
+/* Write the output of all streams. */
+void stream_hub_write(struct stream_hub *hub);
+
+/* End a turn of the loop: write all output, and choose the streams that resume reading. */
 void stream_hub_flush(struct stream_hub *hub);
 
 /* A stream that is not connected yet: pass stream_handle() to uv_accept() or uv_tcp_connect().

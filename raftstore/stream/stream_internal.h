@@ -28,6 +28,8 @@ struct stream {
     TAILQ_ENTRY(stream) dirty_link;
     TAILQ_ENTRY(stream) rested_link;
     TAILQ_ENTRY(stream) queued_link;
+    uint64_t allowance_turn; /* The hub's turn for which `allowance` was reserved. */
+    size_t allowance;        /* Bytes that a sharing stream may still read in that turn. */
     enum tls_role role;
     bool secure; /* Speaks TLS, and nothing else. */
     bool is_unix;
@@ -37,7 +39,7 @@ struct stream {
     bool queued;  /* Its handshake waits for a turn. */
     bool turn;    /* Its handshake may go on with the next read. */
     bool shares;  /* stream_share(). */
-    bool put_off; /* Found the turn used up: to be read in the next one. */
+    bool put_off; /* Has no allowance left in this turn. */
     bool paused;
     bool in_frames; /* ops->frame is being called: no recursion. */
     bool closing;
@@ -51,9 +53,6 @@ void stream_last_words(struct stream *s);
 
 /* Begin to read again, after a rest or a pause. */
 void stream_read_on(struct stream *s);
-
-/* Write the output of all streams that have some. */
-void stream_hub_write(struct stream_hub *hub);
 
 /* Is there anything that can be put on the wire now? */
 bool stream_has_wire(const struct stream *s);
