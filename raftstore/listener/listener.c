@@ -20,12 +20,23 @@ static void requests_orphan(struct conn *c)
     }
 }
 
+/* The client retries these requests, like those that are still in the socket. */
+static void discard_queued(struct conn *c)
+{
+    struct scheduled *q;
+    for (unsigned lane = 0; lane < LANES; lane++) {
+        while ((q = scheduler_take(&c->listener->schedulers[lane], &c->flows[lane])) != NULL)
+            free(q);
+    }
+}
+
 void conn_close(struct conn *c)
 {
     struct listener *l = c->listener;
     uint64_t chunk_request = c->chunk_request;
     stream_close(c->stream);
     requests_orphan(c);
+    discard_queued(c);
     inquiry_abandon(c);
     if (c->sub != NULL) {
         events_unsubscribe(l->config.events, c->sub);
@@ -143,12 +154,25 @@ static void conn_drained(void *arg)
 
 static int conn_on_frame(void *arg, struct bytes body)
 {
-    return conn_frame(arg, body);
+    struct conn *c = arg;
+    struct scheduled *q;
+    if (!c->hello)
+        return conn_frame(c, body); /* Frees `c` if it rejects the hello. */
+    int rv = conn_frame(c, body);
+    for (unsigned lane = 0; lane < LANES; lane++) {
+        while ((q = scheduler_take_excess(&c->listener->schedulers[lane], &c->flows[lane])) != NULL)
+            conn_dequeued(q, FRAME_EVICTED);
+    }
+    return rv;
 }
 
 static void conn_ended(void *arg, int status)
 {
     struct conn *c = arg;
+    struct scheduled *q;
+    /* A client may send its last releases and exit without waiting for the responses. */
+    while ((q = scheduler_take(&c->listener->schedulers[LANE_COMMANDS], &c->flows[LANE_COMMANDS])))
+        conn_dequeued(q, FRAME_EVICTED);
     if (status == -EMSGSIZE || status == -EPROTO)
         LOG_WARN_LIMITED("client disconnected: it breaks the protocol", "why=%s",
                          status == -EMSGSIZE ? "\"a frame is over its bound\""
@@ -205,6 +229,8 @@ void listener_adopt(struct listener *l, struct stream *s)
     c->begin_ms = now_ms_of(l);
     LIST_INIT(&c->requests);
     LIST_INIT(&c->inquiries);
+    for (unsigned lane = 0; lane < LANES; lane++)
+        flow_init(&c->flows[lane], c);
     TAILQ_INSERT_TAIL(&l->fresh, c, link);
     l->n_conns++;
     l->stats.accepted++;
@@ -228,9 +254,33 @@ static void listener_connection(uv_stream_t *server, int status)
         listener_adopt(l, s);
 }
 
+static void admit_queued(struct scheduler *s, uint64_t now_ns)
+{
+    struct scheduled *q;
+    while ((q = scheduler_take_next(s)) != NULL)
+        conn_dequeued(q, FRAME_ADMITTED);
+    while ((q = scheduler_take_late(s, now_ns)) != NULL)
+        conn_dequeued(q, FRAME_OVERDUE);
+}
+
+static uint64_t schedulers_due_ns(const struct listener *l)
+{
+    uint64_t commands_ns = scheduler_due_ns(&l->schedulers[LANE_COMMANDS]);
+    uint64_t reads_ns = scheduler_due_ns(&l->schedulers[LANE_READS]);
+    return commands_ns < reads_ns ? commands_ns : reads_ns;
+}
+
 uint64_t listener_flush(struct listener *l, uint64_t now_ns)
 {
-    return inquiry_flush(l, now_ns);
+    for (unsigned lane = 0; lane < LANES; lane++)
+        admit_queued(&l->schedulers[lane], now_ns);
+    uint64_t inquiry_ns = inquiry_flush(l, now_ns), queued_ns = schedulers_due_ns(l);
+    return inquiry_ns < queued_ns ? inquiry_ns : queued_ns;
+}
+
+bool listener_can_admit(const struct listener *l)
+{
+    return schedulers_due_ns(l) == 0;
 }
 
 void listener_sweep(struct listener *l)
@@ -267,6 +317,10 @@ struct listener *listener_new(const struct listener_config *config)
         l->config.output_total_max = LISTENER_OUTPUT_TOTAL;
     if (l->config.hello_ms == 0)
         l->config.hello_ms = LISTENER_HELLO_MS;
+    if (l->config.window == 0)
+        l->config.window = LISTENER_WINDOW;
+    scheduler_init(&l->schedulers[LANE_COMMANDS], l->config.window, LISTENER_COMMAND_WAIT_NS);
+    scheduler_init(&l->schedulers[LANE_READS], l->config.window, LISTENER_READ_WAIT_NS);
     TAILQ_INIT(&l->fresh);
     TAILQ_INIT(&l->conns);
     TAILQ_INIT(&l->inquiries);

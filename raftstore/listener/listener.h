@@ -7,7 +7,10 @@
  * requests each by themselves; sessions' keepalives always have room), frames, subscribers'
  * prefixes, and output that a client does not read (it is then disconnected; events can be resumed
  * by index), for each and for all together.  A connection that does not say hello in time is
- * closed.  All on the loop's thread. */
+ * closed.  All on the loop's thread.
+ *
+ * Fairness: commands and reads each pass through a scheduler (scheduler.h), in which a connection
+ * is a flow.  A connection's commands keep their order, except that keepalives bypass the queue. */
 #ifndef HOLDFAST_LISTENER_LISTENER_H
 #define HOLDFAST_LISTENER_LISTENER_H
 
@@ -29,7 +32,13 @@
 #define LISTENER_OUTPUT_MAX      (16u * 1024 * 1024)  /* Not read by the client. */
 #define LISTENER_OUTPUT_TOTAL    (256u * 1024 * 1024) /* Of all clients together; beyond it, */
 #define LISTENER_OUTPUT_FAIR     (64u * 1024)         /* one that does not read may keep this. */
+#define LISTENER_WINDOW          1024u /* Commands in the replica; the same number of reads. */
 #define LISTENER_HELLO_MS        UINT64_C(5000)
+
+/* How long a request may wait for room in the window.  The limit for commands is short because it
+ * also bounds the delay of a renewal or release behind them.  Reads must outlast an election. */
+#define LISTENER_COMMAND_WAIT_NS (100 * NS_PER_MS)
+#define LISTENER_READ_WAIT_NS    (5 * NS_PER_S)
 
 struct listener;
 struct request_stats;
@@ -49,6 +58,7 @@ struct listener_config {
     size_t output_max;        /* 0 = LISTENER_OUTPUT_MAX. */
     size_t output_total_max;  /* 0 = LISTENER_OUTPUT_TOTAL. */
     uint64_t hello_ms;        /* 0 = LISTENER_HELLO_MS. */
+    unsigned window;          /* 0 = LISTENER_WINDOW. */
     struct audit *audit;      /* For lines about denials; NULL = none. */
     struct spans *spans;      /* Of requests; NULL = none are made. */
     void *arg;
@@ -151,6 +161,10 @@ void listener_drain(struct listener *l);
  *
  * Return: when to call again, by the listener's clock; UINT64_MAX: need not be. */
 uint64_t listener_flush(struct listener *l, uint64_t now_ns);
+
+/* Return true if requests have completed since listener_flush() and queued ones can take their
+ * place.  The caller must then call listener_flush() again without waiting. */
+bool listener_can_admit(const struct listener *l);
 
 /* Every second or so: connections without hello. */
 void listener_sweep(struct listener *l);

@@ -7,11 +7,23 @@
 #include "raftstore/listener/listener.h"
 #include "raftstore/listener/request_stats.h"
 #include "raftstore/listener/requests.h"
+#include "raftstore/listener/scheduler.h"
 #include "raftstore/stream/bind.h"
 #include "raftstore/wire/pack.h"
 
 #define LISTENER_BINDS_MAX 2
 #define HELLO_BYTES_MAX    4096u
+
+/* Commands and reads are scheduled separately, so that neither waits for the other. */
+enum lane { LANE_COMMANDS, LANE_READS, LANES };
+
+/* Why a frame is being handled. */
+enum frame_origin {
+    FRAME_ARRIVED,  /* It was just read, and may have to be queued. */
+    FRAME_ADMITTED, /* It was queued, and it is its turn. */
+    FRAME_OVERDUE,  /* It was queued for too long. */
+    FRAME_EVICTED,  /* Its queue was too large, or its connection ended. */
+};
 
 /* A client's connection. */
 struct conn {
@@ -22,6 +34,7 @@ struct conn {
     struct access access;      /* conn_access() brings it up to date. */
     struct request_list requests;
     unsigned n_requests[REQUEST_KINDS];
+    struct flow flows[LANES];
     bool hello;
     bool answers;                  /* Questions about its holds: see inquiry.h. */
     uint64_t session_id;           /* For which it sent a command last. */
@@ -43,6 +56,12 @@ struct listener {
     struct arena arena;        /* Requests while they are read. */
     struct arena answer_arena; /* Answers to queries while they are made. */
     struct requests requests;
+    struct scheduler schedulers[LANES];
+    struct {
+        struct bytes body;
+        enum frame_origin origin;
+        uint64_t arrived_ns;
+    } frame; /* The frame that is being handled. */
     struct bind_set binds[LISTENER_BINDS_MAX];
     unsigned n_binds;
     unsigned n_binds_open;
@@ -150,5 +169,8 @@ bool request_submit(struct listener *l, struct request *r, struct bytes command)
 
 /* A frame of a client. Return: 0, or a negative errno that ends the connection. */
 int conn_frame(struct conn *c, struct bytes body);
+
+/* Handle a request that a scheduler returned, and free it. */
+void conn_dequeued(struct scheduled *q, enum frame_origin origin);
 
 #endif

@@ -13,6 +13,7 @@
 #include "raftstore/wire/trace.h"
 #include "raftstore/wire/varint.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -138,8 +139,7 @@ static bool is_keepalive(unsigned what)
 }
 
 /* A slot for a request, or NULL after the client was told that it has too many in flight. */
-static struct request *
-begin(struct conn *c, uint64_t frame_id, uint64_t now_ns, enum request_kind kind)
+static struct request *begin(struct conn *c, uint64_t frame_id, enum request_kind kind)
 {
     struct listener *l = c->listener;
     if (l->draining) {
@@ -154,7 +154,7 @@ begin(struct conn *c, uint64_t frame_id, uint64_t now_ns, enum request_kind kind
     struct request *r = request_new(&l->requests, kind);
     r->owner = c;
     r->frame_id = frame_id;
-    r->begin_ns = now_ns;
+    r->begin_ns = l->frame.arrived_ns;
     r->what = l->what;
     LIST_INSERT_HEAD(&c->requests, r, link);
     c->n_requests[kind]++;
@@ -164,6 +164,8 @@ begin(struct conn *c, uint64_t frame_id, uint64_t now_ns, enum request_kind kind
 static void end(struct listener *l, struct request *r)
 {
     struct conn *c = r->owner;
+    enum lane lane = r->kind == REQUEST_QUERY ? LANE_READS : LANE_COMMANDS;
+    scheduler_finish(&l->schedulers[lane], c != NULL ? &c->flows[lane] : NULL, r->cost);
     if (c != NULL) {
         LIST_REMOVE(r, link);
         c->n_requests[r->kind]--;
@@ -184,6 +186,26 @@ static enum replica_urgency urgency_of(unsigned op)
     default:
         return REPLICA_ORDINARY;
     }
+}
+
+/* Return true if the request in the current frame may proceed.  Otherwise it is now queued, or it
+ * had to leave its queue and was rejected.  A command that keeps or ends a hold proceeds instead,
+ * because load must not cost a holder its lock. */
+static bool admit(struct conn *c, uint64_t frame_id, enum lane lane, enum replica_urgency urgency)
+{
+    struct listener *l = c->listener;
+    struct scheduler *s = &l->schedulers[lane];
+    enum frame_origin origin = l->frame.origin;
+    if (origin == FRAME_ARRIVED && !scheduler_admits(s, &c->flows[lane])) {
+        scheduler_enqueue(s, &c->flows[lane], l->frame.arrived_ns, l->frame.body);
+        return false;
+    }
+    if (origin == FRAME_ARRIVED || origin == FRAME_ADMITTED || urgency != REPLICA_ORDINARY)
+        return true;
+    /* A read that times out gets the same response here as in the replica. */
+    bool read_timed_out = origin == FRAME_OVERDUE && lane == LANE_READS;
+    fail_status(c, frame_id, read_timed_out ? REPLICA_NO_QUORUM : REPLICA_BUSY, NULL);
+    return false;
 }
 
 /* An answer that is not from the log.  There is no stamp: nothing was done at any time. */
@@ -274,8 +296,12 @@ bool request_submit(struct listener *l, struct request *r, struct bytes command)
      * counts its deadline from before it sent. */
     status = l->config.submit(l->config.arg, clock_mono_ns(l->config.clock), request_id(r),
                               urgency_of(r->what), command);
-    if (status == REPLICA_OK)
+    if (status == REPLICA_OK) {
+        if (r->what != LOCK_OP_SESSION_KEEPALIVE)
+            r->cost = scheduler_start(&l->schedulers[LANE_COMMANDS], &c->flows[LANE_COMMANDS],
+                                      command.size);
         return true;
+    }
     if (status == REPLICA_TOO_NEW) {
         request_trace_answered(r, "too new");
         refuse_newer(c, r->frame_id, command);
@@ -301,6 +327,11 @@ static void on_command(struct conn *c, uint64_t frame_id, struct bytes bytes)
         return;
     }
     l->what = (unsigned)checked.op;
+    /* A keepalive may overtake the session's commands: it only moves the session's deadline and
+     * acknowledges results that the client already has. */
+    if (checked.op != LOCK_OP_SESSION_KEEPALIVE &&
+        !admit(c, frame_id, LANE_COMMANDS, urgency_of(l->what)))
+        return;
     if (!may_command(c, frame_id, &checked, &bytes))
         return;
     c->session_id = checked.session_id;
@@ -310,7 +341,7 @@ static void on_command(struct conn *c, uint64_t frame_id, struct bytes bytes)
         answer_code(c, frame_id, LOCK_OK);
         return;
     }
-    struct request *r = begin(c, frame_id, clock_mono_ns(l->config.clock), REQUEST_COMMAND);
+    struct request *r = begin(c, frame_id, REQUEST_COMMAND);
     if (r == NULL)
         return;
     if (l->has_trace || (l->config.spans != NULL && !is_session_op(checked.op))) {
@@ -387,12 +418,13 @@ static void on_query(struct conn *c, uint64_t frame_id, const Hf__Query *q)
         fail_status(c, frame_id, REPLICA_BAD, "a name is too long"); /* It would be kept. */
         return;
     }
+    if (!admit(c, frame_id, LANE_READS, REPLICA_ORDINARY))
+        return;
     if (!conn_may_query(c, q, false, &sentence)) {
         deny(c, frame_id, &sentence);
         return;
     }
-    uint64_t now_ns = clock_mono_ns(l->config.clock);
-    struct request *r = begin(c, frame_id, now_ns, REQUEST_QUERY);
+    struct request *r = begin(c, frame_id, REQUEST_QUERY);
     if (r == NULL)
         return;
     r->body = query_copy(q);
@@ -401,11 +433,13 @@ static void on_query(struct conn *c, uint64_t frame_id, const Hf__Query *q)
                                      pack_bytes(q->owner), q->or_name};
         trace_target(c, r, enum_name(&hf__query__what__descriptor, (int)q->what), &target);
     }
-    enum replica_status status = l->config.read(l->config.arg, now_ns, request_id(r));
+    enum replica_status status = l->config.read(l->config.arg, r->begin_ns, request_id(r));
     if (status != REPLICA_OK) {
         fail_request(c, r, status, NULL);
         end(l, r);
+        return;
     }
+    r->cost = scheduler_start(&l->schedulers[LANE_READS], &c->flows[LANE_READS], 0);
 }
 
 static void on_admin(struct conn *c, uint64_t frame_id, const Hf__Admin *a)
@@ -419,7 +453,7 @@ static void on_admin(struct conn *c, uint64_t frame_id, const Hf__Admin *a)
         deny(c, frame_id, &sentence);
         return;
     }
-    struct request *r = begin(c, frame_id, now_ns, REQUEST_ADMIN);
+    struct request *r = begin(c, frame_id, REQUEST_ADMIN);
     if (r == NULL)
         return;
     if (l->has_trace || l->config.spans != NULL)
@@ -550,13 +584,17 @@ static bool frame_is_command(struct bytes body,
     return p == end || read_bytes(p, end, WIRE_TRACE_FIELD, ret_trace) == end;
 }
 
-int conn_frame(struct conn *c, struct bytes body)
+static int
+handle_frame(struct conn *c, struct bytes body, enum frame_origin origin, uint64_t arrived_ns)
 {
     struct listener *l = c->listener;
     uint64_t id;
     struct bytes command, trace;
     int rv;
     l->has_trace = false;
+    l->frame.body = body;
+    l->frame.origin = origin;
+    l->frame.arrived_ns = arrived_ns;
     if (c->hello && frame_is_command(body, &id, &command, &trace)) {
         conn_trace(c, trace);
         on_command(c, id, command);
@@ -570,6 +608,18 @@ int conn_frame(struct conn *c, struct bytes body)
     }
     arena_reset(&l->arena);
     return rv;
+}
+
+int conn_frame(struct conn *c, struct bytes body)
+{
+    return handle_frame(c, body, FRAME_ARRIVED, clock_mono_ns(c->listener->config.clock));
+}
+
+void conn_dequeued(struct scheduled *q, enum frame_origin origin)
+{
+    int rv = handle_frame(q->flow->owner, bytes_of(q->frame, q->size), origin, q->arrived_ns);
+    assert(rv == 0); /* The frame was valid when it was queued. */
+    free(q);
 }
 
 /* Outcomes. -------------------------------------------------------------------------------- */

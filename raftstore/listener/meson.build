@@ -14,6 +14,7 @@ listener_sources = files(
   'old_mounts.c',
   'request_stats.c',
   'requests.c',
+  'scheduler.c',
 )
 listener_deps = [auth_dep, replica_dep, stream_dep]
 listener_lib = static_library('listener', listener_sources, dependencies: listener_deps)

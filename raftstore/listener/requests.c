@@ -38,6 +38,7 @@ struct request *request_new(struct requests *rs, enum request_kind kind)
     r->owner = NULL;
     r->body = NULL;
     r->size = 0;
+    r->cost = 0;
     r->trace = NULL;
     r->span = NULL;
     return r;

@@ -29,6 +29,7 @@ struct request {
     uint32_t next_free;  /* Slot number + 1; 0 = none. */
     enum request_kind kind;
     unsigned what; /* See request_stats.h. */
+    unsigned cost; /* From scheduler_start(); 0 until the replica has the request. */
 };
 
 LIST_HEAD(request_list, request);

@@ -87,7 +87,7 @@ static void flush_replica(struct node *n)
     if (n->failure != NULL)
         return;
     uint64_t delay_ms = wake_ns > now_ns ? (wake_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS : 0;
-    if (delay_ms == 0)
+    if (delay_ms == 0 || listener_can_admit(n->listener))
         node_wake(n);
     else
         (void)uv_timer_start(&n->timer, on_timer, delay_ms < 1000 ? delay_ms : 1000, 0);

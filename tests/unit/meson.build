@@ -255,6 +255,8 @@ foreach name : [
   'node',
   'old_mounts',
   'peers',
+  'scheduler',
+  'stream_share',
   'stream_tls',
 ]
   test(

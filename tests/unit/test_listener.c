@@ -217,7 +217,7 @@ static void test_bounds_by_kind(void **state)
     struct listener_test t;
     struct raw r;
     (void)state;
-    lt_begin(&t);
+    lt_begin_with(&t, (struct listener_config){.window = 2 * LISTENER_REQUESTS_MAX});
     lt_greet(&t, &r);
     for (unsigned i = 0; i < LISTENER_REQUESTS_MAX; i++) {
         lt_send_query(&r, 1 + i);
