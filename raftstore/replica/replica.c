@@ -540,6 +540,7 @@ uint64_t replica_flush(struct replica *r, uint64_t now_ns, uint64_t heard_ns)
     member_flush(r);
     digest_flush(r);
     image_flush(r);
+    r->apply_work = 0;
     return r->stopped ? UINT64_MAX : replica_wake_ns(r);
 }
 

@@ -22,7 +22,10 @@ static void apply_each(void *arg,
     struct replica *r = job->r;
     const struct inflight_entry *f = job->f;
     r->applied_stamp_ns = command->stamp_ns;
+    r->apply_work += 1 + effects->n;
     job->n = position + 1;
+    if (f != NULL && command->op == LOCK_OP_TICK)
+        r->tick_pending = false;
     if (f != NULL && position < f->n && !f->own[position])
         r->io->command_done(r->io_arg, f->request_ids[position], REPLICA_OK, &effects->result,
                             job->index);
@@ -98,15 +101,29 @@ static void apply_entry(struct replica *r, uint64_t index, const struct log_entr
     digest_applied(r);
 }
 
+static void note_commit(struct replica *r)
+{
+    uint64_t seen = r->commit_known > r->applied ? r->commit_known : r->applied;
+    for (uint64_t i = seen + 1; i <= r->commit; i++) {
+        const struct log_entry *e = log_get(&r->log, i);
+        if (e != NULL && e->type == RAFT_CHANGE)
+            r->change_committed = i;
+    }
+    r->commit_known = r->commit;
+    r->commit_at_ns = r->now_ns;
+}
+
 /* The core must hear of a committed configuration before anything else. */
 static bool has_change_waiting(const struct replica *r)
 {
-    for (uint64_t i = r->applied + 1; i <= r->commit; i++) {
-        const struct log_entry *e = log_get(&r->log, i);
-        if (e == NULL || e->type == RAFT_CHANGE)
-            return true;
-    }
-    return false;
+    return r->change_committed > r->applied;
+}
+
+/* A node that replays its log or catches up spreads the work over several turns, so that it keeps
+ * sending and answering heartbeats.  A ready leader has only its in-flight entries to apply. */
+static bool is_turn_spent(const struct replica *r)
+{
+    return r->apply_work >= REPLICA_APPLY_WORK && !r->ready && !has_change_waiting(r);
 }
 
 /* A follower's table is seldom looked at, and what is applied in one go costs much less: its code
@@ -130,16 +147,13 @@ uint64_t apply_wake_ns(const struct replica *r)
 
 void apply_committed(struct replica *r)
 {
-    if (r->commit != r->commit_known) {
-        r->commit_known = r->commit;
-        r->commit_at_ns = r->now_ns;
-    }
+    if (r->commit != r->commit_known)
+        note_commit(r);
     if (r->applying || r->installing || may_wait(r))
         return;
-    r->apply_due_ns = 0;
     r->applying = true;
     uint64_t before = r->applied;
-    while (r->applied < r->commit && !r->stopped && !r->installing) {
+    while (r->applied < r->commit && !r->stopped && !r->installing && !is_turn_spent(r)) {
         const struct log_entry *e = log_get(&r->log, r->applied + 1);
         if (e == NULL) {
             replica_fatal(r, "committed log entry %llu is not in the log",
@@ -149,6 +163,8 @@ void apply_committed(struct replica *r)
         apply_entry(r, r->applied + 1, e);
     }
     r->applying = false;
+    /* The rest of an interrupted batch is due in the next turn, and does not wait for more. */
+    r->apply_due_ns = r->applied < r->commit ? r->now_ns : 0;
     if (r->applied == before)
         return;
     r->applied_at_ns = r->commit_at_ns; /* Its stamps are as old as that. */

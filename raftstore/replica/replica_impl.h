@@ -40,6 +40,7 @@
 #define REPLICA_PATIENT_NS        UINT64_C(1000000)   /* Who queues up for a lock may be so late. */
 #define REPLICA_APPLY_NS          (10u * UINT64_C(1000000)) /* A follower may be so late, */
 #define REPLICA_APPLY_ENTRIES     64u                       /*   and by so many entries. */
+#define REPLICA_APPLY_WORK        4096u /* Commands plus effects in one turn; see is_turn_spent(). */
 #define REPLICA_DIGEST_NS         (500u * UINT64_C(1000000))
 #define REPLICA_DISPUTE_NS        (3 * UINT64_C(1000000000))
 #define REPLICA_IMAGE_SEND_NS     (300 * UINT64_C(1000000000)) /* An image on its way. */
@@ -201,12 +202,15 @@ struct replica {
     uint64_t applied_stamp_ns, applied_at_ns; /* Cluster time seen, and when. */
     uint64_t commit_known, commit_at_ns;      /* The newest commit index, and when it was heard. */
     uint64_t apply_due_ns;                    /* When what waits is applied; 0 = nothing does. */
+    uint64_t apply_work;                      /* Commands and effects applied in this turn. */
+    uint64_t change_committed;                /* Index of the newest committed configuration. */
     struct buf conf_applied;                  /* Newest applied configuration, encoded. */
     uint64_t conf_applied_index;
 
     /* Cluster time and proposing (leader). */
     uint64_t base_stamp_ns, elected_at_ns;
     uint64_t last_stamp_ns; /* Highest one given to a command. */
+    bool tick_pending;      /* A tick is queued or in flight. */
     struct queued_command *queue;
     size_t queue_head, n_queue, n_queue_alloc; /* Ring. */
     struct buf queue_bytes;

@@ -314,14 +314,25 @@ static bool propose_first_level(struct replica *r)
     return command.level == 0 || propose_own(r, &command, r->base_stamp_ns);
 }
 
-/* A deadline has passed, and no command that was stamped since is on its way to expire it. */
+/* Return the cluster time at which the next tick is needed, or LOCK_DEADLINE_NEVER.
+ *
+ * A command that is stamped after a deadline expires it, so no tick is needed while such a command
+ * is in flight.  But one command expires only a bounded number of deadlines.  Ticks expire the rest,
+ * one at a time, so that the commands of clients are applied between them. */
+static uint64_t tick_due_ns(const struct replica *r)
+{
+    uint64_t deadline_ns = lock_next_deadline_ns(r->table);
+    bool is_covered = r->applied_stamp_ns < deadline_ns && deadline_ns <= r->last_stamp_ns;
+    return !r->ready || r->tick_pending || is_covered ? LOCK_DEADLINE_NEVER : deadline_ns;
+}
+
 static void propose_tick(struct replica *r)
 {
     static const uint8_t tick[] = {0x08, LOCK_OP_TICK}; /* A packed Command: op. */
-    uint64_t deadline_ns = lock_next_deadline_ns(r->table);
-    if (!r->ready || deadline_ns == LOCK_DEADLINE_NEVER || r->last_stamp_ns >= deadline_ns ||
-        deadline_ns > propose_cluster_now_ns(r, r->now_ns))
+    uint64_t due_ns = tick_due_ns(r);
+    if (due_ns == LOCK_DEADLINE_NEVER || due_ns > propose_cluster_now_ns(r, r->now_ns))
         return;
+    r->tick_pending = true;
     propose_add_own(r, bytes_of(tick, sizeof tick));
 }
 
@@ -359,10 +370,8 @@ uint64_t propose_wake_ns(const struct replica *r)
         return UINT64_MAX;
     if (may_gather(r))
         return r->patient_due_ns;
-    if (!r->ready)
-        return UINT64_MAX;
-    deadline_ns = lock_next_deadline_ns(r->table);
-    if (deadline_ns == LOCK_DEADLINE_NEVER || r->last_stamp_ns >= deadline_ns)
+    deadline_ns = tick_due_ns(r);
+    if (deadline_ns == LOCK_DEADLINE_NEVER)
         return UINT64_MAX;
     if (deadline_ns <= r->base_stamp_ns)
         return r->now_ns;
@@ -387,6 +396,7 @@ void propose_leader_end(struct replica *r)
 {
     r->ready = false;
     r->term_start_wanted = false;
+    r->tick_pending = false;
     while (r->n_inflight > 0) {
         struct inflight_entry *f = inflight_at(r, 0);
         for (unsigned i = 0; i < f->n; i++) {

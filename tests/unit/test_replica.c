@@ -735,6 +735,48 @@ static void test_fuzz(void **state)
     buf_deinit(&packed);
 }
 
+/* Give a follower `n` entries with one command each, behind entry 1 and not yet committed. */
+static void receive_long_log(unsigned n)
+{
+    Hf__Entry entries[64];
+    for (unsigned i = 0; i < 64; i++)
+        entries[i] = rig_entry(2);
+    for (unsigned last = 1; last <= n; last += 64)
+        rig_append(&rig, 2, 2, last, last == 1 ? 1 : 2, 1, entries, 64);
+    (void)rig_flush(&rig);
+}
+
+static void test_long_log_is_applied_over_several_turns(void **state)
+{
+    enum { TURNS = 3, LAST = 1 + TURNS * REPLICA_APPLY_WORK };
+    (void)state;
+    rig_open(&rig, &three);
+    rig.unwatched = true;
+    receive_long_log(LAST - 1);
+    for (unsigned turn = 1; turn <= TURNS; turn++) {
+        rig_append(&rig, 2, 2, LAST, 2, LAST, NULL, 0);
+        uint64_t wake_ns = rig_flush(&rig);
+        assert_int_equal(replica_view(rig.r).applied_index, 1 + turn * REPLICA_APPLY_WORK);
+        assert_int_equal(wake_ns <= rig.now_ns, turn < TURNS);
+    }
+    rig_close(&rig);
+}
+
+static void test_configuration_behind_long_log_is_applied_at_once(void **state)
+{
+    enum { LAST = 1 + 2 * REPLICA_APPLY_WORK };
+    (void)state;
+    rig_open(&rig, &three);
+    receive_long_log(LAST - 1);
+    struct bytes conf = rig_configuration(3, 1);
+    Hf__Entry change = rig_change(2, conf);
+    rig_append(&rig, 2, 2, LAST, 2, 1, &change, 1);
+    rig_append(&rig, 2, 2, LAST + 1, 2, LAST + 1, NULL, 0);
+    assert_int_equal(replica_view(rig.r).applied_index, LAST + 1);
+    free((void *)(uintptr_t)conf.data);
+    rig_close(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -760,6 +802,8 @@ int main(void)
         cmocka_unit_test(test_digest_of_a_follower),
         cmocka_unit_test(test_impossible_messages),
         cmocka_unit_test(test_fuzz),
+        cmocka_unit_test(test_long_log_is_applied_over_several_turns),
+        cmocka_unit_test(test_configuration_behind_long_log_is_applied_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,6 +5,8 @@
 
 #include <cmocka.h>
 
+#include "raftstore/lock/view.h"
+#include "raftstore/wire/level.h"
 #include "raftstore/wire/pack.h"
 #include "tests/unit/test_replica_rig.h"
 
@@ -152,7 +154,49 @@ static void test_busy_when_late(void **state)
     rig_close(&rig);
 }
 
-/* What was proposed is unknown, what was not is not done. */
+/* ---- Ticks ------------------------------------------------------------------------------- */
+
+/* Make a leader whose table has `n` leases that have just become due together. */
+static void open_with_due_leases(unsigned n)
+{
+    const struct lock_command level = {.op = LOCK_OP_LEVEL, .level = LEVEL_NEWEST};
+    struct lock_effects effects;
+    rig_open(&rig, &three);
+    rig_ready(&rig);
+    lock_step(rig.r->table, 0, &level, &effects);
+    rig_hold_locks(rig.r->table, n);
+    rig.r->base_stamp_ns = lock_next_deadline_ns(rig.r->table);
+}
+
+static void test_ticks_drain_due_deadlines(void **state)
+{
+    (void)state;
+    open_with_due_leases(20000);
+    for (unsigned i = 0; lock_counts(rig.r->table).holds > 0; i++) {
+        uint64_t last = replica_view(rig.r).last_index;
+        assert_true(i < 100);
+        assert_true(propose_wake_ns(rig.r) <= rig.now_ns);
+        (void)rig_flush(&rig);
+        assert_true(rig_flush(&rig) > rig.now_ns); /* No busy loop while the tick is in flight. */
+        assert_int_equal(replica_view(rig.r).last_index, last + 1);
+        assert_int_equal(replica_view(rig.r).n_queued, 0);
+        rig_ack_all(&rig, 2);
+    }
+    rig_close(&rig);
+}
+
+static void test_pending_tick_ends_with_the_term(void **state)
+{
+    (void)state;
+    open_with_due_leases(1);
+    (void)rig_flush(&rig);
+    assert_true(rig.r->tick_pending);
+    rig_append_result(&rig, 2, replica_view(rig.r).term + 1, 1, 1);
+    assert_int_equal(replica_view(rig.r).state, RAFT_FOLLOWER);
+    assert_false(rig.r->tick_pending);
+    rig_close(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -161,6 +205,8 @@ int main(void)
         cmocka_unit_test(test_busy),
         cmocka_unit_test(test_busy_by_urgency),
         cmocka_unit_test(test_busy_when_late),
+        cmocka_unit_test(test_ticks_drain_due_deadlines),
+        cmocka_unit_test(test_pending_tick_ends_with_the_term),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
