@@ -175,6 +175,17 @@ static const char *check_lock(struct tally *y, const struct path_node *n)
     return why;
 }
 
+static const char *check_node(struct tally *y, const struct path_node *n);
+
+static const char *check_entries(struct tally *y, const struct path_node *n)
+{
+    if (n == NULL)
+        return NULL;
+    const char *why = check_entries(y, n->child[0]);
+    why = why != NULL ? why : check_node(y, n);
+    return why != NULL ? why : check_entries(y, n->child[1]);
+}
+
 static const char *check_node(struct tally *y, const struct path_node *n)
 {
     const char *why;
@@ -198,10 +209,7 @@ static const char *check_node(struct tally *y, const struct path_node *n)
         (n->directory->id & LOCK_LEASE_DIRECTORY) == 0)
         return "a directory's id was never given out";
     why = tree_check(n);
-    for (const struct path_node *e = tree_from(n, bytes_of(NULL, 0), false);
-         e != NULL && why == NULL; e = tree_from(n, node_name(e), true))
-        why = check_node(y, e);
-    return why;
+    return why != NULL ? why : check_entries(y, n->entries);
 }
 
 static const char *check_session(const struct session *s)

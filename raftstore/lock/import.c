@@ -372,6 +372,11 @@ static int in_file(struct lock_table *t, const struct lock_row *row)
     return 0;
 }
 
+void lock_import_reserve(struct lock_table *t, size_t n_holds)
+{
+    tokens_reserve(&t->tokens, n_holds);
+}
+
 int lock_import_row(struct lock_table *t, const struct lock_row *row)
 {
     static int (*const in[])(struct lock_table *, const struct lock_row *) = {

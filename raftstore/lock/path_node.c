@@ -108,6 +108,18 @@ static enum lock_code pass_lock(struct path_node *lock, bool parents, struct pla
     return parents || ret->n_missing == 1 ? LOCK_OK : LOCK_NO_PARENT;
 }
 
+/* An import adds names in order, so one comparison with the last entry usually replaces a search. */
+static struct path_node *
+find_entry(const struct lock_table *t, const struct path_node *directory, struct bytes name)
+{
+    const struct path_node *last = t->importing ? directory->entries : NULL;
+    while (last != NULL && last->child[1] != NULL)
+        last = last->child[1];
+    if (last != NULL && bytes_compare(name, node_name(last)) > 0)
+        return NULL;
+    return tree_find(directory, name);
+}
+
 /* Walk to a valid path.
  *
  * Return: LOCK_OK, also when nothing stands there; LOCK_NOT_DIR; LOCK_NO_PARENT. */
@@ -122,7 +134,7 @@ place_find(const struct lock_table *t, struct bytes path, bool parents, struct p
         *ret = (struct place){.parent = t->removed, .rest = rest};
     }
     while (path_next(&rest, &name)) {
-        struct path_node *n = tree_find(ret->parent, name);
+        struct path_node *n = find_entry(t, ret->parent, name);
         if (rest.size == 0) {
             ret->node = n;
             ret->name = name;
@@ -151,7 +163,7 @@ struct path_node *place_make(struct lock_table *t, const struct place *p, bool d
         at = lock_directory_open(t, at);
     while (path_next(&rest, &name)) {
         struct path_node *n =
-            tree_find(at, name); /* An earlier path of the command may have made it. */
+            find_entry(t, at, name); /* An earlier path of the command may have made it. */
         if (n == NULL) {
             n = node_new(t, at, name, rest.size > 0 || directory);
             if (rest.size > 0) {

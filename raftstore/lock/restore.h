@@ -108,6 +108,9 @@ int lock_export(const struct lock_table *t,
  *         only for lock_table_free()). */
 int lock_import_row(struct lock_table *t, const struct lock_row *row);
 
+/* Optional: prepare for this many holds, which makes importing them faster. */
+void lock_import_reserve(struct lock_table *t, size_t n_holds);
+
 /* End the import: checks the digest and the invariants that a damaged image could break.
  *
  * Return: 0; -EINVAL when they do not hold (fit only for lock_table_free()). */

@@ -752,6 +752,7 @@ const char *file_check(const struct lock_table *t, const struct hold *h);
 /* token.c */
 void tokens_init(struct token_index *x);
 void tokens_deinit(struct token_index *x);
+void tokens_reserve(struct token_index *x, size_t n_holds);
 void tokens_add(struct token_index *x, struct hold *h);
 void tokens_remove(struct token_index *x, struct hold *h);
 struct hold *tokens_find(const struct token_index *x, uint64_t token);

@@ -62,6 +62,13 @@ static void grow(struct token_index *x)
         x->base *= 2;
 }
 
+/* Splitting empty buckets is cheap.  Splitting full ones costs a cache miss for each hold. */
+void tokens_reserve(struct token_index *x, size_t n_holds)
+{
+    while (2 * x->n_buckets < n_holds)
+        grow(x);
+}
+
 void tokens_add(struct token_index *x, struct hold *h)
 {
     assert(h->token != 0);

@@ -3,6 +3,7 @@
 #include "raftstore/base/memory.h"
 #include "raftstore/base/notify.h"
 #include "raftstore/base/option_check.h"
+#include "raftstore/base/sanitized.h"
 #include "raftstore/base/standard_files.h"
 #include "raftstore/base/version.h"
 #include "raftstore/node/check.h"
@@ -189,6 +190,7 @@ int main(int argc, char **argv)
     config.loop = &d.loop;
     config.on_failed = on_failed;
     config.arg = &d;
+    config.exits_after_stop = !SANITIZED_ADDRESS; /* LeakSanitizer would report the tables. */
     signals_start(&d);
     pem_warn_of_authorities(telemetry.otlp_ca);
     rv = telemetry_open(&d, &telemetry, &config, &sentence);

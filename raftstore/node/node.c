@@ -136,6 +136,15 @@ static void on_prepare(uv_prepare_t *prepare)
     stall_poll_begins(prepare->data, clock_mono_ns(clock_system()));
 }
 
+/* Building the shadow's table costs as much as building the node's.  It waits until the node has
+ * replayed its log and serves again, because sessions expire while the cluster is down. */
+static void resume_shadow(struct node *n)
+{
+    struct replica_view v = replica_view(n->replica);
+    if (v.leader_id != 0 && v.applied_index > n->stored_index)
+        shadow_resume(n->shadow);
+}
+
 static void on_sweep(uv_timer_t *timer)
 {
     struct node *n = timer->data;
@@ -145,6 +154,7 @@ static void on_sweep(uv_timer_t *timer)
     if (!node_is_alive(n))
         return;
     node_reason_sweep(n);
+    resume_shadow(n);
     node_snapshot_sweep(n);
     admin_sweep(n);
     node_level_tell(n);
@@ -164,6 +174,7 @@ static const struct node_member *own_member(const struct node_config *config)
 static int restore(struct node *n, const struct store_loaded *loaded, char **ret_sentence)
 {
     struct shadow_config shadow_config = {.loop = n->config.loop,
+                                          .paused = true,
                                           .on_snapshot = node_on_snapshot,
                                           .on_loaded = node_on_loaded,
                                           .arg = n};
@@ -207,9 +218,10 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
                                     .io = &node_replica_io,
                                     .io_arg = n};
     events_lost(n->events, loaded->image.index);
+    n->stored_index =
+        stored.n_entries > 0 ? stored.entries[stored.n_entries - 1].index : image.index;
     node_audit_init(&n->audit, n->config.audit, n->config.id, &n->config.audit_last,
-                    stored.n_entries > 0 ? stored.entries[stored.n_entries - 1].index
-                                         : image.index);
+                    n->stored_index);
     node_audit_mark(&n->audit, "start");
     if (rv == 0) {
         rv = replica_new(&config, &stored, clock_mono_ns(clock_system()), &n->replica);
@@ -389,9 +401,13 @@ static void maybe_free(struct node *n)
         return;
     void (*stopped)(void *arg) = n->stopped;
     void *arg = n->stopped_arg;
-    shadow_stop(n->shadow);
+    if (n->config.exits_after_stop)
+        shadow_abandon(n->shadow);
+    else
+        shadow_stop(n->shadow);
     store_close(n->store); /* After what it still has to write, which is the replica's memory. */
-    replica_free(n->replica);
+    if (!n->config.exits_after_stop)
+        replica_free(n->replica);
     events_free(n->events);
     node_audit_mark(&n->audit, "stop");
     node_audit_deinit(&n->audit);

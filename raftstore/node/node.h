@@ -56,6 +56,9 @@ struct node_config {
     struct lock_limits limits;        /* All zero = defaults. */
     uint64_t level_wait_ms;           /* So long all members must know a newer level (wire/level.h)
                                          before the cluster uses it; 0 = at once. */
+    /* The process exits after node_stop(), so the lock tables need not be freed.  With a million
+     * locks, freeing them would delay a restart by most of a second. */
+    bool exits_after_stop;
     /* The node can't go on; it has stopped serving. The process should exit (holdfastd: code 4). */
     void (*on_failed)(void *arg, const char *sentence);
     void *arg;

@@ -114,6 +114,7 @@ struct node {
     struct stream_hub hub;
     struct store *store;
     struct shadow *shadow;
+    uint64_t stored_index; /* The last log index at startup. */
     struct replica *replica;
     struct peers *peers; /* NULL: embedded, no other nodes. */
     struct listener *listener;

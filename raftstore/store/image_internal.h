@@ -42,4 +42,10 @@ int image_write_until(const char *path,
                       const atomic_bool *stop,
                       char **ret_sentence);
 
+/* image_read_bytes() that fails with -ECANCELED when *stop becomes true; NULL = never. */
+int image_read_bytes_until(struct bytes in,
+                           const atomic_bool *stop,
+                           struct lock_table **ret_table,
+                           struct replica_image *ret_image);
+
 #endif

@@ -14,6 +14,7 @@ struct reader {
     int version;         /* Of its format. */
     struct lock_table *table;
     struct image_meta meta;
+    const atomic_bool *stop; /* May be NULL. */
     char *sentence;
 };
 
@@ -109,6 +110,8 @@ static int read_rows(struct reader *r, const struct image_table *t, struct image
     struct lock_row row;
     int rc;
     while ((rc = sqlite3_step(c->stmt)) == SQLITE_ROW) {
+        if (r->stop != NULL && atomic_load(r->stop))
+            return -ECANCELED;
         memset(&row, 0, sizeof row);
         image_row(c, t, &row);
         if (c->bad)
@@ -128,6 +131,8 @@ static int read_table(struct reader *r, unsigned i)
     const struct image_table *t = &image_tables[i];
     struct image_cursor c = {.version = r->version};
     int n_columns = t->n_columns[r->version - 1];
+    if (t->type == LOCK_ROW_HOLD && r->meta.tables[i].n_rows < r->size_bytes)
+        lock_import_reserve(r->table, r->meta.tables[i].n_rows);
     char *sql = xasprintf("SELECT * FROM %s ORDER BY rowid", t->name);
     int error = sql_prepare(r->db, r->path, sql, &c.stmt, &r->sentence);
     free(sql);
@@ -210,7 +215,15 @@ int image_read_bytes(struct bytes in,
                      struct lock_table **ret_table,
                      struct replica_image *ret_image)
 {
-    struct reader r = {.path = "image in memory", .size_bytes = in.size};
+    return image_read_bytes_until(in, NULL, ret_table, ret_image);
+}
+
+int image_read_bytes_until(struct bytes in,
+                           const atomic_bool *stop,
+                           struct lock_table **ret_table,
+                           struct replica_image *ret_image)
+{
+    struct reader r = {.path = "image in memory", .size_bytes = in.size, .stop = stop};
     int error =
         sql_open(":memory:", SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &r.db, &r.sentence);
     if (error == 0) {

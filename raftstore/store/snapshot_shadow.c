@@ -1,13 +1,16 @@
 #include "raftstore/store/snapshot_shadow.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/queue.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "raftstore/base/buf.h"
-#include "raftstore/lock/restore.h"
 #include "raftstore/replica/apply.h"
 #include "raftstore/store/image_internal.h"
 #include "raftstore/store/store_sql.h"
@@ -23,6 +26,7 @@ struct job {
     enum shadow_job_type type;
     uint64_t index;
     size_t size;                 /* APPLY: of data. */
+    size_t backlog_bytes;        /* What it adds to the shadow's backlog_bytes. */
     struct replica_image image;  /* SNAPSHOT; conf.data is owned. */
     struct lock_digest expected; /* SNAPSHOT. */
     int64_t wall_offset_ns;      /* SNAPSHOT. */
@@ -39,6 +43,8 @@ struct shadow {
     struct wakeup *wakeup; /* Of the loop, by the thread. */
     pthread_t thread;
     struct lock_table *table; /* The thread's.  Mute, but while a snapshot is taken. */
+    struct bytes image;       /* The thread's: a mapped file that is to replace `table`. */
+    bool paused;              /* The loop's. */
     struct arena arena;       /* The thread's. */
     int broken;               /* The thread's: an entry could not be applied (negative errno). */
     atomic_bool stop;
@@ -68,8 +74,9 @@ static struct job *job_new(enum shadow_job_type type, size_t size)
 
 static void post(struct shadow *s, struct job *j)
 {
-    uint64_t size = sizeof *j + j->size;
-    uint64_t backlog = atomic_fetch_add(&s->backlog_bytes, size) + size;
+    s->paused = s->paused && j->type == JOB_APPLY;
+    j->backlog_bytes = s->paused ? 0 : sizeof *j + j->size;
+    uint64_t backlog = atomic_fetch_add(&s->backlog_bytes, j->backlog_bytes) + j->backlog_bytes;
     pthread_mutex_lock(&s->mutex);
     STAILQ_INSERT_TAIL(&s->jobs, j, link);
     bool wake = !s->wanted && (j->type != JOB_APPLY || backlog >= BATCH_BYTES);
@@ -89,6 +96,15 @@ static void answer(struct shadow *s, struct job *j)
 
 static void do_snapshot(struct shadow *s, struct job *j)
 {
+    if (s->table == NULL) {
+        j->status = -EILSEQ;
+        j->sentence =
+            xasprintf("cannot write %s: the previous snapshot is no longer readable (%s); "
+                      "check the disk and restart the node",
+                      j->path, uv_strerror(s->broken));
+        answer(s, j);
+        return;
+    }
     lock_table_mute(s->table, false);
     struct lock_digest d = lock_digest(s->table);
     if (s->broken != 0) {
@@ -109,60 +125,82 @@ static void do_snapshot(struct shadow *s, struct job *j)
     answer(s, j);
 }
 
-static int copy_row(void *arg, const struct lock_row *row)
+static int map_file(const char *path, struct bytes *ret_mapping, char **ret_sentence)
 {
-    return lock_import_row(arg, row);
+    struct stat st;
+    void *data = MAP_FAILED;
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd >= 0 && fstat(fd, &st) == 0)
+        data = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
+    int error = data == MAP_FAILED ? -errno : 0;
+    if (fd >= 0)
+        (void)close(fd);
+    if (error != 0)
+        return fail_with(error, path, "cannot map the snapshot into memory", ret_sentence);
+    *ret_mapping = bytes_of(data, (size_t)st.st_size);
+    return 0;
 }
 
-/* A second table of the same state; NULL when export and import do not agree. */
-static struct lock_table *copy_table(const struct lock_table *t)
+static void unmap_image(struct shadow *s)
 {
-    struct lock_table *copy = lock_table_new();
-    if (lock_export(t, copy_row, copy) == 0 && lock_import_finish(copy) == 0)
-        return copy;
-    lock_table_free(copy);
-    return NULL;
+    if (s->image.data != NULL)
+        (void)munmap((void *)(uintptr_t)s->image.data, s->image.size);
+    s->image = bytes_of(NULL, 0);
 }
 
-/* Read an image into two tables. */
-static int load_both(const char *path,
-                     struct lock_table **ret_own,
-                     struct lock_table **ret_copy,
-                     struct replica_image *ret_image,
-                     char **ret_sentence)
+/* Read the loop's table from a file, and make the file the source of the shadow's table.  The
+ * mapping keeps the contents available if a newer snapshot replaces the file. */
+static int open_image(struct shadow *s,
+                      const char *path,
+                      struct lock_table **ret_table,
+                      struct replica_image *ret_image,
+                      char **ret_sentence)
 {
-    struct lock_table *own = NULL;
+    struct lock_table *table;
     struct replica_image image;
-    int error = image_read(path, &own, &image, ret_sentence);
+    struct bytes mapping = {0};
+    int error = image_read(path, &table, &image, ret_sentence);
     if (error != 0)
         return error;
-    *ret_copy = copy_table(own);
-    if (*ret_copy == NULL) {
-        lock_table_free(own);
+    error = map_file(path, &mapping, ret_sentence);
+    if (error != 0) {
+        lock_table_free(table);
         free((void *)(uintptr_t)image.conf.data);
-        return fail_damaged(ret_sentence, path, "its content can't be copied");
+        return error;
     }
-    *ret_own = own;
+    unmap_image(s);
+    s->image = mapping;
+    *ret_table = table;
     *ret_image = image;
     return 0;
 }
 
+/* Replace the shadow's table with the image from open_image(), if there is one. */
+static void read_own_table(struct shadow *s)
+{
+    struct replica_image image = {0};
+    if (s->image.data == NULL)
+        return;
+    lock_table_free(s->table);
+    s->table = NULL;
+    s->broken = image_read_bytes_until(s->image, &s->stop, &s->table, &image);
+    if (s->table != NULL)
+        lock_table_mute(s->table, true);
+    free((void *)(uintptr_t)image.conf.data);
+    unmap_image(s);
+}
+
 static void do_load(struct shadow *s, struct job *j)
 {
-    struct lock_table *own = NULL;
-    j->status = load_both(j->path, &own, &j->table, &j->image, &j->sentence);
-    if (j->status == 0) {
-        lock_table_free(s->table);
-        s->table = own;
-        lock_table_mute(own, true);
-        s->broken = 0;
-    }
+    j->status = open_image(s, j->path, &j->table, &j->image, &j->sentence);
     answer(s, j);
 }
 
 static void run(struct shadow *s, struct job *j)
 {
-    (void)atomic_fetch_sub(&s->backlog_bytes, sizeof *j + j->size);
+    if (j->type != JOB_LOAD)
+        read_own_table(s);
+    (void)atomic_fetch_sub(&s->backlog_bytes, j->backlog_bytes);
     switch (j->type) {
     case JOB_APPLY:
         if (s->broken == 0)
@@ -237,6 +275,7 @@ static void shadow_free(struct shadow *s)
         job_free(j);
     }
     wakeup_free(s->wakeup);
+    unmap_image(s);
     lock_table_free(s->table);
     arena_deinit(&s->arena);
     pthread_cond_destroy(&s->wake);
@@ -248,6 +287,7 @@ static struct shadow *shadow_new(const struct shadow_config *config)
 {
     struct shadow *s = xcalloc(1, sizeof *s);
     s->config = *config;
+    s->paused = config->paused;
     arena_init(&s->arena);
     STAILQ_INIT(&s->jobs);
     STAILQ_INIT(&s->answers);
@@ -277,15 +317,14 @@ int shadow_start(const struct shadow_config *config,
     struct replica_image image = {0};
     int error = 0;
     if (image_path != NULL) {
-        error = load_both(image_path, &s->table, &table, &image, ret_sentence);
+        error = open_image(s, image_path, &table, &image, ret_sentence);
     } else {
         s->table = lock_table_new();
+        lock_table_mute(s->table, true);
         table = lock_table_new();
     }
-    if (error == 0) {
-        lock_table_mute(s->table, true);
+    if (error == 0)
         error = start(s, ret_sentence);
-    }
     if (error != 0) {
         lock_table_free(table);
         free((void *)(uintptr_t)image.conf.data);
@@ -296,6 +335,17 @@ int shadow_start(const struct shadow_config *config,
     *ret_table = table;
     *ret_image = image;
     return 0;
+}
+
+void shadow_resume(struct shadow *s)
+{
+    if (!s->paused)
+        return;
+    s->paused = false;
+    pthread_mutex_lock(&s->mutex);
+    s->wanted = true;
+    pthread_mutex_unlock(&s->mutex);
+    pthread_cond_signal(&s->wake);
 }
 
 void shadow_apply(struct shadow *s, uint64_t index, struct bytes entry)
@@ -334,14 +384,28 @@ uint64_t shadow_backlog_bytes(const struct shadow *s)
     return atomic_load(&s->backlog_bytes);
 }
 
-void shadow_stop(struct shadow *s)
+static void join_thread(struct shadow *s)
 {
-    if (s == NULL)
-        return;
     pthread_mutex_lock(&s->mutex);
     atomic_store(&s->stop, true);
     pthread_cond_broadcast(&s->wake);
     pthread_mutex_unlock(&s->mutex);
     (void)pthread_join(s->thread, NULL);
+}
+
+void shadow_stop(struct shadow *s)
+{
+    if (s == NULL)
+        return;
+    join_thread(s);
+    shadow_free(s);
+}
+
+void shadow_abandon(struct shadow *s)
+{
+    if (s == NULL)
+        return;
+    join_thread(s);
+    s->table = NULL;
     shadow_free(s);
 }

@@ -16,6 +16,8 @@ struct shadow;
 
 struct shadow_config {
     uv_loop_t *loop;
+    /* Do no work until shadow_resume(), shadow_snapshot() or shadow_load() is called. */
+    bool paused;
     /* A snapshot file is finished and durable (status 0), or failed (negative errno, sentence). */
     void (*on_snapshot)(
         void *arg, uint64_t index, const char *path, int status, const char *sentence);
@@ -24,8 +26,8 @@ struct shadow_config {
     void *arg;
 };
 
-/* Start the thread with an empty table, or with one read from `image_path`. Blocking until it is
- * read.
+/* Start the thread with an empty table, or with one read from `image_path`.  This blocks while it
+ * reads the caller's table.  The thread reads its own table later, even if the file is removed.
  *
  * @ret_table: a second table of the same state, for the loop; owned by the caller.
  * Return: 0; -EBADMSG, -EIO, ... with *ret_sentence malloc()ed. */
@@ -35,6 +37,9 @@ int shadow_start(const struct shadow_config *config,
                  struct lock_table **ret_table,
                  struct replica_image *ret_image,
                  char **ret_sentence);
+
+/* End the pause that shadow_config.paused began.  Further calls have no effect. */
+void shadow_resume(struct shadow *s);
 
 /* Queue an applied LogEntry (bytes are copied or referenced until applied: copied). */
 void shadow_apply(struct shadow *s, uint64_t index, struct bytes entry);
@@ -49,10 +54,14 @@ void shadow_snapshot(struct shadow *s,
 /* Throw the state away and load this image instead; on_loaded gets a second copy for the loop. */
 void shadow_load(struct shadow *s, const char *image_path);
 
-/* Bytes queued and not yet applied (backpressure and statistics). */
+/* Bytes queued and not yet applied (backpressure and statistics).  Entries that were queued during
+ * the pause do not count: replaying the stored log is no reason to reject clients. */
 uint64_t shadow_backlog_bytes(const struct shadow *s);
 
 /* Stop the thread (a running image is given up) and free. NULL is accepted. */
 void shadow_stop(struct shadow *s);
+
+/* The same, but do not free the table.  For a process that is about to exit. */
+void shadow_abandon(struct shadow *s);
 
 #endif

@@ -31,6 +31,7 @@ static struct arena arena;
 static struct commands commands;
 static struct buf entry;
 static uint64_t applied;
+static bool start_paused;
 
 static void on_snapshot(void *arg, uint64_t index, const char *path, int status, const char *why)
 {
@@ -55,8 +56,11 @@ static void on_loaded(void *arg, struct lock_table *t, int status, const char *w
 
 static void start(const char *image_path)
 {
-    struct shadow_config config = {
-        .loop = &rig.loop, .on_snapshot = on_snapshot, .on_loaded = on_loaded, .arg = &outcome};
+    struct shadow_config config = {.loop = &rig.loop,
+                                   .on_snapshot = on_snapshot,
+                                   .on_loaded = on_loaded,
+                                   .paused = start_paused,
+                                   .arg = &outcome};
     struct replica_image image;
     char *sentence = NULL;
     int error = shadow_start(&config, image_path, &shadow, &table, &image, &sentence);
@@ -74,6 +78,7 @@ static int setup(void **state)
     arena_init(&arena);
     commands_init(&commands, 4);
     applied = 0;
+    start_paused = false;
     return 0;
 }
 
@@ -183,6 +188,49 @@ static void test_restart_and_load(void **state)
     assert_image_is(outcome.path, lock_digest(table), applied);
 }
 
+/* Write a snapshot, and start a paused shadow from it. */
+static void restart_paused(void)
+{
+    start(NULL);
+    apply(200);
+    snapshot("image.db");
+    wait_snapshots(1);
+    shadow_stop(shadow);
+    lock_table_free(table);
+    start_paused = true;
+    start(outcome.path);
+}
+
+static void test_paused_start_outlives_its_file(void **state)
+{
+    (void)state;
+    restart_paused();
+    assert_int_equal(unlink(outcome.path), 0);
+    apply(2000);
+    assert_int_equal(shadow_backlog_bytes(shadow), 0);
+    shadow_resume(shadow);
+    apply(100);
+    snapshot("second.db");
+    wait_snapshots(2);
+    assert_int_equal(outcome.status, 0);
+    assert_image_is(outcome.path, lock_digest(table), applied);
+}
+
+static void test_file_corrupted_during_pause(void **state)
+{
+    (void)state;
+    restart_paused();
+    FILE *file = fopen(outcome.path, "r+");
+    assert_non_null(file);
+    assert_true(fputs("no database", file) >= 0);
+    assert_int_equal(fclose(file), 0);
+    apply(10);
+    snapshot("second.db"); /* Ends the pause. */
+    wait_snapshots(2);
+    assert_int_equal(outcome.status, -EILSEQ);
+    assert_non_null(strstr(outcome.sentence, "no longer readable"));
+}
+
 static void test_divergence(void **state)
 {
     (void)state;
@@ -243,6 +291,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_snapshot_is_the_state_at_the_mark, setup, teardown),
         cmocka_unit_test_setup_teardown(test_restart_and_load, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_paused_start_outlives_its_file, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_file_corrupted_during_pause, setup, teardown),
         cmocka_unit_test_setup_teardown(test_divergence, setup, teardown),
         cmocka_unit_test_setup_teardown(test_undecodable_entry, setup, teardown),
         cmocka_unit_test_setup_teardown(test_bad_image, setup, teardown),
