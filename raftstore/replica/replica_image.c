@@ -5,7 +5,9 @@
 
 #include "raftstore/lock/view.h"
 
-#define SNAPSHOT_LOG_BYTES_HOLD 64u /* About half of what a hold takes in a snapshot. */
+/* At this length, replaying the log after a restart takes less than half as long as loading the
+ * snapshot. */
+#define SNAPSHOT_LOG_BYTES_HOLD 32u
 
 /* ---- Taking ------------------------------------------------------------------------------ */
 
