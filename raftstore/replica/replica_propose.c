@@ -317,8 +317,8 @@ static bool propose_first_level(struct replica *r)
 /* Return the cluster time at which the next tick is needed, or LOCK_DEADLINE_NEVER.
  *
  * A command that is stamped after a deadline expires it, so no tick is needed while such a command
- * is in flight.  But one command expires only a bounded number of deadlines.  Ticks expire the rest,
- * one at a time, so that the commands of clients are applied between them. */
+ * is in flight.  But the table may leave deadlines due after an entry.  Ticks expire those, one
+ * tick at a time, so that the commands of clients are applied between them. */
 static uint64_t tick_due_ns(const struct replica *r)
 {
     uint64_t deadline_ns = lock_next_deadline_ns(r->table);

@@ -55,7 +55,7 @@ void shadow_snapshot(struct shadow *s,
 void shadow_load(struct shadow *s, const char *image_path);
 
 /* Bytes queued and not yet applied (backpressure and statistics).  Entries that were queued during
- * the pause do not count: replaying the stored log is no reason to reject clients. */
+ * the pause do not count: replaying the stored log must not cause backpressure. */
 uint64_t shadow_backlog_bytes(const struct shadow *s);
 
 /* Stop the thread (a running image is given up) and free. NULL is accepted. */

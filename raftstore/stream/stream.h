@@ -44,8 +44,8 @@ TAILQ_HEAD(stream_list, stream);
 struct stream_hub {
     uv_loop_t *loop;
     uint8_t *read_buffer;       /* Owned; shared by all streams. */
-    struct tls_context *tls;    /* For new streams, with a reference; NULL = in the clear. */
-    struct audit *audit;        /* Where failed handshakes are told; NULL = nowhere. */
+    struct tls_context *tls;    /* For new streams, with a reference; NULL = plaintext. */
+    struct audit *audit;        /* Audit log for failed handshakes; may be NULL. */
     uint64_t tls_untold;        /* Failed handshakes since that were not logged. */
     uint64_t tls_told_ms;       /* When a failed handshake was logged last. */
     struct stream_list dirty;   /* Have output. */
