@@ -27,6 +27,9 @@ static bool snapshot_due(const struct replica *r)
     if (r->taking_index != 0 || r->installing || r->applied <= r->snapshot_index ||
         r->conf_applied_index == 0 || r->now_ns < r->snapshot_retry_ns)
         return false;
+    /* A snapshot would compete for the CPU with the rest of a long replay. */
+    if (r->apply_work >= REPLICA_APPLY_WORK && r->applied < r->commit)
+        return false;
     return r->snapshot_wanted || has_log_for_snapshot(r);
 }
 

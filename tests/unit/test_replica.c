@@ -752,12 +752,14 @@ static void test_long_log_is_applied_over_several_turns(void **state)
     (void)state;
     rig_open(&rig, &three);
     rig.unwatched = true;
+    rig.r->config.snapshot_log_entries = 100;
     receive_long_log(LAST - 1);
     for (unsigned turn = 1; turn <= TURNS; turn++) {
         rig_append(&rig, 2, 2, LAST, 2, LAST, NULL, 0);
         uint64_t wake_ns = rig_flush(&rig);
         assert_int_equal(replica_view(rig.r).applied_index, 1 + turn * REPLICA_APPLY_WORK);
         assert_int_equal(wake_ns <= rig.now_ns, turn < TURNS);
+        assert_int_equal(rig.n_snapshots, turn == TURNS);
     }
     rig_close(&rig);
 }
