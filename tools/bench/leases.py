@@ -111,7 +111,7 @@ class Prober:
 
     def cycle(self) -> float:
         """Return the time at which the next cycle was complete."""
-        lib.wait_for("a grant", TIMEOUT_S, self.try_cycle, 0.005)
+        lib.wait_for("a grant", TIMEOUT_S, self.try_cycle, 0.02)
         return time.monotonic()
 
     def close(self) -> None:
@@ -134,7 +134,7 @@ def restart_node(node: lib.Node, kill: bool) -> tuple[float, float]:
         node.process.end()
     exited = time.monotonic()
     node.start()
-    lib.wait_for(f"node {node.id} to start", TIMEOUT_S, lambda: 'msg="serving"' in node.process.last_text())
+    lib.wait_for(f"node {node.id} to start", TIMEOUT_S, lambda: 'msg="serving"' in node.process.last_text(), 0.1)
     return exited, time.monotonic()
 
 
@@ -214,7 +214,7 @@ def measure_restarts(cluster: lib.Cluster, leases: Leases, kill: bool) -> None:
     mount = cluster.mount("bystander", options="")
     print("| restart from | nodes exited after, s | nodes started after, s | first grant after, s | "
           "leader's CPU until then, s | bystander's `flock` |\n|---|--:|--:|--:|--:|---|")
-    measure_restart(cluster, mount, "the log alone", kill)
+    measure_restart(cluster, mount, "the state after the last acquire", kill)
     take_snapshots(cluster)
     measure_restart(cluster, mount, "a snapshot", kill)
     leases.send("renew", lambda: HOUR_MS)
