@@ -202,6 +202,9 @@ static void lease_change_send(struct lease_change *a)
     struct target target = a->locker != NULL ? locker_target(a->locker) : a->target;
     if (a->token != 0 && a->locker == NULL)
         target.file_id = 0; /* The token tells which lease is meant. */
+    /* A lock directory's identity ends with its lease, and would make the command invalid. */
+    if (a->token != 0 && target.is_directory && wherever(a))
+        target = (struct target){.path = target.path};
 
     target_command(fs, &target, &command, paths);
     command.parent2_id = command.parent_id != 0 ? a->command.to_parent_id : 0;
