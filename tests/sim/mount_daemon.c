@@ -109,7 +109,8 @@ static void on_session(void *arg, enum client_session_event event)
     world_trace(m->site.world, "mount %u session event %d", m->site.number, (int)event);
     if (m->client == NULL)
         return;
-    if (m->had_session && world_chance(m->site.world, 300))
+    /* A supervisor does not replace a daemon that has not completed the mount. */
+    if (m->had_session && m->fs.life.init.size > 0 && world_chance(m->site.world, 300))
         keeper_plan(m, STEPS_MAX); /* While not everybody knows what is lost. */
     if (event == CLIENT_SESSION_OPENED && m->had_session)
         fs_on_gap(&m->fs);
