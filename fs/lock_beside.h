@@ -2,7 +2,8 @@
  *
  * A waiter for a tree lock normally makes such requests fail.  The mount names the caller's lock so
  * that a script can take a second lock in a tree that it is already blocking.  Ownership is decided
- * as for a release.  Blocking requests do not need this: the lock table lets them overtake. */
+ * as for a release.  Blocking requests need this only below WIRE_LEVEL_FAIRNESS; from then on,
+ * the lock table lets them overtake. */
 #ifndef HOLDFAST_FS_LOCK_BESIDE_H
 #define HOLDFAST_FS_LOCK_BESIDE_H
 

@@ -115,7 +115,9 @@ void lock_request_ask(struct lock_request *r, enum step step)
         command.perm = r->handle->inode->perm & 0777u;
         r->by_name = command.parent_id != 0 && command.file_id == 0;
         take_lease(r, &command);
-        if (command.token == 0 && command.wait_ms == 0)
+        bool may_overtake =
+            command.wait_ms != 0 && client_level(lock_request_fs(r)->client) >= WIRE_LEVEL_FAIRNESS;
+        if (command.token == 0 && !may_overtake)
             command.token = lock_beside(lock_request_fs(r), l->path, command.uid, r->process);
     }
     if (lock_request_send(r, step, &command) && !releases) /* While the commit is under way. */

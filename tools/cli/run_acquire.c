@@ -86,7 +86,7 @@ static void ask(struct run *r, unsigned first, unsigned n, uint64_t wait_ms)
         paths[i] = pack_binary(bytes_str(r->places[first + i].path));
     command.op = WIRE_OP_ACQUIRE;
     command.flags = cli->any && n > 1 ? WIRE_F_ANY : 0;
-    command.token = wait_ms == 0 ? r->beside : 0;
+    command.token = r->beside;
     command.paths = paths;
     command.n_paths = n;
     command.owner = pack_binary(bytes_str(r->owner));
