@@ -269,12 +269,16 @@ static void add_limits(const struct lock_limits *l, struct buf *out)
 static void add_quotas(const struct lock_table *table, struct buf *out)
 {
     struct lock_quota_view views[LOCK_RESOURCES];
+    bool is_used = false;
     struct prometheus p =
         prometheus_begin(out, "holdfast_node_quota", "gauge", "Quota of each user.");
     for (unsigned i = 0; i < LOCK_RESOURCES; i++) {
         views[i] = lock_quota(table, (enum lock_resource)i);
         prometheus_labelled(&p, "of", wire_resource_name(i), views[i].quota);
+        is_used = is_used || views[i].n_users > 0;
     }
+    if (!is_used)
+        return;
     p = prometheus_begin(out, "holdfast_node_quota_used", "gauge",
                          "Usage of the three largest consumers of each quota.");
     for (unsigned i = 0; i < LOCK_RESOURCES; i++) {
