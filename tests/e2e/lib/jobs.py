@@ -7,6 +7,7 @@ from cluster import Process, check, equal, wait_for
 
 USER, OTHER_USER = 65534, 65533
 JOB_TTL_MS = 6000
+JOB_SESSION_TTL_MS = JOB_TTL_MS + 5000  # The session includes the default grace period.
 
 
 def as_user(uid, *argv):
@@ -45,7 +46,7 @@ def wait_for_keepalives(c):
     """Wait until every job has renewed its session, which shows that it has reconnected."""
     def deadlines():
         with c.wait_leader().connect() as w:
-            return w.session_deadlines(JOB_TTL_MS)
+            return w.session_deadlines(JOB_SESSION_TTL_MS)
     before = deadlines()
     check(before, "no job has a session")
     wait_for("all jobs to renew their sessions", 60,
