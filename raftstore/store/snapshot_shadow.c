@@ -132,10 +132,10 @@ static int map_file(const char *path, struct bytes *ret_mapping, char **ret_sent
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd >= 0 && fstat(fd, &st) == 0)
         data = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
-    int error = data == MAP_FAILED ? -errno : 0;
+    int error = -errno;
     if (fd >= 0)
         (void)close(fd);
-    if (error != 0)
+    if (data == MAP_FAILED)
         return fail_with(error, path, "cannot map the snapshot into memory", ret_sentence);
     *ret_mapping = bytes_of(data, (size_t)st.st_size);
     return 0;

@@ -282,9 +282,9 @@ void files_add(struct world *w,
         know_place(f, effects->list[i].path);
         know_place(f, effects->list[i].path2);
     }
-        if (done && c->op == LOCK_OP_LINK) /* It may create its source, which no effect names. */
+    if (done && c->op == LOCK_OP_LINK) /* It may create its source, which no effect names. */
         know_place(f, c->paths[0]);
-if (done && c->op == LOCK_OP_WRITE)
+    if (done && c->op == LOCK_OP_WRITE)
         write_text(&need_text(f, r->token)->bytes, c);
     for (size_t i = 0; i < f->n_places; i++)
         look(w, t, &f->places[i], c, r);
