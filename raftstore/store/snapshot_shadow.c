@@ -101,7 +101,7 @@ static void do_snapshot(struct shadow *s, struct job *j)
         j->sentence =
             xasprintf("cannot write %s: the previous snapshot is no longer readable (%s); "
                       "check the disk and restart the node",
-                      j->path, uv_strerror(s->broken));
+                      j->path, strerror(-s->broken));
         answer(s, j);
         return;
     }
