@@ -1,5 +1,5 @@
 /* What is said to the cluster when it asks whether a lock is still in use: see
- * raftstore/listener/inquiry.h. */
+ * raftstore/listener/holder_probe.h. */
 #include "fs/locking_internal.h"
 
 #include "raftstore/wire/codes.h"

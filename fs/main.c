@@ -11,7 +11,7 @@
 #include "raftstore/base/memory.h"
 #include "raftstore/base/notify.h"
 #include "raftstore/base/option_check.h"
-#include "raftstore/base/standard_files.h"
+#include "raftstore/base/stdio_fds.h"
 #include "raftstore/base/version.h"
 
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* Tree locks as files: DIRECTORY/.holdfast is the lock of all that is in the directory
- * (raftstore/lock/subtree.h).
+ * (raftstore/lock/tree_lock.h).
  *
  * It is shown while it is held, and is taken and released like any lock.  But no file ever stands there that
  * nobody holds, and it has no other name.  So text is its holder's note, with `-o files`, too.  Not in the root:

@@ -14,7 +14,7 @@ auth_lib = static_library(
     'openid.c',
     'passwords.c',
     'policy.c',
-    'policy_doubt.c',
+    'policy_lint.c',
     'policy_file.c',
     'policy_parse.c',
     'policy_rights.c',
@@ -34,7 +34,7 @@ auth_dep = declare_dependency(
 # Keys from a file or a URL, on a loop.
 auth_fetch_lib = static_library(
   'auth-fetch',
-  files('guard.c', 'jwks_fetch.c', 'jwks_read.c', 'jwks_retry.c', 'jwks_source.c'),
+  files('authenticator.c', 'jwks_fetch.c', 'jwks_read.c', 'jwks_retry.c', 'jwks_source.c'),
   dependencies: [auth_dep, curl_dep, uv_dep],
 )
 auth_fetch_dep = declare_dependency(

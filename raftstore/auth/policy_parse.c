@@ -6,7 +6,7 @@
 #include "raftstore/auth/json_explain.h"
 #include "raftstore/auth/json_place.h"
 #include "raftstore/base/log.h"
-#include "raftstore/base/similar.h"
+#include "raftstore/base/suggest.h"
 #include "raftstore/base/text_file.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
 #include "raftstore/base/config_file.h"
 
-#include "raftstore/base/similar.h"
+#include "raftstore/base/suggest.h"
 #include "raftstore/base/text_file.h"
 
 #include <errno.h>

@@ -85,7 +85,7 @@ struct client_config {
     void (*on_session)(void *arg, enum client_session_event event);
     /* In log order; may be NULL.  WANTED with the code "conflict" is no part of the log: the leader
      * asks whether that hold of our session is in use, and waits a moment for a RENEW or a RELEASE
-     * by its owner (raftstore/listener/inquiry.h). */
+     * by its owner (raftstore/listener/holder_probe.h). */
     void (*on_event)(void *arg, const Hf__Event *event);
     void (*on_gap)(void *arg); /* Events were missed: read the state afresh. May be NULL. */
     /* The prefixes of the client_watch() that returned `version` are in force: what happens to them

@@ -1,7 +1,7 @@
 #include "raftstore/client/conn.h"
 
-#include "raftstore/net/names.h"
-#include "raftstore/net/reach.h"
+#include "raftstore/net/connect.h"
+#include "raftstore/net/resolver.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/level.h"
 

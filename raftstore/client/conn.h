@@ -1,7 +1,7 @@
 /* One connection to one node: resolve, connect, exchange hellos, frames in and out.
  *
  * A name may have several addresses: one that can't be reached, or where nobody says a word, is left
- * for the next (raftstore/net/reach.h).
+ * for the next (raftstore/net/connect.h).
  *
  * No policy: which node, when to try again and what to send is decided above (route.c and
  * further).  Frames are collected and written once per turn of the loop.  Threading: the loop's. */

@@ -3,7 +3,7 @@
  *     route.c    which nodes there are, which one leads; connections, liveness, backoff
  *     session.c  our session: open, keepalives, own deadline
  *     command.c  commands: sequence numbers, repeats, waits, orphans
- *     line.c     commands that wait to be sent: which one is next
+ *     send_queue.c     commands that wait to be sent: which one is next
  *     orphan.c   commands that nobody waits for any more
  *     request.c  queries and admin requests
  *     watch.c    the subscription: what the cluster pushes, resumed by index
@@ -319,7 +319,7 @@ void commands_fail_all(struct client *c);
 /* Everything up to this number is answered. */
 uint64_t commands_ack_seq(const struct client *c);
 
-/* For line.c: give it its number and send it; it is in no line any more. */
+/* For send_queue.c: give it its number and send it; it is in no line any more. */
 void commands_start(struct client *c, struct command *k, uint64_t now);
 
 /* Requests that have waited for long must not keep results from being acknowledged. */
@@ -340,7 +340,7 @@ void commands_cancel(struct client *c, struct command *k);
 /* Release what it was granted. */
 void commands_undo_grant(struct client *c, const struct command *k, uint64_t token);
 
-/* ---- line.c ------------------------------------------------------------------------------- */
+/* ---- send_queue.c ------------------------------------------------------------------------------- */
 
 void line_init(struct client *c);
 

@@ -74,7 +74,7 @@ struct listener_config {
                                   struct bytes command);
     /* A linearizable read: listener_read_done() follows if REPLICA_OK. */
     enum replica_status (*read)(void *arg, uint64_t now_ns, uint64_t request_id);
-    /* What a policy's decisions are made from, and who is in a try's way (inquiry.h). */
+    /* What a policy's decisions are made from, and who is in a try's way (holder_probe.h). */
     struct access_state (*state)(void *arg);
     /* Append the NodeFrame that answers a query from the present state, as far as `access` lets
      * that be seen (access_query() said yes); `arena` is for use. */

@@ -3,7 +3,7 @@
 #define HOLDFAST_LISTENER_LISTENER_INTERNAL_H
 
 #include "raftstore/listener/histogram.h"
-#include "raftstore/listener/inquiry.h"
+#include "raftstore/listener/holder_probe.h"
 #include "raftstore/listener/listener.h"
 #include "raftstore/listener/request_stats.h"
 #include "raftstore/listener/requests.h"
@@ -36,7 +36,7 @@ struct conn {
     unsigned n_requests[REQUEST_KINDS];
     struct flow flows[LANES];
     bool hello;
-    bool answers;                  /* Questions about its holds: see inquiry.h. */
+    bool answers;                  /* Questions about its holds: see holder_probe.h. */
     uint64_t session_id;           /* For which it sent a command last. */
     struct inquiry_list inquiries; /* That it was sent. */
     bool doomed;                   /* Does not read: to be closed at the flush. */

@@ -6,7 +6,7 @@ listener_sources = files(
   'access_target.c',
   'events.c',
   'histogram.c',
-  'inquiry.c',
+  'holder_probe.c',
   'listener.c',
   'listener_access.c',
   'listener_request.c',

@@ -2,7 +2,7 @@
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/resolve.h"
 #include "raftstore/lock/small_file.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 #include <stdlib.h>

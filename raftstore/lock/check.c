@@ -2,7 +2,7 @@
  * in linear time. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 struct tally {
     const struct lock_table *t;

@@ -1,5 +1,5 @@
 /* Who is in whose way. */
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 struct claim hold_claim(const struct hold *h)
 {

@@ -2,7 +2,7 @@
  *
  * Who waits for a semaphore's slot waits for any of its holders, not for all: a cycle through such
  * a wait is a deadlock only if too many of those holders are stuck themselves. */
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 #include <stdlib.h>

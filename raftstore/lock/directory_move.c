@@ -6,7 +6,7 @@
  * at the old name; whoever moves a lease that stands for the directory carries that after it. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 

@@ -1,5 +1,5 @@
 /* What a deadline does when it is over. */
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 

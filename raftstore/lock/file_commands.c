@@ -1,7 +1,7 @@
 /* What is done to small files: WRITE, REMOVE, LINK with LOCK_F_FILE.  (RENAME: file_rename.c) */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 

@@ -1,6 +1,6 @@
 /* The lock of a file: where it stands, and how it moves when the file's names change. */
 #include "raftstore/lock/identity.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 

@@ -1,7 +1,7 @@
 /* What a command about a small file names, and making it where there is none.  See small_file.h. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 

@@ -1,7 +1,7 @@
 /* Grants, and what is done to holds. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 #include <stdlib.h>

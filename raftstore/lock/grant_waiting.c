@@ -6,8 +6,8 @@
  * exclusive one in line that covers the hull nobody can, unless its owner was known there when
  * it came (all later waiters of the covering one's owner were).
  *
- * Then those are granted, by their numbers, who waited for something above or below: subtree_wait.c. */
-#include "raftstore/lock/subtree.h"
+ * Then those are granted, by their numbers, who waited for something above or below: tree_lock_wait.c. */
+#include "raftstore/lock/tree_lock.h"
 
 #include "raftstore/lock/identity.h"
 

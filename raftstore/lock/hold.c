@@ -1,6 +1,6 @@
 /* Holds: their memory, and their places in all indexes. */
 #include "raftstore/lock/quota.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* What is done to a hold: RELEASE, RENEW, CONVERT, NOTE, BREAK. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <stdlib.h>
 

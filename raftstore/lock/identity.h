@@ -15,8 +15,8 @@
 
 #include "raftstore/lock/restore.h"
 #include "raftstore/lock/small_file.h"
-#include "raftstore/lock/subtree.h"
 #include "raftstore/lock/table.h"
+#include "raftstore/lock/tree_lock.h"
 
 static inline bool table_has_identity(const struct lock_table *t)
 {

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "raftstore/lock/small_file.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 /* No table comes so near to the end of its numbers by itself; from there they would begin anew. */
 static bool number_valid(uint64_t next)

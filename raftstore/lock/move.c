@@ -1,7 +1,7 @@
 /* LINK and RENAME: a hold gets a second name, or another one. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -19,7 +19,7 @@
  * The waiters are reviewed together, REVIEW_MS after a change and when a patience runs out.  An
  * unchanged table is not reviewed, so idle waiters cost no log entries. */
 #include "raftstore/lock/identity.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #define REVIEW_MS     500u
 #define PATIENCE_MS   UINT64_C(1500)

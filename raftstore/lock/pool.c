@@ -5,7 +5,7 @@
  * The waiter repeats the check for an existing hold when its turn comes, because a retry of the
  * same request may have been granted in the meantime.  That check covers only the waiter's own
  * locks, so while an owner waits in the pool, its other requests are limited to those locks. */
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 static bool pool_valid(const struct lock_table *t, const struct lock_command *c)
 {

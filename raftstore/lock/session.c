@@ -4,7 +4,7 @@
  *                |                                             |
  *                |--CLOSE; deadline, no holds or wanted ones   |--CLOSE; wanted; evicted; no holds
  * left v                                             v ended ended */
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include "raftstore/lock/identity.h"
 

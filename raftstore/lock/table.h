@@ -129,13 +129,13 @@ struct path_node {
     uint8_t height; /* AVL. */
     uint8_t is_directory : 1;
     uint8_t touched : 1;       /* Waits for settle(). */
-    uint8_t stirred : 1;       /* Likewise: something changed above or below.  subtree.h */
+    uint8_t stirred : 1;       /* Likewise: something changed above or below.  tree_lock.h */
     uint8_t stirred_below : 1; /* Likewise, of a tree lock: for all below it. */
     uint8_t name_size;
     char name[];
 };
 
-/* What the tree lock of a directory covers; follows from the rest.  subtree.h */
+/* What the tree lock of a directory covers; follows from the rest.  tree_lock.h */
 struct covered {
     size_t n_holds;
     size_t n_exclusive;   /* Of the holds; semaphores count. */
@@ -504,7 +504,7 @@ bool path_is_below(struct bytes path, struct bytes ancestor);
 bool path_valid(const struct lock_table *t, struct bytes path); /* Of a lock, a tree lock, too. */
 uint64_t time_after_ms(uint64_t from_ns, uint64_t ms); /* Saturates below LOCK_DEADLINE_NEVER. */
 
-/* tree.c: the entries of one directory. */
+/* entry_tree.c: the entries of one directory. */
 struct path_node *tree_find(const struct path_node *directory, struct bytes name);
 struct path_node *tree_from(const struct path_node *directory, struct bytes name, bool behind);
 void tree_insert(struct path_node *directory, struct path_node *node);
@@ -542,7 +542,7 @@ static inline struct bytes node_name(const struct path_node *n)
     return bytes_of(n->name, n->name_size);
 }
 
-/* crowd.c */
+/* contention.c */
 struct crowd *crowd_need(struct path_node *n);
 void crowd_drop(struct path_node *n); /* Free it if nothing needs it. */
 void crowd_add_hold(struct path_node *n, struct hold *h);
@@ -561,7 +561,7 @@ bool ranges_visit(const struct member *m,
                   void *arg);
 const char *ranges_check(const struct member *m, size_t *count);
 
-/* members.c: whose holds and waiters stand at a node, and where. */
+/* hold_index.c: whose holds and waiters stand at a node, and where. */
 struct owner_cursor {
     struct bytes owner;
     struct hold *at;

@@ -4,7 +4,7 @@
 #include "raftstore/base/lock_name.h"
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 static struct bytes session_host(const struct session *s)
 {

@@ -1,6 +1,6 @@
 /* Queued requests: their memory, their places in all indexes, and how they give up. */
 #include "raftstore/lock/quota.h"
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
 #include "raftstore/base/notify.h"
 #include "raftstore/base/option_check.h"
 #include "raftstore/base/sanitized.h"
-#include "raftstore/base/standard_files.h"
+#include "raftstore/base/stdio_fds.h"
 #include "raftstore/base/version.h"
 #include "raftstore/node/check.h"
 #include "raftstore/node/node.h"

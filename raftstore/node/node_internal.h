@@ -198,7 +198,7 @@ void node_transferred(struct node *n);
 /* Let the next poll not sleep. */
 void node_wake(struct node *n);
 
-/* node_found.c */
+/* node_bootstrap.c */
 
 /* "RAFT,CLIENT" of a member. */
 void node_member_text(const struct node_member *m, char *out, size_t size);
@@ -288,7 +288,7 @@ void admin_sweep(struct node *n);
 /* Give up what runs. Return: false: a job is still to end (it calls node_unref()). */
 void admin_close(struct node *n);
 
-/* node_reason.c */
+/* node_readiness.c */
 
 /* Why this node can't work, with the remedy; "" = it can.  Lives until the next call. */
 const char *node_reason(struct node *n);

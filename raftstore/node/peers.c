@@ -2,7 +2,7 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
-#include "raftstore/net/names.h"
+#include "raftstore/net/resolver.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/level.h"
 

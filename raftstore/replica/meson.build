@@ -7,7 +7,7 @@ replica_sources = files(
   'replica_core.c',
   'replica_digest.c',
   'replica_entry.c',
-  'replica_found.c',
+  'replica_bootstrap.c',
   'replica_guard.c',
   'replica_image.c',
   'replica_level.c',

@@ -412,7 +412,7 @@ uint64_t member_wake_ns(const struct replica *r);
 void member_applied(struct replica *r, uint64_t index);
 void member_role_changed(struct replica *r);
 
-/* replica_found.c */
+/* replica_bootstrap.c */
 
 /* Has this node nothing, and not heard of every other founder yet? */
 bool found_waits(const struct replica *r);

@@ -9,7 +9,7 @@ store_lib = static_library(
     'snapshot_shadow.c',
     'store.c',
     'store_files.c',
-    'store_keeper.c',
+    'store_maintenance.c',
     'store_load.c',
     'store_log.c',
     'store_meta.c',

@@ -1,6 +1,6 @@
 #include "raftstore/stream/dial.h"
 
-#include "raftstore/net/reach.h"
+#include "raftstore/net/connect.h"
 
 #include <stdlib.h>
 #include <unistd.h>

@@ -1,4 +1,4 @@
-/* Dial an address: a TCP socket, as raftstore/net/reach.h says, or a Unix socket.
+/* Dial an address: a TCP socket, as raftstore/net/connect.h says, or a Unix socket.
  *
  * On the loop's thread. */
 #ifndef HOLDFAST_STREAM_DIAL_H

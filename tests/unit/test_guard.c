@@ -1,4 +1,4 @@
-/* Unit tests of raftstore/auth/guard.c: the parts together, on a loop, with keys and policy in files. */
+/* Unit tests of raftstore/auth/authenticator.c: the parts together, on a loop, with keys and policy in files. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "raftstore/auth/guard.h"
+#include "raftstore/auth/authenticator.h"
 #include "raftstore/auth/jwks_fetch.h"
 #include "tests/unit/made_tokens.h"
 

@@ -2,7 +2,7 @@
 #include "tests/unit/listener_harness.h"
 
 #include "raftstore/base/clock.h"
-#include "raftstore/listener/inquiry.h"
+#include "raftstore/listener/holder_probe.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

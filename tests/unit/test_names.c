@@ -11,7 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "raftstore/net/names.h"
+#include "raftstore/net/resolver.h"
 
 enum resolver_mode { ANSWERS, FAILS, IS_SILENT };
 

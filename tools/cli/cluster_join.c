@@ -6,8 +6,8 @@
 #include "survey.h"
 
 #include "raftstore/base/text_file.h"
-#include "raftstore/net/names.h"
-#include "raftstore/net/reach.h"
+#include "raftstore/net/connect.h"
+#include "raftstore/net/resolver.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

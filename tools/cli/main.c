@@ -2,7 +2,7 @@
 #include "commands.h"
 #include "machine.h"
 
-#include "raftstore/base/standard_files.h"
+#include "raftstore/base/stdio_fds.h"
 #include "raftstore/base/version.h"
 
 #include <errno.h>

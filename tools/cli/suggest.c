@@ -1,7 +1,7 @@
 /* "Did you mean": for commands, their verbs and options. */
 #include "commands.h"
 
-#include "raftstore/base/similar.h"
+#include "raftstore/base/suggest.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Who calls, and whether they may: the guard (raftstore/auth/guard.h) before the handlers. */
+/* Who calls, and whether they may: the guard (raftstore/auth/authenticator.h) before the handlers. */
 #ifndef HOLDFAST_GATEWAY_ACCESS_H
 #define HOLDFAST_GATEWAY_ACCESS_H
 

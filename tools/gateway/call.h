@@ -19,7 +19,7 @@
 #ifndef HOLDFAST_GATEWAY_CALL_H
 #define HOLDFAST_GATEWAY_CALL_H
 
-#include "raftstore/auth/guard.h"
+#include "raftstore/auth/authenticator.h"
 #include "raftstore/base/buf.h"
 #include "tools/gateway/gateway.h"
 #include "tools/gateway/metrics.h"

@@ -1,6 +1,6 @@
 #include "tools/gateway/lifecycle.h"
 
-#include "raftstore/auth/guard.h"
+#include "raftstore/auth/authenticator.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/version.h"

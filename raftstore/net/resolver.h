@@ -8,8 +8,8 @@
  *
  * The memory is that of the process.  names_ask() and names_leave(): on the loop's thread; the
  * others on any. */
-#ifndef HOLDFAST_NET_NAMES_H
-#define HOLDFAST_NET_NAMES_H
+#ifndef HOLDFAST_NET_RESOLVER_H
+#define HOLDFAST_NET_RESOLVER_H
 
 #include <netinet/in.h>
 #include <stdbool.h>

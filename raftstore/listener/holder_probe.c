@@ -1,4 +1,4 @@
-#include "raftstore/listener/inquiry.h"
+#include "raftstore/listener/holder_probe.h"
 
 #include "raftstore/listener/listener_internal.h"
 #include "raftstore/lock/resolve.h"

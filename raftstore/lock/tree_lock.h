@@ -15,12 +15,12 @@
  * The cost is that of the way up.  For that each directory counts what its tree lock covers
  * (struct covered), whether it has one or not, and lists where somebody waits (struct awaited).  Both
  * follow from the rest, and the lists' order means nothing. */
-#ifndef HOLDFAST_LOCK_SUBTREE_H
-#define HOLDFAST_LOCK_SUBTREE_H
+#ifndef HOLDFAST_LOCK_TREE_LOCK_H
+#define HOLDFAST_LOCK_TREE_LOCK_H
 
 #include "raftstore/lock/table.h"
 
-/* ---- subtree.c: where locks stand, and what is held there ---- */
+/* ---- tree_lock.c: where locks stand, and what is held there ---- */
 
 /* Is it a tree lock? */
 static inline bool node_is_subtree(const struct path_node *lock)
@@ -109,7 +109,7 @@ enum lock_code place_admits(const struct place *p,
 /* For lock_check(). */
 const char *covered_check(const struct lock_table *t);
 
-/* ---- subtree_wait.c: who goes first, and who may go now ---- */
+/* ---- tree_lock_wait.c: who goes first, and who may go now ---- */
 
 RB_PROTOTYPE(hopeful_tree, waiter, hopeful_entry, numbers_order)
 

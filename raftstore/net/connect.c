@@ -1,7 +1,7 @@
-#include "raftstore/net/reach.h"
+#include "raftstore/net/connect.h"
 
 #include "raftstore/base/buf.h"
-#include "raftstore/net/names.h"
+#include "raftstore/net/resolver.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

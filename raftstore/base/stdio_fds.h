@@ -2,8 +2,8 @@
  *
  * The next files that are opened would get their numbers.  Then what is meant for people is written
  * into a connection or a log of the store, and libuv ends a program that closes one of these. */
-#ifndef HOLDFAST_BASE_STANDARD_FILES_H
-#define HOLDFAST_BASE_STANDARD_FILES_H
+#ifndef HOLDFAST_BASE_STDIO_FDS_H
+#define HOLDFAST_BASE_STDIO_FDS_H
 
 /* Put something in the place of those that are closed.  Call it once, first in main().
  *

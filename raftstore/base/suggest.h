@@ -1,6 +1,6 @@
 /* "Did you mean": is a word that somebody typed nearly one that is known?  Pure. */
-#ifndef HOLDFAST_BASE_SIMILAR_H
-#define HOLDFAST_BASE_SIMILAR_H
+#ifndef HOLDFAST_BASE_SUGGEST_H
+#define HOLDFAST_BASE_SUGGEST_H
 
 #include <stdbool.h>
 

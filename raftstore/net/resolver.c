@@ -1,4 +1,4 @@
-#include "raftstore/net/names.h"
+#include "raftstore/net/resolver.h"
 
 #include "raftstore/base/address.h"
 #include "raftstore/base/buf.h"

@@ -1,5 +1,5 @@
-/* Tree locks: what is held above and below a lock.  See subtree.h. */
-#include "raftstore/lock/subtree.h"
+/* Tree locks: what is held above and below a lock.  See tree_lock.h. */
+#include "raftstore/lock/tree_lock.h"
 
 #include "raftstore/lock/identity.h"
 

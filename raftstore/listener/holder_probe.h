@@ -22,8 +22,8 @@
  *   their ends are answered when they are done.
  *
  * On the loop's thread. */
-#ifndef HOLDFAST_LISTENER_INQUIRY_H
-#define HOLDFAST_LISTENER_INQUIRY_H
+#ifndef HOLDFAST_LISTENER_HOLDER_PROBE_H
+#define HOLDFAST_LISTENER_HOLDER_PROBE_H
 
 #include "raftstore/base/bytes.h"
 #include "raftstore/lock/lock.h"

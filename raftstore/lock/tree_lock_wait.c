@@ -1,10 +1,10 @@
 /* Tree locks: who waits above and below a lock, who of them goes first, and who may go now.  See
- * subtree.h.
+ * tree_lock.h.
  *
  * What changes at a lock may let in those who wait there, which settle() looks after, and those who
  * wait above and below it.  These it finds here: it collects them as they are stirred, and takes them
  * by their numbers. */
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include "raftstore/lock/identity.h"
 

@@ -1,4 +1,4 @@
-#include "raftstore/base/standard_files.h"
+#include "raftstore/base/stdio_fds.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
 /* What a lock has only while several hold it, somebody waits for it, or a delay runs. */
-#include "raftstore/lock/subtree.h"
+#include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -21,8 +21,8 @@
  * With neither keys nor passwords (both NULL in guard_config: a server on loopback without tokens)
  * everybody is the caller with the subject "", who may do everything; the rate limits hold all the
  * same. */
-#ifndef HOLDFAST_AUTH_GUARD_H
-#define HOLDFAST_AUTH_GUARD_H
+#ifndef HOLDFAST_AUTH_AUTHENTICATOR_H
+#define HOLDFAST_AUTH_AUTHENTICATOR_H
 
 #include "raftstore/auth/jwks_source.h"
 #include "raftstore/auth/policy.h"

@@ -1,6 +1,6 @@
 /* The first entry of the log: with whom a node founds a cluster.
  *
- * When that is done is the replica's to decide (replica_found.c). */
+ * When that is done is the replica's to decide (replica_bootstrap.c). */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/log.h"

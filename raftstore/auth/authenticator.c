@@ -1,4 +1,4 @@
-#include "raftstore/auth/guard.h"
+#include "raftstore/auth/authenticator.h"
 
 #include "raftstore/auth/jwt.h"
 #include "raftstore/auth/passwords.h"

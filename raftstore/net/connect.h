@@ -5,9 +5,9 @@
  * anybody from the IPv4 address.  The first connection that stands is given out.  Its owner finds
  * out whether the right program answers there, and asks for the next one if not.
  *
- * Resolving has no time-out but the resolver's own (names.h).  On the loop's thread. */
-#ifndef HOLDFAST_NET_REACH_H
-#define HOLDFAST_NET_REACH_H
+ * Resolving has no time-out but the resolver's own (resolver.h).  On the loop's thread. */
+#ifndef HOLDFAST_NET_CONNECT_H
+#define HOLDFAST_NET_CONNECT_H
 
 #include "raftstore/base/address.h"
 
