@@ -5,6 +5,7 @@
 #include "fs/quota_log.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
+#include "raftstore/client/session_retry.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
@@ -42,7 +43,7 @@ static int send_command(struct cluster_command *c, const Hf__Command *command)
 /* Return: true when it was sent again. */
 static bool send_again(struct cluster_command *c)
 {
-    if (c->canceled || c->n_tries >= CLUSTER_TRIES)
+    if (c->canceled)
         return false;
     Hf__Command *command = hf__command__unpack(NULL, c->packed.size, c->packed.data);
     if (command == NULL)
@@ -55,9 +56,7 @@ static bool send_again(struct cluster_command *c)
 static void on_answer(void *arg, const struct client_result *r)
 {
     struct cluster_command *c = arg;
-    bool no_session = r->status == 0 && (r->result->code == WIRE_CODE_NO_SESSION ||
-                                         r->result->code == WIRE_CODE_SESSION_ENDED);
-    if (no_session && send_again(c))
+    if (r->status == 0 && client_should_retry(r->result->code, c->n_tries) && send_again(c))
         return;
     quota_log(c->fs, r);
     client_result_cb cb = c->cb;

@@ -6,8 +6,6 @@
 #include "fs/fs.h"
 #include "fs/target.h"
 
-#define CLUSTER_TRIES 3u /* When the session was ended while we asked, a new one is used. */
-
 struct cluster_command;
 struct fuse_request;
 

@@ -8,6 +8,7 @@
 #include "fs/lock_lost.h"
 #include "fs/locking.h"
 #include "raftstore/base/log.h"
+#include "raftstore/client/session_retry.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
@@ -122,8 +123,7 @@ static int lease_change_renewed(struct lease_change *a, const struct client_resu
 static void lease_change_release_failed(struct lease_change *a, const struct client_result *r)
 {
     uint32_t code = r->status == 0 ? r->result->code : WIRE_CODE_OK;
-    bool unknown = r->status == -ETIMEDOUT || r->status == -EBUSY || code == WIRE_CODE_NO_SESSION ||
-                   code == WIRE_CODE_SESSION_ENDED;
+    bool unknown = r->status == -ETIMEDOUT || r->status == -EBUSY || client_is_session_loss(code);
     if (a->lease == NULL)
         return;
     if (unknown)
@@ -136,8 +136,7 @@ static void lease_change_release_failed(struct lease_change *a, const struct cli
 static void lease_change_shortened(struct lease_change *a, const struct client_result *r)
 {
     enum client_lease_outcome outcome = CLIENT_LEASE_NOT_RENEWED;
-    if (r->status != 0 || r->result->code == WIRE_CODE_NO_SESSION ||
-        r->result->code == WIRE_CODE_SESSION_ENDED)
+    if (r->status != 0 || client_is_session_loss(r->result->code))
         outcome = CLIENT_LEASE_UNKNOWN;
     else if (r->result->code == WIRE_CODE_OK)
         outcome = CLIENT_LEASE_RENEWED;

@@ -8,6 +8,7 @@
 #include "fs/locking_internal.h"
 #include "fs/quota_log.h"
 #include "fs/tree_lock.h"
+#include "raftstore/client/session_retry.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
@@ -440,7 +441,7 @@ static void on_answer(void *arg, const struct client_result *result)
         lock_request_start_anew(r);
     } else if (result->status != 0) {
         lock_request_finish(r, errno_of_status(result->status));
-    } else if (code == WIRE_CODE_NO_SESSION || code == WIRE_CODE_SESSION_ENDED) {
+    } else if (client_is_session_loss(code)) {
         answer_no_session(r);
     } else if (locks && code == WIRE_CODE_OK) {
         answer_granted(r, result->result);

@@ -1,5 +1,6 @@
 /* acquire, renew, release, break, show, ls. */
 #include "cli.h"
+#include "raftstore/client/session_retry.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -8,15 +9,8 @@
 
 #define TTL_MS_DEFAULT 30000
 #define PAGE           1000
-#define ASKED_MAX      3u /* Times. */
 
 /* ---- Changing -------------------------------------------------------------------------- */
-
-static bool session_lost(const struct cli_result *r)
-{
-    return r->status == 0 &&
-           (r->code == WIRE_CODE_NO_SESSION || r->code == WIRE_CODE_SESSION_ENDED);
-}
 
 /* What was asked for in a session that has ended, or was granted and ended before we heard of it,
  * is asked for anew: if its owner holds it all the same, he gets the same hold. */
@@ -25,7 +19,8 @@ static void ask(struct cli *cli, Hf__Command *command, struct cli_result *ret_re
     bool may_repeat = command->op == WIRE_OP_ACQUIRE || command->op == WIRE_OP_RENEW;
     uint64_t end_ns = clock_boot_ns(clock_system()) + command->wait_ms * NS_PER_MS;
     cli_command(cli, command, ret_result);
-    for (unsigned n = 1; n < ASKED_MAX && may_repeat && session_lost(ret_result); n++) {
+    for (unsigned n = 1;
+         may_repeat && ret_result->status == 0 && client_should_retry(ret_result->code, n); n++) {
         uint64_t now = clock_boot_ns(clock_system());
         command->wait_ms = end_ns > now ? (end_ns - now) / NS_PER_MS : 0;
         cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
@@ -112,7 +107,7 @@ static bool is_unknown(struct cli *cli, const struct cli_result *r)
 {
     bool unsettled =
         (r->status == -ETIMEDOUT || r->status == -EINTR || too_late(r)) && !cli_settle(cli);
-    return unsettled || r->in_doubt || session_lost(r);
+    return unsettled || r->in_doubt || (r->status == 0 && client_is_session_loss(r->code));
 }
 
 int cli_acquire(struct cli *cli, int n, char **words)

@@ -7,6 +7,7 @@
  * A waiting request ends with our session.  So does what it is granted; but not a lease, which for
  * that reason begins with the session's ttl, whatever --at-least says: who waits and is killed keeps
  * nobody from the lock for longer than that. */
+#include "raftstore/client/session_retry.h"
 #include "run.h"
 
 #include <errno.h>
@@ -262,8 +263,7 @@ static int acquire_them(struct run *r)
         else
             ask_for_all(r, begin_ns);
         /* A session that ended took its place in the queue with it, or what it was granted. */
-        bool ended = r->answer.status == 0 && (r->answer.code == WIRE_CODE_NO_SESSION ||
-                                               r->answer.code == WIRE_CODE_SESSION_ENDED ||
+        bool ended = r->answer.status == 0 && (client_is_session_loss(r->answer.code) ||
                                                (!run_leases(r) && n_ended != r->n_ended));
         if (!ended && !is_granted(&r->answer))
             return fail(r);

@@ -22,6 +22,7 @@
 
 #include "raftstore/base/lock_name.h"
 #include "raftstore/base/log.h"
+#include "raftstore/client/session_retry.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 #include "raftstore/wire/quota.h"
@@ -39,7 +40,6 @@
 #include <stdlib.h>
 
 #define UNDO_MS   60000
-#define ASKED_MAX 3u /* Times; anew when the session was lost meanwhile. */
 #define LOCK_PERM 0644u
 
 struct acquire {
@@ -520,8 +520,8 @@ static void on_result(void *arg, const struct client_result *r)
         if (rv == 0)
             return;
         call_problem_status(take_call(a), rv);
-    } else if ((session_lost(r->result->code) || turns(a, r->result->code)) &&
-               a->n_asked < ASKED_MAX && ask(a) == 0) {
+    } else if ((client_is_session_loss(r->result->code) || turns(a, r->result->code)) &&
+               a->n_asked < CLIENT_ATTEMPTS_MAX && ask(a) == 0) {
         return;
     } else if (a->refuse != NULL && why_not(r->result->code) != NULL) {
         a->refuse(take_call(a), NULL, why_not(r->result->code));

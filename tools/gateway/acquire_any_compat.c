@@ -23,6 +23,7 @@
  * and several locks become free at once, that is all but one of these.  So who waits asks for a brief lease, and for
  * the whole one when it knows which lock it keeps.  With three requests at once that don't wait it may happen, too; it
  * is too rare to ask twice each time, and ends with the lease. */
+#include "raftstore/client/session_retry.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/acquire.h"
@@ -34,8 +35,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define ASKED_MAX   3u /* Times; anew when the session was lost meanwhile, or what the owner had. */
-#define CHECKED_MAX 3u /* Times; anew when an older hold ended meanwhile. */
+#define CHECKED_MAX 3u              /* Times; anew when an older hold ended meanwhile. */
 #define BRIEF_MS    UINT64_C(10000) /* Lease of what is waited for: enough to choose one. */
 
 enum any_phase { LOOKING, TRYING, WAITING, LEAVING, CHECKING, RENEWING };
@@ -329,7 +329,7 @@ static void on_renewed(struct acquire_any *a, const struct client_result *r)
     } else if (r->result->code != WIRE_CODE_OK) { /* It has ended, and somebody else has it. */
         boot_timer_stop(&a->gw->timers, &a->give_up);
         a->granted = NULL;
-        if (a->n_asked < ASKED_MAX)
+        if (a->n_asked < CLIENT_ATTEMPTS_MAX)
             begin(a);
         else
             look(a);
@@ -440,7 +440,7 @@ static void on_taken(struct candidate *c, const struct client_result *r)
     if (a->phase == TRYING) {
         note_holder(c, pack_bytes(r->result->holder), r->result->holder_deadline_ns,
                     pack_bytes(r->result->holder_path));
-        if (c->own_token != 0 && a->n_asked < ASKED_MAX)
+        if (c->own_token != 0 && a->n_asked < CLIENT_ATTEMPTS_MAX)
             begin(a); /* The owner's hold has ended meanwhile: all are open again. */
         else
             try_next(a);
@@ -468,7 +468,8 @@ static void on_result(void *arg, const struct client_result *r)
     } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_TIMEOUT ||
                code == WIRE_CODE_DELAYED) {
         on_taken(c, r);
-    } else if ((session_lost(code) || code == WIRE_CODE_NOT_HELD) && a->n_asked < ASKED_MAX) {
+    } else if ((client_is_session_loss(code) || code == WIRE_CODE_NOT_HELD) &&
+               a->n_asked < CLIENT_ATTEMPTS_MAX) {
         if (a->n_under_way == 0) /* The others hear the same. */
             begin(a);
     } else {

@@ -9,6 +9,7 @@
 #include "tools/gateway/break.h"
 
 #include "raftstore/base/log.h"
+#include "raftstore/client/session_retry.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/access.h"
@@ -164,8 +165,8 @@ static int order(struct target *t)
 /* All have an answer.  Are there others, or has the gateway's session ended meanwhile? */
 static void finish_round(struct breaking *b)
 {
-    bool all =
-        b->token != 0 ? !session_lost(b->code) : b->n_broken > 0 && b->n_ended >= b->n_wanted;
+    bool all = b->token != 0 ? !client_is_session_loss(b->code)
+                             : b->n_broken > 0 && b->n_ended >= b->n_wanted;
     if (b->call != NULL && b->status == 0 && !all) {
         /* Some may be left when the time is over: the same request goes on with them. */
         bool late = clock_boot_ns(clock_system()) >= b->end_ns;

@@ -13,6 +13,7 @@
 #include "tools/gateway/change.h"
 
 #include "raftstore/base/log.h"
+#include "raftstore/client/session_retry.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/access.h"
@@ -23,8 +24,6 @@
 #include "tools/gateway/owner.h"
 
 #include <stdlib.h>
-
-#define ASKED_MAX 3u /* Times; anew when the session was lost meanwhile. */
 
 struct change {
     struct gateway *gw;
@@ -251,7 +250,7 @@ static void on_result(void *arg, const struct client_result *r)
         if (rv == 0)
             return;
         call_problem_status(x->call, rv);
-    } else if (session_lost(code) && x->n_asked < ASKED_MAX && order(x) == 0) {
+    } else if (client_should_retry(code, x->n_asked) && order(x) == 0) {
         return;
     } else {
         answer_code(x, code);

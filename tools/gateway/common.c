@@ -64,11 +64,6 @@ bool add_validity(struct buf *o, const struct call *call, uint64_t deadline_boot
     return true;
 }
 
-bool session_lost(uint32_t code)
-{
-    return code == WIRE_CODE_NO_SESSION || code == WIRE_CODE_SESSION_ENDED;
-}
-
 uint64_t wait_left_ms(uint64_t end_boot_ns)
 {
     uint64_t now = clock_boot_ns(clock_system());

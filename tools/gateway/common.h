@@ -26,9 +26,6 @@ bool hold_excludes(const Hf__Hold *h, uint32_t mode, uint32_t limit);
  * caller must not be told that the hold is its own: it may be another's. */
 bool add_validity(struct buf *o, const struct call *call, uint64_t deadline_boot_ns);
 
-/* Is this the cluster's answer to a session that has ended?  The request is sent anew, by the next one. */
-bool session_lost(uint32_t code);
-
 /* What is left of a wait, rounded up; 0: nothing. */
 uint64_t wait_left_ms(uint64_t end_boot_ns);
 
