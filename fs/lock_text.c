@@ -1,5 +1,6 @@
 #include "fs/lock_text.h"
 
+#include "raftstore/base/utf8.h"
 #include "raftstore/wire/codes.h"
 
 #include <inttypes.h>
@@ -23,13 +24,7 @@ void lock_text_time(uint64_t wall_ms, struct buf *out)
 static void add_value(struct buf *out, const char *key, ProtobufCBinaryData value)
 {
     buf_printf(out, "%s=", key);
-    for (size_t i = 0; i < value.len; i++) {
-        unsigned char c = value.data[i];
-        if (c < 0x20 || c == 0x7f || c == '\\')
-            buf_printf(out, "\\x%02x", c);
-        else
-            buf_add(out, &c, 1);
-    }
+    utf8_escape(out, bytes_of(value.data, value.len));
     buf_add(out, "\n", 1);
 }
 

@@ -128,7 +128,6 @@ const char *log_quote(struct bytes value)
     static _Thread_local unsigned turn;
     char *out = ring[turn++ % 8];
     size_t n = 0;
-    const unsigned char *in = value.data;
     out[n++] = '"';
     for (size_t i = 0; i < value.size;) {
         if (n > QUOTE_BYTES_MAX) {
@@ -136,12 +135,7 @@ const char *log_quote(struct bytes value)
             n += 3;
             break;
         }
-        size_t size = in[i] == '"' || in[i] == '\\' ? 0 : utf8_char(in + i, value.size - i);
-        if (size == 0)
-            n += (size_t)snprintf(out + n, 5, "\\x%02x", in[i]);
-        memcpy(out + n, in + i, size);
-        n += size;
-        i += size > 0 ? size : 1;
+        n += utf8_escape_next(value, &i, "\"\\", out + n);
     }
     out[n++] = '"';
     out[n] = '\0';

@@ -32,13 +32,38 @@ size_t utf8_char(const uint8_t *p, size_t left)
     return control || turns_direction(p, n) ? 0 : n;
 }
 
-size_t utf8_add(struct buf *out, const uint8_t *p, size_t left)
+size_t utf8_escape_next(struct bytes value,
+                        size_t *io_at,
+                        const char *special,
+                        char out[UTF8_ESCAPED_BYTES_MAX])
 {
-    size_t n = utf8_char(p, left);
-    if (n > 0) {
-        buf_add(out, p, n);
+    static const char digits[] = "0123456789abcdef";
+    const uint8_t *p = (const uint8_t *)value.data + *io_at;
+    size_t n = utf8_char(p, value.size - *io_at);
+    if (n > 0 && strchr(special, p[0]) == NULL) {
+        memcpy(out, p, n);
+        *io_at += n;
         return n;
     }
-    buf_printf(out, "\\x%02x", p[0]);
-    return 1;
+    out[0] = '\\';
+    out[1] = 'x';
+    out[2] = digits[p[0] >> 4];
+    out[3] = digits[p[0] & 0xf];
+    *io_at += 1;
+    return UTF8_ESCAPED_BYTES_MAX;
+}
+
+size_t utf8_add(struct buf *out, const uint8_t *p, size_t left)
+{
+    char text[UTF8_ESCAPED_BYTES_MAX];
+    size_t n_taken = 0;
+    buf_add(out, text, utf8_escape_next(bytes_of(p, left), &n_taken, "", text));
+    return n_taken;
+}
+
+void utf8_escape(struct buf *out, struct bytes value)
+{
+    char text[UTF8_ESCAPED_BYTES_MAX];
+    for (size_t at = 0; at < value.size;)
+        buf_add(out, text, utf8_escape_next(value, &at, "\\", text));
 }

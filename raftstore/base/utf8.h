@@ -24,4 +24,18 @@ size_t utf8_char(const uint8_t *p, size_t left);
  * Return: how many of them were taken. */
 size_t utf8_add(struct buf *out, const uint8_t *p, size_t left);
 
+/* Append `value`, writing backslashes and all bytes that utf8_char() rejects as \xNN. */
+void utf8_escape(struct buf *out, struct bytes value);
+
+#define UTF8_ESCAPED_BYTES_MAX 4u
+
+/* Write the character at `*io_at` of `value` to `out` and advance `*io_at`.  A byte that utf8_char()
+ * rejects or that occurs in `special` is written as \xNN.  No NUL is added.
+ *
+ * Return: the number of bytes written. */
+size_t utf8_escape_next(struct bytes value,
+                        size_t *io_at,
+                        const char *special,
+                        char out[UTF8_ESCAPED_BYTES_MAX]);
+
 #endif

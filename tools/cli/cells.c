@@ -37,20 +37,6 @@ size_t cells_width(struct bytes text)
     return width;
 }
 
-void cells_escape(struct buf *out, struct bytes value)
-{
-    const uint8_t *p = value.data;
-    for (size_t at = 0; at < value.size;) {
-        size_t n = utf8_char(p + at, value.size - at);
-        if (n > 0 && p[at] != '\\') {
-            buf_add(out, p + at, n);
-            at += n;
-        } else {
-            buf_printf(out, "\\x%02x", p[at++]);
-        }
-    }
-}
-
 /* Return: how many bytes at the beginning have to go, so that `width` columns are left. */
 static size_t too_much(struct bytes text, size_t width)
 {
@@ -84,7 +70,7 @@ static size_t fitting(struct bytes text, size_t width)
 void cells_add(struct buf *out, struct bytes value, size_t width, enum cells_cut cut)
 {
     struct buf text = BUF_INIT;
-    cells_escape(&text, value);
+    utf8_escape(&text, value);
     struct bytes all = bytes_of(text.data, text.size), shown = all;
     size_t start = out->size;
     if (width > 0 && cells_width(all) > width && cut == CELLS_CUT_END) {

@@ -7,10 +7,6 @@
 
 #include "raftstore/base/buf.h"
 
-/* Append bytes for people: control characters, those that turn the direction, backslashes and what is no
- * UTF-8 as \xNN. */
-void cells_escape(struct buf *out, struct bytes value);
-
 /* Columns that this takes, when it was escaped. */
 size_t cells_width(struct bytes text);
 

@@ -277,7 +277,7 @@ int text_number(const char *text, uint64_t *ret_number);
 int text_signal(const char *text);
 /* "2026-11-24T06:20:01Z". */
 const char *text_of_wall(uint64_t wall_ms, char out[32]);
-/* Append bytes for people, as cells_escape() does. */
+/* Append bytes for people, as utf8_escape() does. */
 void text_add(struct buf *out, struct bytes value);
 /* A JSON string of bytes, escaped in the same way where they are no UTF-8. */
 json_t *text_json(struct bytes value);

@@ -4,6 +4,7 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/duration.h"
 #include "raftstore/base/log_out.h"
+#include "raftstore/base/utf8.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -24,7 +25,7 @@ static void say(const char *sentence, bool may_block)
     buf_printf(&out, "holdfast: ");
     for (const char *at = sentence; *at != '\0';) {
         size_t n = strcspn(at, "\\\n");
-        cells_escape(&out, bytes_of(at, n));
+        utf8_escape(&out, bytes_of(at, n));
         at += n;
         if (*at != '\0')
             buf_add(&out, at++, 1);
@@ -126,7 +127,7 @@ const char *text_of_wall(uint64_t wall_ms, char out[32])
 
 void text_add(struct buf *out, struct bytes value)
 {
-    cells_escape(out, value);
+    utf8_escape(out, value);
 }
 
 json_t *text_json(struct bytes value)
