@@ -195,12 +195,12 @@ static char *mount_options(const struct options *o)
     return (char *)text.data;
 }
 
-static int fail(const char *what, char **ret_sentence)
+static int fail(const char *what, char **ret_message)
 {
     struct buf text = BUF_INIT;
     buf_printf(&text, "%s%s%s", what, last_message[0] != '\0' ? ": " : "", last_message);
     buf_add(&text, "", 1);
-    *ret_sentence = (char *)text.data;
+    *ret_message = (char *)text.data;
     return -EIO;
 }
 
@@ -266,18 +266,18 @@ int channel_open(struct channel *c,
                  const char *dir,
                  void (*on_gone)(void *arg),
                  void *arg,
-                 char **ret_sentence)
+                 char **ret_message)
 {
     if (!open_session(c, fs, on_gone, arg))
-        return fail("libfuse refuses the options", ret_sentence);
+        return fail("libfuse refuses the options", ret_message);
     struct overheard overheard;
     overheard_begin(&overheard);
     int mounted = fuse_session_mount(c->session, dir);
     overheard_end(&overheard, last_message, sizeof last_message);
     if (mounted != 0) {
-        (void)fail("mount failed", ret_sentence);
+        (void)fail("mount failed", ret_message);
     } else if (begin(c, fuse_session_fd(c->session)) < 0 || channel_listen(c) < 0) {
-        (void)fail("can't watch /dev/fuse", ret_sentence);
+        (void)fail("can't watch /dev/fuse", ret_message);
         fuse_session_unmount(c->session);
     } else {
         return 0;

@@ -34,14 +34,14 @@ struct channel {
 /* Mount and begin to answer.
  *
  * @dir: absolute.  @source, @allow_other, @extra: see mount_arguments() in channel.c.
- * @ret_sentence: on failure, malloc()ed.
+ * @ret_message: on failure, malloc()ed.
  * Return: 0; -EIO. */
 int channel_open(struct channel *c,
                  struct fs *fs,
                  const char *dir,
                  void (*on_gone)(void *arg),
                  void *arg,
-                 char **ret_sentence);
+                 char **ret_message);
 
 /* Go on with a mount that another daemon had, whose state fs_restore() has brought back: its requests are dealt with
  * before this returns.

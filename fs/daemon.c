@@ -185,46 +185,46 @@ static void daemon_stop(struct daemon *d)
 int daemon_check_host(const char *tls,
                       const struct identity *own,
                       const char *asked,
-                      char **ret_sentence)
+                      char **ret_message)
 {
     if (asked == NULL || own->kind != IDENTITY_MOUNT || asked[0] == ':' ||
         identity_speaks_for(own, bytes_str(asked)))
         return 0;
-    *ret_sentence = xasprintf("%s/tls.crt is that of mount/%s; it can't speak for host=%s", tls,
-                              own->name, asked);
+    *ret_message = xasprintf("%s/tls.crt is that of mount/%s; it can't speak for host=%s", tls,
+                             own->name, asked);
     return -EINVAL;
 }
 
 /* The cluster would refuse a mount that is not the one which its certificate names. */
-static int check_tls(const struct daemon *d, const struct tls_context *tls, char **ret_sentence)
+static int check_tls(const struct daemon *d, const struct tls_context *tls, char **ret_message)
 {
     const struct identity *own = tls_context_identity(tls);
     const char *asked = d->config->options->host;
     const struct identity *before = d->tls != NULL ? tls_context_identity(d->tls) : NULL;
     if (before != NULL && (before->kind != own->kind || strcmp(before->name, own->name) != 0)) {
-        *ret_sentence = xasprintf("%s/tls.crt is that of %s/%s now; this mount began as %s/%s",
-                                  d->config->tls, identity_kind_name(own->kind), own->name,
-                                  identity_kind_name(before->kind), before->name);
+        *ret_message = xasprintf("%s/tls.crt is that of %s/%s now; this mount began as %s/%s",
+                                 d->config->tls, identity_kind_name(own->kind), own->name,
+                                 identity_kind_name(before->kind), before->name);
         return -EINVAL;
     }
-    if (daemon_check_host(d->config->tls, own, asked, ret_sentence) < 0)
+    if (daemon_check_host(d->config->tls, own, asked, ret_message) < 0)
         return -EINVAL;
     return tls_context_check_time(tls, (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S),
-                                  ret_sentence);
+                                  ret_message);
 }
 
 /* Load the certificates.  Return: 0, or negative errno with a sentence. */
-static int load_tls(struct daemon *d, char **ret_sentence)
+static int load_tls(struct daemon *d, char **ret_message)
 {
     struct tls_context *tls = NULL;
-    *ret_sentence = NULL;
+    *ret_message = NULL;
     if (d->config->tls == NULL)
         return 0;
     d->renewal.dir = d->config->tls;
     renewal_begin(&d->renewal);
-    int r = tls_context_load(d->config->tls, &tls, ret_sentence);
+    int r = tls_context_load(d->config->tls, &tls, ret_message);
     if (r == 0)
-        r = check_tls(d, tls, ret_sentence);
+        r = check_tls(d, tls, ret_message);
     if (r < 0) {
         tls_context_unref(tls);
         return r;
@@ -618,7 +618,7 @@ static const char *on_unready(void *arg)
     return NULL;
 }
 
-static int open_endpoint(struct daemon *d, char **ret_sentence)
+static int open_endpoint(struct daemon *d, char **ret_message)
 {
     const struct options *o = d->config->options;
     struct endpoint_config config = {
@@ -634,7 +634,7 @@ static int open_endpoint(struct daemon *d, char **ret_sentence)
     };
     if (config.address.host[0] == '\0')
         return 0;
-    int r = endpoint_open(&config, &d->endpoint, ret_sentence);
+    int r = endpoint_open(&config, &d->endpoint, ret_message);
     if (r == 0)
         LOG_INFO("metrics and health", "http=%s", endpoint_address(d->endpoint));
     return r;
@@ -682,7 +682,7 @@ static int start(struct daemon *d)
     return 0;
 }
 
-static int open_spans(struct daemon *d, char **ret_sentence)
+static int open_spans(struct daemon *d, char **ret_message)
 {
     const struct options *o = d->config->options;
     char *why = NULL;
@@ -696,7 +696,7 @@ static int open_spans(struct daemon *d, char **ret_sentence)
     int r = otlp_start(&config, &d->otlp, &d->spans, &why);
     if (r < 0) {
         char *url = o->otlp != NULL ? url_without_secrets(o->otlp) : xstrdup("");
-        *ret_sentence = xasprintf("otlp=%s: %s", url, why);
+        *ret_message = xasprintf("otlp=%s: %s", url, why);
         free(url);
         free(why);
     }
@@ -766,13 +766,13 @@ static bool are_addresses(const char *source)
     return valid;
 }
 
-int daemon_check(const struct daemon_config *config, char **ret_sentence)
+int daemon_check(const struct daemon_config *config, char **ret_message)
 {
     struct daemon d = {.config = config};
-    int r = load_tls(&d, ret_sentence);
+    int r = load_tls(&d, ret_message);
     tls_context_unref(d.tls);
     if (r == 0 && config->data == NULL && !are_addresses(config->options->source)) {
-        *ret_sentence = no_addresses(config->options->source);
+        *ret_message = no_addresses(config->options->source);
         r = -EINVAL;
     }
     return r;

@@ -31,16 +31,16 @@ int daemon_run(const struct daemon_config *config);
  *
  * @tls:   its directory.
  * @asked: NULL = there is no such option.
- * Return: 0; -EINVAL, and *ret_sentence (the caller's). */
+ * Return: 0; -EINVAL, and *ret_message (the caller's). */
 int daemon_check_host(const char *tls,
                       const struct identity *own,
                       const char *asked,
-                      char **ret_sentence);
+                      char **ret_message);
 
 /* Judge addresses and certificates only; the cluster is not asked.
  *
- * @ret_sentence: on failure, malloc()ed.
+ * @ret_message: on failure, malloc()ed.
  * Return: 0; negative errno. */
-int daemon_check(const struct daemon_config *config, char **ret_sentence);
+int daemon_check(const struct daemon_config *config, char **ret_message);
 
 #endif

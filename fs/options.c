@@ -50,7 +50,7 @@ void options_print_help(void)
 }
 
 /* One option of -o.  Return: as options_set(). */
-static int parse_option(struct options *o, struct bytes word, char **ret_sentence)
+static int parse_option(struct options *o, struct bytes word, char **ret_message)
 {
     char *name = xmalloc(word.size + 1);
     memcpy(name, word.data, word.size);
@@ -58,19 +58,19 @@ static int parse_option(struct options *o, struct bytes word, char **ret_sentenc
     char *value = strchr(name, '=');
     if (value != NULL)
         *value++ = '\0';
-    int r = options_set(o, name, value, ret_sentence);
+    int r = options_set(o, name, value, ret_message);
     free(name);
     return r;
 }
 
-static int parse_options(struct options *o, const char *list, bool sloppy, char **ret_sentence)
+static int parse_options(struct options *o, const char *list, bool sloppy, char **ret_message)
 {
     int result = 0;
     while (*list != '\0') {
         size_t n = strcspn(list, ",\r"); /* Lines of an fstab saved on Windows end in '\r'. */
-        int r = n > 0 ? parse_option(o, bytes_of(list, n), ret_sentence) : 0;
+        int r = n > 0 ? parse_option(o, bytes_of(list, n), ret_message) : 0;
         if (r == -ENOENT && !sloppy)
-            r = options_refuse(ret_sentence, "unknown option '%.*s'", (int)strcspn(list, "=,\r"),
+            r = options_refuse(ret_message, "unknown option '%.*s'", (int)strcspn(list, "=,\r"),
                                list);
         if (r == -EINVAL)
             result = r;
@@ -99,7 +99,7 @@ struct arguments {
 };
 
 static int parse_long(
-    struct options *o, struct arguments *a, int argc, char **argv, int *index, char **ret_sentence)
+    struct options *o, struct arguments *a, int argc, char **argv, int *index, char **ret_message)
 {
     const char *word = argv[*index];
     if (strcmp(word, "--foreground") == 0)
@@ -115,22 +115,22 @@ static int parse_long(
     else if (strncmp(word, "--config=", 9) == 0)
         a->config = word + 9;
     else
-        return options_refuse(ret_sentence, "unknown option '%.*s'", (int)strcspn(word, "="), word);
+        return options_refuse(ret_message, "unknown option '%.*s'", (int)strcspn(word, "="), word);
     if (a->config == NULL && strcmp(word, "--config") == 0)
-        return options_refuse(ret_sentence, "--config wants a file");
+        return options_refuse(ret_message, "--config wants a file");
     return 0;
 }
 
-static int parse_type(const char *type, char **ret_sentence)
+static int parse_type(const char *type, char **ret_message)
 {
     if (type != NULL && (strcmp(type, "holdfast") == 0 || strcmp(type, "fuse.holdfast") == 0))
         return 0;
-    return options_refuse(ret_sentence, "-t wants holdfast");
+    return options_refuse(ret_message, "-t wants holdfast");
 }
 
 /* A word of option letters, as getopt() would take it. */
 static int parse_letters(
-    struct options *o, struct arguments *a, int argc, char **argv, int *index, char **ret_sentence)
+    struct options *o, struct arguments *a, int argc, char **argv, int *index, char **ret_message)
 {
     for (const char *p = argv[*index] + 1; *p != '\0'; p++) {
         switch (*p) {
@@ -153,31 +153,31 @@ static int parse_letters(
             o->version = true;
             break;
         case 't':
-            return parse_type(argument(argc, argv, index, p + 1), ret_sentence);
+            return parse_type(argument(argc, argv, index, p + 1), ret_message);
         case 'o': {
             const char *list = argument(argc, argv, index, p + 1);
             if (list == NULL || a->n_lists >= sizeof a->lists / sizeof a->lists[0])
-                return options_refuse(ret_sentence, "-o wants options");
+                return options_refuse(ret_message, "-o wants options");
             a->lists[a->n_lists++] = list;
             return 0;
         }
         default: /* -N as well: another mount name space is mount(8)'s to enter. */
-            return options_refuse(ret_sentence, "unknown option '-%c'", *p);
+            return options_refuse(ret_message, "unknown option '-%c'", *p);
         }
     }
     return 0;
 }
 
-static int refuse_argument(const char *word, char **ret_sentence)
+static int refuse_argument(const char *word, char **ret_message)
 {
     char *shown = option_shown(word);
-    int r = options_refuse(ret_sentence, "too many arguments: '%s'", shown);
+    int r = options_refuse(ret_message, "too many arguments: '%s'", shown);
     free(shown);
     return r;
 }
 
 static int
-parse_words(struct options *o, struct arguments *a, int argc, char **argv, char **ret_sentence)
+parse_words(struct options *o, struct arguments *a, int argc, char **argv, char **ret_message)
 {
     bool only_words = false;
     int result = 0;
@@ -187,45 +187,44 @@ parse_words(struct options *o, struct arguments *a, int argc, char **argv, char 
         if (!only_words && strcmp(word, "--") == 0)
             only_words = true;
         else if (!only_words && strncmp(word, "--", 2) == 0)
-            r = parse_long(o, a, argc, argv, &i, ret_sentence);
+            r = parse_long(o, a, argc, argv, &i, ret_message);
         else if (!only_words && word[0] == '-' && word[1] != '\0')
-            r = parse_letters(o, a, argc, argv, &i, ret_sentence);
+            r = parse_letters(o, a, argc, argv, &i, ret_message);
         else if (a->n_words < 2)
             a->words[a->n_words++] = word;
         else
-            r = refuse_argument(word, ret_sentence);
+            r = refuse_argument(word, ret_message);
         result = r < 0 ? r : result;
     }
     return result;
 }
 
 /* What belongs together. */
-static int options_check(struct options *o, const struct config_file *config, char **ret_sentence)
+static int options_check(struct options *o, const struct config_file *config, char **ret_message)
 {
     int r = 0;
     if (o->help || o->version)
         return 0;
     if (o->check && (o->source == NULL || o->source[0] == '\0'))
-        return options_refuse(ret_sentence,
-                              "the source is missing: the nodes' addresses, or local");
+        return options_refuse(ret_message, "the source is missing: the nodes' addresses, or local");
     if (o->source == NULL && o->dir != NULL && config != NULL)
         return options_refuse(
-            ret_sentence, "the nodes are missing: say 'source HOST:PORT,...' in %s", config->path);
+            ret_message, "the nodes are missing: say 'source HOST:PORT,...' in %s", config->path);
     if (!o->check &&
         (o->source == NULL || o->dir == NULL || o->source[0] == '\0' || o->dir[0] == '\0'))
-        return options_refuse(ret_sentence, "SOURCE and DIR are needed (see --help)");
+        return options_refuse(ret_message, "SOURCE and DIR are needed (see --help)");
     /* mount(8) takes `local` for a path where there is a file of that name, but not the other. */
     o->is_local = strcmp(o->source, "local") == 0 || strcmp(o->source, "local:") == 0;
     if (o->take_over && !o->foreground && !o->check)
-        r = options_refuse(ret_sentence, "take_over is for a program in the foreground: say -f");
+        r = options_refuse(ret_message, "take_over is for a program in the foreground: say -f");
     if (!o->is_local && o->data != NULL)
-        r = options_refuse(ret_sentence, "data= is for SOURCE local only");
+        r = options_refuse(ret_message, "data= is for SOURCE local only");
     if (o->otlp == NULL && (o->otlp_headers != NULL || o->trace_ratio > 0) && !otel_wants_spans())
-        r = options_refuse(ret_sentence, "otlp_headers= and trace_ratio= belong to otlp=");
+        r = options_refuse(ret_message, "otlp_headers= and trace_ratio= belong to otlp=");
     if (o->grace_ms != 0 && o->lost_signal == 0 && !o->lost_freeze)
-        r = options_refuse(ret_sentence, "grace= requires lost=: add lost=TERM, or remove grace=");
+        r = options_refuse(ret_message, "grace= requires lost=: add lost=TERM, or remove grace=");
     if (o->is_local && o->tls != NULL)
-        r = options_refuse(ret_sentence,
+        r = options_refuse(ret_message,
                            "tls= is for the nodes of a cluster; SOURCE local has none");
     return r;
 }
@@ -276,7 +275,7 @@ int options_parse(int argc,
                   bool by_mount,
                   const struct config_file *config,
                   struct options *ret,
-                  char **ret_sentence)
+                  char **ret_message)
 {
     bool is_lasting = by_mount || config != NULL;
     struct options o = {
@@ -293,17 +292,17 @@ int options_parse(int argc,
         .log_level = LOG_LEVEL_INFO,
     };
     struct arguments a = {.by_mount = by_mount};
-    *ret_sentence = NULL;
+    *ret_message = NULL;
     /* First, so that the command line wins. */
-    int r = config != NULL ? options_take_file(&o, config, ret_sentence) : 0;
-    r |= parse_words(&o, &a, argc, argv, ret_sentence);
+    int r = config != NULL ? options_take_file(&o, config, ret_message) : 0;
+    r |= parse_words(&o, &a, argc, argv, ret_message);
     take_words(&o, &a);
     for (unsigned i = 0; i < a.n_lists; i++) /* With what the kernel says of the mount. */
         a.sloppy |= options_has_name(a.lists[i], "remount");
     for (unsigned i = 0; i < a.n_lists; i++)
-        r |= parse_options(&o, a.lists[i], a.sloppy, ret_sentence);
+        r |= parse_options(&o, a.lists[i], a.sloppy, ret_message);
     if (r == 0 || o.check)
-        r |= options_check(&o, config, ret_sentence);
+        r |= options_check(&o, config, ret_message);
     if (r != 0 && !o.check) {
         options_deinit(&o);
         return -EINVAL;

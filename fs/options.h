@@ -78,15 +78,15 @@ char *options_config(int argc, char **argv);
  * @is_root: the default of allow_other.
  * @by_mount: mount(8) calls (mount_call.h): what -f means, and the defaults of `background` and `guard`.
  * @config: what was read from that file, which describes a lasting mount: the same defaults; NULL = none.
- * @ret_sentence: on failure what is wrong, a line for each; malloc()ed.
- * Return: 0; -EINVAL.  On 0, options_deinit() frees.  With --check it is 0 always, and *ret_sentence tells. */
+ * @ret_message: on failure what is wrong, a line for each; malloc()ed.
+ * Return: 0; -EINVAL.  On 0, options_deinit() frees.  With --check it is 0 always, and *ret_message tells. */
 int options_parse(int argc,
                   char **argv,
                   bool is_root,
                   bool by_mount,
                   const struct config_file *config,
                   struct options *ret,
-                  char **ret_sentence);
+                  char **ret_message);
 void options_deinit(struct options *o);
 
 /* The default data directory of `local`, malloc()ed; NULL when there is no home. */

@@ -43,13 +43,13 @@ static char *take_line(struct options *o, const struct config_file *file, unsign
     return sentence;
 }
 
-int options_take_file(struct options *o, const struct config_file *file, char **ret_sentence)
+int options_take_file(struct options *o, const struct config_file *file, char **ret_message)
 {
     int r = 0;
     for (unsigned i = 0; i < file->n_lines; i++) {
         char *sentence = take_line(o, file, i);
         if (sentence != NULL)
-            r = options_refuse(ret_sentence, "%s:%u: %s", file->path, file->lines[i].number,
+            r = options_refuse(ret_message, "%s:%u: %s", file->path, file->lines[i].number,
                                sentence);
         free(sentence);
     }

@@ -99,14 +99,14 @@ static const struct option_row rows[] = {
     {0},
 };
 
-int options_refuse(char **ret_sentence, const char *format, ...)
+int options_refuse(char **ret_message, const char *format, ...)
 {
-    char *before = *ret_sentence;
+    char *before = *ret_message;
     va_list args;
     va_start(args, format);
     char *sentence = xvasprintf(format, args);
     va_end(args);
-    *ret_sentence = before != NULL ? xasprintf("%s\n%s", before, sentence) : xstrdup(sentence);
+    *ret_message = before != NULL ? xasprintf("%s\n%s", before, sentence) : xstrdup(sentence);
     free(before);
     free(sentence);
     return -EINVAL;
@@ -199,24 +199,24 @@ static int parse_time(const char *name,
                       uint64_t min_ms,
                       uint64_t max_ms,
                       uint64_t *ret,
-                      char **ret_sentence)
+                      char **ret_message)
 {
     if (duration_parse(bytes_str(value), true, ret) == 0 && *ret >= min_ms && *ret <= max_ms)
         return 0;
-    return options_refuse(ret_sentence, "%s= wants a time such as 30s, 1500ms or 2m, not '%s'",
-                          name, value);
+    return options_refuse(ret_message, "%s= wants a time such as 30s, 1500ms or 2m, not '%s'", name,
+                          value);
 }
 
-int options_set_text(const char *name, const char *value, char **target, char **ret_sentence)
+int options_set_text(const char *name, const char *value, char **target, char **ret_message)
 {
     if (value[0] == '\0')
-        return options_refuse(ret_sentence, "%s= wants a value", name);
+        return options_refuse(ret_message, "%s= wants a value", name);
     free(*target);
     *target = xstrdup(value);
     return 0;
 }
 
-static int parse_lost(struct options *o, const char *value, char **ret_sentence)
+static int parse_lost(struct options *o, const char *value, char **ret_message)
 {
     const char *bare = strncmp(value, "SIG", 3) == 0 ? value + 3 : value;
     o->lost_freeze = strcmp(value, "freeze") == 0;
@@ -228,93 +228,92 @@ static int parse_lost(struct options *o, const char *value, char **ret_sentence)
     }
     if (o->lost_freeze || o->lost_signal != 0)
         return 0;
-    return options_refuse(ret_sentence, "lost= wants the name of a signal such as TERM, or freeze");
+    return options_refuse(ret_message, "lost= wants the name of a signal such as TERM, or freeze");
 }
 
 /* Options whose value is one of a few words, or a number. */
-static int parse_word(struct options *o, int id, const char *value, char **ret_sentence)
+static int parse_word(struct options *o, int id, const char *value, char **ret_message)
 {
     switch (id) {
     case OPT_RATE:
         if (rate_limit_parse(value, &o->rate) == 0)
             return 0;
-        return options_refuse(ret_sentence,
-                              "rate= wants NUMBER[/s|/m|/h][:BURST], such as 100/s or "
-                              "600/m:50");
+        return options_refuse(ret_message, "rate= wants NUMBER[/s|/m|/h][:BURST], such as 100/s or "
+                                           "600/m:50");
     case OPT_UNSEEN:
         o->unseen_by_uid = strcmp(value, "uid") == 0;
         if (o->unseen_by_uid || strcmp(value, "token") == 0)
             return 0;
-        return options_refuse(ret_sentence, "unseen= wants uid or token");
+        return options_refuse(ret_message, "unseen= wants uid or token");
     case OPT_RELEASE:
         o->release_async = strcmp(value, "async") == 0;
         if (o->release_async || strcmp(value, "sync") == 0)
             return 0;
-        return options_refuse(ret_sentence, "release= wants sync or async");
+        return options_refuse(ret_message, "release= wants sync or async");
     case OPT_LOST:
-        return parse_lost(o, value, ret_sentence);
+        return parse_lost(o, value, ret_message);
     case OPT_HTTP:
         if (address_parse(value, &o->http) == 0 && !o->http.is_unix)
             return 0;
-        return options_refuse(ret_sentence, "http= wants HOST:PORT");
+        return options_refuse(ret_message, "http= wants HOST:PORT");
     case OPT_TRACE_RATIO:
         if (trace_ratio_parse(value, &o->trace_ratio) == 0)
             return 0;
-        return options_refuse(ret_sentence, "trace_ratio= wants a number from 0 to 1");
+        return options_refuse(ret_message, "trace_ratio= wants a number from 0 to 1");
     case OPT_LOG_LEVEL:
         if (log_level_parse(value, &o->log_level) == 0)
             return 0;
-        return options_refuse(ret_sentence, "log_level= wants error, warn, info or debug");
+        return options_refuse(ret_message, "log_level= wants error, warn, info or debug");
     default: /* OPT_IGNORED */
         return 0;
     }
 }
 
 static int
-parse_value(struct options *o, const struct option_row *row, const char *value, char **ret_sentence)
+parse_value(struct options *o, const struct option_row *row, const char *value, char **ret_message)
 {
     const char *name = row->name;
     switch (row->id) {
     case OPT_TTL:
-        return parse_time(name, value, WIRE_TTL_MS_MIN, WIRE_TTL_MS_MAX, &o->ttl_ms, ret_sentence);
+        return parse_time(name, value, WIRE_TTL_MS_MIN, WIRE_TTL_MS_MAX, &o->ttl_ms, ret_message);
     case OPT_SESSION_TTL:
-        return parse_time(name, value, 100, WIRE_TTL_MS_MAX, &o->session_ttl_ms, ret_sentence);
+        return parse_time(name, value, 100, WIRE_TTL_MS_MAX, &o->session_ttl_ms, ret_message);
     case OPT_GRACE:
-        return parse_time(name, value, 0, CLIENT_GRACE_MS_MAX, &o->grace_ms, ret_sentence);
+        return parse_time(name, value, 0, CLIENT_GRACE_MS_MAX, &o->grace_ms, ret_message);
     case OPT_TIMEOUT:
-        return parse_time(name, value, 1, UINT64_C(86400000), &o->timeout_ms, ret_sentence);
+        return parse_time(name, value, 1, UINT64_C(86400000), &o->timeout_ms, ret_message);
     case OPT_DIRCACHE:
-        return parse_time(name, value, 0, UINT64_C(3600000), &o->dircache_ms, ret_sentence);
+        return parse_time(name, value, 0, UINT64_C(3600000), &o->dircache_ms, ret_message);
     case OPT_DATA:
-        return options_set_text(name, value, &o->data, ret_sentence);
+        return options_set_text(name, value, &o->data, ret_message);
     case OPT_TLS:
-        return options_set_text(name, value, &o->tls, ret_sentence);
+        return options_set_text(name, value, &o->tls, ret_message);
     case OPT_OTLP:
-        return options_set_text(name, value, &o->otlp, ret_sentence);
+        return options_set_text(name, value, &o->otlp, ret_message);
     case OPT_OTLP_HEADERS:
-        return options_set_text(name, value, &o->otlp_headers, ret_sentence);
+        return options_set_text(name, value, &o->otlp_headers, ret_message);
     case OPT_LOG:
-        return options_set_text(name, value, &o->log, ret_sentence);
+        return options_set_text(name, value, &o->log, ret_message);
     case OPT_HOST:
         /* What is appended to another name is cut anyway, and Kubernetes' names may be long. */
         if ((value[0] != ':' && strlen(value) > WIRE_HOST_BYTES_MAX) ||
             strchr(value, '/') != NULL || strcmp(value, ":") == 0)
-            return options_refuse(ret_sentence,
+            return options_refuse(ret_message,
                                   "host= wants a name of at most %u bytes without slashes",
                                   WIRE_HOST_BYTES_MAX);
-        return options_set_text(name, value, &o->host, ret_sentence);
+        return options_set_text(name, value, &o->host, ret_message);
     default:
-        return parse_word(o, row->id, value, ret_sentence);
+        return parse_word(o, row->id, value, ret_message);
     }
 }
 
-int options_set(struct options *o, const char *name, const char *value, char **ret_sentence)
+int options_set(struct options *o, const char *name, const char *value, char **ret_message)
 {
     const struct option_row *row = find_row(name, value != NULL);
     if (row == NULL)
         return strncmp(name, "x-", 2) == 0 ? 0 : -ENOENT;
     if (value != NULL)
-        return parse_value(o, row, value, ret_sentence);
+        return parse_value(o, row, value, ret_message);
     set_flag(o, row->id, name);
     return 0;
 }

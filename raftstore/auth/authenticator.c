@@ -74,7 +74,7 @@ static void free_guard(struct guard *g)
     free(g);
 }
 
-static int open_policy(struct guard *g, char **ret_sentence)
+static int open_policy(struct guard *g, char **ret_message)
 {
     char *why = NULL;
     if (policy_load(g->config.policy, &g->policy, &why) == 0) {
@@ -85,11 +85,11 @@ static int open_policy(struct guard *g, char **ret_sentence)
     buf_printf(&sentence, "policy %s: %s", g->config.policy, why);
     buf_add(&sentence, "", 1);
     free(why);
-    *ret_sentence = (char *)sentence.data;
+    *ret_message = (char *)sentence.data;
     return -EINVAL;
 }
 
-static int open_keys(struct guard *g, char **ret_sentence)
+static int open_keys(struct guard *g, char **ret_message)
 {
     struct jwks_source_config config = {
         .place = {g->config.jwks, g->config.jwks_ca, g->config.jwks_token_file},
@@ -101,19 +101,19 @@ static int open_keys(struct guard *g, char **ret_sentence)
     if (jwks_source_open(g->loop, &config, &g->keys, &why) == 0)
         return 0;
     char *shown = url_without_secrets(g->config.jwks);
-    *ret_sentence = xasprintf("keys %s: %s", shown, why);
+    *ret_message = xasprintf("keys %s: %s", shown, why);
     free(shown);
     free(why);
     return -EINVAL;
 }
 
-static int open_passwords(struct guard *g, char **ret_sentence)
+static int open_passwords(struct guard *g, char **ret_message)
 {
     char *why = NULL;
     if (g->config.passwords == NULL ||
         passwords_load(g->config.passwords, &g->passwords, &why) == 0)
         return 0;
-    *ret_sentence = xasprintf("passwords %s: %s", g->config.passwords, why);
+    *ret_message = xasprintf("passwords %s: %s", g->config.passwords, why);
     free(why);
     return -EINVAL;
 }
@@ -121,7 +121,7 @@ static int open_passwords(struct guard *g, char **ret_sentence)
 int guard_open(uv_loop_t *loop,
                const struct guard_config *config,
                struct guard **ret_guard,
-               char **ret_sentence)
+               char **ret_message)
 {
     struct guard *g = xcalloc(1, sizeof *g);
     g->loop = loop;
@@ -136,11 +136,11 @@ int guard_open(uv_loop_t *loop,
         g->failed = rate_table_new(&config->failed, FAILED_MAX);
     if (config->passwords != NULL)
         g->entered = rate_table_new(&once_a_week, ENTERED_MAX);
-    int result = g->asks ? open_policy(g, ret_sentence) : 0;
+    int result = g->asks ? open_policy(g, ret_message) : 0;
     if (result == 0)
-        result = open_passwords(g, ret_sentence);
+        result = open_passwords(g, ret_message);
     if (result == 0 && config->jwks != NULL)
-        result = open_keys(g, ret_sentence);
+        result = open_keys(g, ret_message);
     if (result < 0) {
         free_guard(g);
         return result;

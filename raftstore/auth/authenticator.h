@@ -78,12 +78,12 @@ struct guard_refusal {
 
 /* Start; may block while keys and policy are read for the first time.
  *
- * Return: 0, *ret_guard is the caller's; -EINVAL: *ret_sentence (owned by the caller) says why not.
+ * Return: 0, *ret_guard is the caller's; -EINVAL: *ret_message (owned by the caller) says why not.
  */
 int guard_open(uv_loop_t *loop,
                const struct guard_config *config,
                struct guard **ret_guard,
-               char **ret_sentence);
+               char **ret_message);
 
 /* End it: requests that wait for keys are called, callers may be unreferenced later.  `closed` is
  * called once, from the loop. */

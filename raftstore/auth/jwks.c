@@ -53,7 +53,7 @@ static const char *parse_keys(struct jwks *keys, const json_t *array)
     return NULL;
 }
 
-int jwks_parse(struct bytes document, struct jwks **ret_keys, const char **ret_sentence)
+int jwks_parse(struct bytes document, struct jwks **ret_keys, const char **ret_message)
 {
     const char *wrong = NULL;
     json_t *root = NULL;
@@ -72,7 +72,7 @@ int jwks_parse(struct bytes document, struct jwks **ret_keys, const char **ret_s
     json_decref(root);
     if (wrong != NULL) {
         jwks_free(keys);
-        *ret_sentence = wrong;
+        *ret_message = wrong;
         return -EINVAL;
     }
     *ret_keys = keys;

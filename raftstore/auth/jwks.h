@@ -30,9 +30,9 @@ struct jwks_skipped {
 /* Parse a document: {"keys": [...]}; members that we don't know are ignored (RFC 7517 says so),
  * repeated ones refused.  A set without a usable key is a set: it lets nobody in.
  *
- * @ret_sentence: on failure, what is wrong, in words that stay valid for ever.
+ * @ret_message: on failure, what is wrong, in words that stay valid for ever.
  * Return: 0, *ret_keys is the caller's; -EINVAL. */
-int jwks_parse(struct bytes document, struct jwks **ret_keys, const char **ret_sentence);
+int jwks_parse(struct bytes document, struct jwks **ret_keys, const char **ret_message);
 void jwks_free(struct jwks *keys); /* NULL is fine. */
 
 size_t jwks_n_usable(const struct jwks *keys);

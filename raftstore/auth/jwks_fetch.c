@@ -85,7 +85,7 @@ static const char *check_url(CURLU *url, bool with_token)
     return wrong;
 }
 
-int jwks_place_check(const struct jwks_place *place, const char **ret_sentence)
+int jwks_place_check(const struct jwks_place *place, const char **ret_message)
 {
     const char *wrong = NULL;
     if (jwks_location_is_url(place->location)) {
@@ -99,7 +99,7 @@ int jwks_place_check(const struct jwks_place *place, const char **ret_sentence)
     }
     if (wrong == NULL)
         return 0;
-    *ret_sentence = wrong;
+    *ret_message = wrong;
     return -EINVAL;
 }
 
@@ -183,13 +183,13 @@ static bool read_token(const char *path, struct buf *ret_token, struct buf *sent
     return wrong == NULL;
 }
 
-int jwks_token_check(const char *path, char **ret_sentence)
+int jwks_token_check(const char *path, char **ret_message)
 {
     struct buf token = BUF_INIT, sentence = BUF_INIT;
     bool is_good = read_token(path, &token, &sentence);
     buf_deinit(&token);
     if (!is_good)
-        *ret_sentence = xasprintf("%.*s", (int)sentence.size, (const char *)sentence.data);
+        *ret_message = xasprintf("%.*s", (int)sentence.size, (const char *)sentence.data);
     buf_deinit(&sentence);
     return is_good ? 0 : -EINVAL;
 }

@@ -36,13 +36,13 @@ bool jwks_location_is_https(const char *location);
 
 /* Can keys be fetched from there at all?
  *
- * Return: 0; -EINVAL: *ret_sentence (valid for ever) says what is wrong with it. */
-int jwks_place_check(const struct jwks_place *place, const char **ret_sentence);
+ * Return: 0; -EINVAL: *ret_message (valid for ever) says what is wrong with it. */
+int jwks_place_check(const struct jwks_place *place, const char **ret_message);
 
 /* Is there a token in a file that jwks_place.token_file may name?
  *
- * Return: 0; -EINVAL: *ret_sentence (the caller's) says why not. */
-int jwks_token_check(const char *path, char **ret_sentence);
+ * Return: 0; -EINVAL: *ret_message (the caller's) says why not. */
+int jwks_token_check(const char *path, char **ret_message);
 
 /* Fetch the document.
  *

@@ -270,11 +270,11 @@ static struct jwks_source *make(uv_loop_t *loop, const struct jwks_source_config
 int jwks_source_open(uv_loop_t *loop,
                      const struct jwks_source_config *config,
                      struct jwks_source **ret_source,
-                     char **ret_sentence)
+                     char **ret_message)
 {
     const char *wrong = NULL;
     if (jwks_place_check(&config->place, &wrong) < 0) {
-        *ret_sentence = xstrdup(wrong);
+        *ret_message = xstrdup(wrong);
         return -EINVAL;
     }
     jwks_fetch_init();
@@ -283,7 +283,7 @@ int jwks_source_open(uv_loop_t *loop,
     s->confirmed_ns = s->began_ns;
     fetch(s);
     if (s->fetched == NULL && !s->is_url) {
-        *ret_sentence = s->failure.sentence;
+        *ret_message = s->failure.sentence;
         s->failure.sentence = NULL;
         free_source(s);
         return -EINVAL;

@@ -49,11 +49,11 @@ struct jwks_waiter {
  *
  * Return: 0, *ret_source is the caller's; from a URL also if that first fetch failed (the server
  * may come later: until then there are no keys).  -EINVAL: the location is no good, or the file
- * can't be read or has no proper set; *ret_sentence (owned by the caller) says so. */
+ * can't be read or has no proper set; *ret_message (owned by the caller) says so. */
 int jwks_source_open(uv_loop_t *loop,
                      const struct jwks_source_config *config,
                      struct jwks_source **ret_source,
-                     char **ret_sentence);
+                     char **ret_message);
 
 /* End it: waiters are called, a running fetch is cut off.  `closed` is called once, from the loop,
  * when the memory is free. */

@@ -15,7 +15,7 @@ char *openid_configuration_url(const char *issuer)
     return xasprintf("%.*s/.well-known/openid-configuration", (int)size, issuer);
 }
 
-int openid_keys_url(struct bytes document, const char *issuer, char **ret_url, char **ret_sentence)
+int openid_keys_url(struct bytes document, const char *issuer, char **ret_url, char **ret_message)
 {
     const char *told = NULL;
     const char *url = NULL;
@@ -25,10 +25,10 @@ int openid_keys_url(struct bytes document, const char *issuer, char **ret_url, c
         result = -ENOENT;
     } else if (!json_get_text(root, "jwks_uri", &url) || !json_get_text(root, "issuer", &told) ||
                told == NULL) {
-        *ret_sentence = xstrdup("a configuration whose \"issuer\" or \"jwks_uri\" is no text");
+        *ret_message = xstrdup("a configuration whose \"issuer\" or \"jwks_uri\" is no text");
         result = -EINVAL;
     } else if (strcmp(told, issuer) != 0) {
-        *ret_sentence =
+        *ret_message =
             xasprintf("it is the configuration of the issuer '%.200s', not of '%s'", told, issuer);
         result = -EINVAL;
     } else {

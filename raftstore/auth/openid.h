@@ -15,7 +15,7 @@ char *openid_configuration_url(const char *issuer);
  * @issuer: the document must be about it, letter for letter: whoever can make one server describe
  *          itself as another would bring his own keys.
  * Return: 0, *ret_url is to be freed; -ENOENT: the document is no such configuration; -EINVAL: it
- *         is a wrong one: *ret_sentence, to be freed, says why. */
-int openid_keys_url(struct bytes document, const char *issuer, char **ret_url, char **ret_sentence);
+ *         is a wrong one: *ret_message, to be freed, says why. */
+int openid_keys_url(struct bytes document, const char *issuer, char **ret_url, char **ret_message);
 
 #endif

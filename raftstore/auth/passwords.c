@@ -76,12 +76,12 @@ static const char *take_line(struct passwords *p, uint8_t *line, size_t size)
     return NULL;
 }
 
-int passwords_parse(struct buf *text, struct passwords **ret_passwords, char **ret_sentence)
+int passwords_parse(struct buf *text, struct passwords **ret_passwords, char **ret_message)
 {
     const char *wrong = text_file_clean(text);
     size_t n_lines = 1, number = 0;
     if (wrong != NULL) {
-        *ret_sentence = xstrdup(wrong);
+        *ret_message = xstrdup(wrong);
         return -EINVAL;
     }
     for (size_t i = 0; i < text->size; i++)
@@ -96,9 +96,9 @@ int passwords_parse(struct buf *text, struct passwords **ret_passwords, char **r
         at = next != NULL ? next + 1 : end;
     }
     if (wrong != NULL)
-        *ret_sentence = xasprintf("line %zu: %s", number, wrong);
+        *ret_message = xasprintf("line %zu: %s", number, wrong);
     else if (p->n == 0)
-        *ret_sentence = xstrdup("it has no line NAME:PASSWORD");
+        *ret_message = xstrdup("it has no line NAME:PASSWORD");
     if (wrong != NULL || p->n == 0) {
         passwords_free(p);
         return -EINVAL;
@@ -109,18 +109,18 @@ int passwords_parse(struct buf *text, struct passwords **ret_passwords, char **r
     return 0;
 }
 
-int passwords_load(const char *path, struct passwords **ret_passwords, char **ret_sentence)
+int passwords_load(const char *path, struct passwords **ret_passwords, char **ret_message)
 {
     struct buf text = BUF_INIT;
     struct stat st;
     int rv = text_file_read(path, PASSWORDS_BYTES_MAX, &text);
     if (rv == 0 && stat(path, &st) == 0 && S_ISREG(st.st_mode) && (st.st_mode & S_IROTH) != 0) {
-        *ret_sentence = xstrdup("every user of this machine can read it: chmod o= it");
+        *ret_message = xstrdup("every user of this machine can read it: chmod o= it");
         rv = -EINVAL;
     } else if (rv == 0) {
-        rv = passwords_parse(&text, ret_passwords, ret_sentence);
+        rv = passwords_parse(&text, ret_passwords, ret_message);
     } else {
-        *ret_sentence = xstrdup(rv == -EFBIG ? "it has more than 4 MiB" : strerror(-rv));
+        *ret_message = xstrdup(rv == -EFBIG ? "it has more than 4 MiB" : strerror(-rv));
         rv = -EINVAL;
     }
     passwords_forget(&text);

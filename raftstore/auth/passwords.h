@@ -23,12 +23,12 @@ struct passwords;
 
 /* Read the text of such a file; it is changed (text_file.h).
  *
- * Return: 0, *ret_passwords is the caller's; -EINVAL: *ret_sentence (owned by the caller) says what is
+ * Return: 0, *ret_passwords is the caller's; -EINVAL: *ret_message (owned by the caller) says what is
  * wrong with it and in which line, without the line. */
-int passwords_parse(struct buf *text, struct passwords **ret_passwords, char **ret_sentence);
+int passwords_parse(struct buf *text, struct passwords **ret_passwords, char **ret_message);
 
 /* The same with a file.  Blocks.  One that every user of the machine may read is refused. */
-int passwords_load(const char *path, struct passwords **ret_passwords, char **ret_sentence);
+int passwords_load(const char *path, struct passwords **ret_passwords, char **ret_message);
 
 void passwords_free(struct passwords *passwords); /* NULL is fine. */
 

@@ -59,14 +59,14 @@ bool policy_certificate_valid(const char *name);
 
 /* Parse a policy, however its file was saved (raftstore/base/text_file.h).
  *
- * @ret_sentence: on failure, what is wrong and in which line, owned by the caller.
+ * @ret_message: on failure, what is wrong and in which line, owned by the caller.
  * Return: 0, *ret_policy is the caller's; -EINVAL. */
-int policy_parse(struct bytes text, struct policy **ret_policy, char **ret_sentence);
+int policy_parse(struct bytes text, struct policy **ret_policy, char **ret_message);
 
 /* Read and parse a file.  Blocks (for a worker thread, or before the loop runs).
  *
  * Return: as policy_parse(); a negative errno of reading. */
-int policy_load(const char *path, struct policy **ret_policy, char **ret_sentence);
+int policy_load(const char *path, struct policy **ret_policy, char **ret_message);
 
 /* Judge a file for the --check of a program (raftstore/base/option_check.h).
  *

@@ -8,17 +8,17 @@
 #include <errno.h>
 #include <stdlib.h>
 
-int policy_load(const char *path, struct policy **ret_policy, char **ret_sentence)
+int policy_load(const char *path, struct policy **ret_policy, char **ret_message)
 {
     struct buf text = BUF_INIT;
     int result = text_file_read(path, POLICY_BYTES_MAX, &text);
     if (result == 0) {
-        result = policy_parse(bytes_of(text.data, text.size), ret_policy, ret_sentence);
+        result = policy_parse(bytes_of(text.data, text.size), ret_policy, ret_message);
     } else if (result == -EFBIG) {
         result = -EINVAL;
-        *ret_sentence = xstrdup(POLICY_TOO_LONG);
+        *ret_message = xstrdup(POLICY_TOO_LONG);
     } else {
-        *ret_sentence = xstrdup(strerror(-result));
+        *ret_message = xstrdup(strerror(-result));
     }
     buf_deinit(&text);
     return result;

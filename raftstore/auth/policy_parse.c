@@ -396,7 +396,7 @@ static bool parse_text(struct parser *p)
     return ok;
 }
 
-int policy_parse(struct bytes text, struct policy **ret_policy, char **ret_sentence)
+int policy_parse(struct bytes text, struct policy **ret_policy, char **ret_message)
 {
     struct parser p = {.policy = xcalloc(1, sizeof *p.policy)};
     struct buf clean = BUF_INIT;
@@ -415,7 +415,7 @@ int policy_parse(struct bytes text, struct policy **ret_policy, char **ret_sente
         return 0;
     }
     buf_add(&p.wrong, "", 1);
-    *ret_sentence = (char *)p.wrong.data;
+    *ret_message = (char *)p.wrong.data;
     policy_free(p.policy);
     return -EINVAL;
 }

@@ -92,7 +92,7 @@ const char *config_file_parse(struct buf *text, struct config_file *ret)
     return NULL;
 }
 
-int config_file_read(const char *path, struct config_file *ret, char **ret_sentence)
+int config_file_read(const char *path, struct config_file *ret, char **ret_message)
 {
     struct buf text = BUF_INIT;
     bool may_be_missing = path[0] == '-';
@@ -107,7 +107,7 @@ int config_file_read(const char *path, struct config_file *ret, char **ret_sente
         rv = wrong != NULL ? -EINVAL : 0;
     }
     if (rv < 0)
-        *ret_sentence = xasprintf("%s: %s", path, wrong);
+        *ret_message = xasprintf("%s: %s", path, wrong);
     buf_deinit(&text);
     ret->path = xstrdup(path);
     return rv;

@@ -43,8 +43,8 @@ const char *config_file_parse(struct buf *text, struct config_file *ret);
  *
  * @path: behind a '-', as in units of systemd, it may be missing and counts as empty then.
  * @ret:  has its path on failure, too, and no lines.
- * Return: 0; negative errno, and *ret_sentence (owned by the caller) says what is wrong with which file. */
-int config_file_read(const char *path, struct config_file *ret, char **ret_sentence);
+ * Return: 0; negative errno, and *ret_message (owned by the caller) says what is wrong with which file. */
+int config_file_read(const char *path, struct config_file *ret, char **ret_message);
 
 /* The line before this one (an index) that has the same name; 0: there is none. */
 unsigned config_file_repeats(const struct config_file *file, unsigned index);

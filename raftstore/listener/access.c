@@ -418,14 +418,14 @@ void access_denied(struct access_log *log,
                    const struct access *a,
                    const struct access_denial *d,
                    const char *client,
-                   struct buf *ret_sentence)
+                   struct buf *ret_message)
 {
-    size_t begin = ret_sentence->size;
+    size_t begin = ret_message->size;
     log->denied++;
-    add_sentence(a, d, ret_sentence);
+    add_sentence(a, d, ret_message);
     if (!may_write_line(log, now_ms))
         return;
-    struct bytes why = bytes_of(ret_sentence->data + begin, ret_sentence->size - begin);
+    struct bytes why = bytes_of(ret_message->data + begin, ret_message->size - begin);
     LOG_WARN("denied", "client=%s certificate=%s/%s verb=%s path=%s why=%s%s%.0llu", client,
              identity_kind_name(a->identity->kind), a->identity->name,
              d->why == NULL ? policy_verb_name(d->verb) : "-", log_quote(d->path), log_quote(why),

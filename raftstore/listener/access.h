@@ -184,12 +184,12 @@ struct access_log {
 /* Every denial passes here.
  *
  * @client: its address, for the line.
- * @ret_sentence: appended, for the client; without a full stop. */
+ * @ret_message: appended, for the client; without a full stop. */
 void access_denied(struct access_log *log,
                    uint64_t now_ms,
                    const struct access *a,
                    const struct access_denial *denial,
                    const char *client,
-                   struct buf *ret_sentence);
+                   struct buf *ret_message);
 
 #endif

@@ -332,11 +332,11 @@ struct listener *listener_new(const struct listener_config *config)
 int listener_listen(struct listener *l,
                     const struct address *address,
                     bool insecure,
-                    char **ret_sentence)
+                    char **ret_message)
 {
     assert(l->n_binds < LISTENER_BINDS_MAX);
     return bind_listen(&l->binds[l->n_binds++], l->config.hub->loop, address, insecure,
-                       listener_connection, l, ret_sentence);
+                       listener_connection, l, ret_message);
 }
 
 uint16_t listener_port(const struct listener *l)

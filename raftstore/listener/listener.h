@@ -106,7 +106,7 @@ struct listener *listener_new(const struct listener_config *config);
 int listener_listen(struct listener *l,
                     const struct address *address,
                     bool insecure,
-                    char **ret_sentence);
+                    char **ret_message);
 uint16_t listener_port(const struct listener *l);
 
 /* A client connected by a stream that is not started yet; it is the listener's from now on. */

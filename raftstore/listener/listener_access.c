@@ -20,16 +20,16 @@ void listener_set_policy(struct listener *l, struct access_policy *policy)
     }
 }
 
-static void denied(struct conn *c, const struct access_denial *denial, struct buf *ret_sentence)
+static void denied(struct conn *c, const struct access_denial *denial, struct buf *ret_message)
 {
     struct listener *l = c->listener;
     char name[64];
-    size_t begin = ret_sentence->size;
+    size_t begin = ret_message->size;
     access_denied(&l->denials, clock_mono_ns(l->config.clock) / NS_PER_MS, &c->access, denial,
-                  stream_peer_name(c->stream, name, sizeof name), ret_sentence);
+                  stream_peer_name(c->stream, name, sizeof name), ret_message);
     conn_audit_denied(c, denial->why == NULL ? policy_verb_name(denial->verb) : NULL, denial->path,
-                      bytes_of(ret_sentence->data + begin, ret_sentence->size - begin));
-    buf_add(ret_sentence, "", 1);
+                      bytes_of(ret_message->data + begin, ret_message->size - begin));
+    buf_add(ret_message, "", 1);
 }
 
 /* The command with one field set anew: of one that comes twice the last counts. */
@@ -64,7 +64,7 @@ enum access_answer conn_may_command(struct conn *c,
                                     const struct lock_command *command,
                                     struct bytes *bytes,
                                     enum lock_code *ret_code,
-                                    struct buf *ret_sentence)
+                                    struct buf *ret_message)
 {
     struct listener *l = c->listener;
     struct access *a = conn_access(c);
@@ -85,10 +85,10 @@ enum access_answer conn_may_command(struct conn *c,
         break;
     case ACCESS_NO_SESSION:
         if (denial.why != NULL)
-            denied(c, &denial, ret_sentence);
+            denied(c, &denial, ret_message);
         break;
     case ACCESS_NO:
-        denied(c, &denial, ret_sentence);
+        denied(c, &denial, ret_message);
         break;
     case ACCESS_YES:
     case ACCESS_LATER:
@@ -97,7 +97,7 @@ enum access_answer conn_may_command(struct conn *c,
     return answer;
 }
 
-bool conn_may_query(struct conn *c, const Hf__Query *q, bool answered, struct buf *ret_sentence)
+bool conn_may_query(struct conn *c, const Hf__Query *q, bool answered, struct buf *ret_message)
 {
     struct listener *l = c->listener;
     struct access *a = conn_access(c);
@@ -107,16 +107,16 @@ bool conn_may_query(struct conn *c, const Hf__Query *q, bool answered, struct bu
     const struct lock_table *table = answered ? l->config.state(l->config.arg).table : NULL;
     if (access_query(a, table, q, &denial) == ACCESS_YES)
         return true;
-    denied(c, &denial, ret_sentence);
+    denied(c, &denial, ret_message);
     return false;
 }
 
-bool conn_may_admin(struct conn *c, struct buf *ret_sentence)
+bool conn_may_admin(struct conn *c, struct buf *ret_message)
 {
     struct access_denial denial;
     if (access_admin(conn_access(c), &denial) == ACCESS_YES)
         return true;
-    denied(c, &denial, ret_sentence);
+    denied(c, &denial, ret_message);
     return false;
 }
 

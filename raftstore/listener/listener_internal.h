@@ -107,9 +107,9 @@ enum access_answer conn_may_command(struct conn *c,
                                     const struct lock_command *command,
                                     struct bytes *bytes,
                                     enum lock_code *ret_code,
-                                    struct buf *ret_sentence);
-bool conn_may_query(struct conn *c, const Hf__Query *q, bool answered, struct buf *ret_sentence);
-bool conn_may_admin(struct conn *c, struct buf *ret_sentence);
+                                    struct buf *ret_message);
+bool conn_may_query(struct conn *c, const Hf__Query *q, bool answered, struct buf *ret_message);
+bool conn_may_admin(struct conn *c, struct buf *ret_message);
 
 /* struct events_sub.filter */
 const struct lock_effect *

@@ -131,11 +131,11 @@ static int start_failed(struct daemon *d, int rv, char *sentence)
 static int telemetry_open(struct daemon *d,
                           const struct options_telemetry *t,
                           struct node_config *config,
-                          char **ret_sentence)
+                          char **ret_message)
 {
     int rv = 0;
     if (t->audit != NULL)
-        rv = audit_open(t->audit, 0, &config->audit, &config->audit_last, ret_sentence);
+        rv = audit_open(t->audit, 0, &config->audit, &config->audit_last, ret_message);
     d->audit = config->audit;
     if (rv < 0)
         return rv;
@@ -147,7 +147,7 @@ static int telemetry_open(struct daemon *d,
         .ratio = t->trace_ratio,
         .service = "holdfastd",
     };
-    return otlp_start(&otlp, &d->otlp, &config->spans, ret_sentence);
+    return otlp_start(&otlp, &d->otlp, &config->spans, ret_message);
 }
 
 /* Numbers of nodes are used in every cluster, and addresses such as 127.0.0.1 on every host. */

@@ -171,7 +171,7 @@ static const struct node_member *own_member(const struct node_config *config)
 }
 
 /* What the replica starts from. */
-static int restore(struct node *n, const struct store_loaded *loaded, char **ret_sentence)
+static int restore(struct node *n, const struct store_loaded *loaded, char **ret_message)
 {
     struct shadow_config shadow_config = {.loop = n->config.loop,
                                           .paused = true,
@@ -185,12 +185,12 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
                                     .n_entries = loaded->n_entries};
     struct replica_image image = {0};
     int rv = shadow_start(&shadow_config, loaded->image_path, &n->shadow, &stored.table, &image,
-                          ret_sentence);
+                          ret_message);
     if (rv < 0)
         return rv;
     if (loaded->image.index != 0 &&
         (image.index != loaded->image.index || image.term != loaded->image.term)) {
-        *ret_sentence =
+        *ret_message =
             xasprintf("%s is not the snapshot that this node's meta.db names: %s",
                       loaded->image_path, "remove this member and add it again under a new id");
         rv = -EBADMSG;
@@ -226,9 +226,9 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
     if (rv == 0) {
         rv = replica_new(&config, &stored, clock_mono_ns(clock_system()), &n->replica);
         if (rv < 0)
-            *ret_sentence = xasprintf("what is stored in %s contradicts itself: remove this member "
-                                      "and add it again under a new id",
-                                      n->data);
+            *ret_message = xasprintf("what is stored in %s contradicts itself: remove this member "
+                                     "and add it again under a new id",
+                                     n->data);
         rv = rv == -EINVAL ? -EBADMSG : rv;
     }
     if (rv < 0)
@@ -236,17 +236,17 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
     return rv;
 }
 
-static int open_store(struct node *n, const struct store_loaded **ret_loaded, char **ret_sentence)
+static int open_store(struct node *n, const struct store_loaded **ret_loaded, char **ret_message)
 {
     struct store_config config = {.loop = n->config.loop,
                                   .directory = n->data,
                                   .on_persisted = node_on_persisted,
                                   .on_failed = node_on_store_failed,
                                   .arg = n};
-    int rv = store_open(&config, &n->store, ret_loaded, ret_sentence);
+    int rv = store_open(&config, &n->store, ret_loaded, ret_message);
     if (rv < 0 || (*ret_loaded)->fresh || (*ret_loaded)->node_id == n->config.id)
         return rv;
-    *ret_sentence =
+    *ret_message =
         xasprintf("%s is the data directory of node %llu, not of node %llu", n->data,
                   (unsigned long long)(*ret_loaded)->node_id, (unsigned long long)n->config.id);
     return -EBADMSG;
@@ -256,7 +256,7 @@ static int listen_all(struct node *n,
                       const struct node_member *own,
                       uint64_t incarnation,
                       uint64_t cluster_id,
-                      char **ret_sentence)
+                      char **ret_message)
 {
     const struct node_config *c = &n->config;
     bool insecure = c->insecure || c->tls != NULL;
@@ -269,47 +269,47 @@ static int listen_all(struct node *n,
         struct peers_config config = node_peers_config(n, incarnation, cluster_id);
         n->peers = peers_new(&config);
         n->n_open++;
-        rv = peers_listen(n->peers, raft, insecure, ret_sentence);
+        rv = peers_listen(n->peers, raft, insecure, ret_message);
     }
     if (rv == 0)
-        rv = listener_listen(n->listener, client, insecure, ret_sentence);
+        rv = listener_listen(n->listener, client, insecure, ret_message);
     return rv;
 }
 
 /* Sockets before anything is written: with a wrong address in its options, a node must not found
  * a cluster in which that address stands for good.  Nothing is accepted before the loop runs. */
-static int start_parts(struct node *n, const struct node_member *own, char **ret_sentence)
+static int start_parts(struct node *n, const struct node_member *own, char **ret_message)
 {
     const struct store_loaded *loaded;
     struct replica_entry first = {0};
-    int rv = node_load_tls(n, ret_sentence);
+    int rv = node_load_tls(n, ret_message);
     if (rv == 0)
-        rv = node_load_policy(n, ret_sentence);
+        rv = node_load_policy(n, ret_message);
     if (rv == 0)
-        rv = node_http_open(n, ret_sentence);
+        rv = node_http_open(n, ret_message);
     if (rv < 0)
         return rv;
-    rv = node_check_taken_over(n, ret_sentence);
+    rv = node_check_taken_over(n, ret_message);
     if (rv < 0)
         return rv;
-    rv = open_store(n, &loaded, ret_sentence);
+    rv = open_store(n, &loaded, ret_message);
     if (rv < 0)
         return rv;
     struct store_loaded found = *loaded;
     n->incarnation = found.incarnation;
     if (found.fresh)
-        rv = node_plan_fresh(n, &first, &found.cluster_id, ret_sentence);
+        rv = node_plan_fresh(n, &first, &found.cluster_id, ret_message);
     else if (node_is_unfounded(&found))
         node_plan_again(n, &found, &first);
     if (rv == 0)
-        rv = listen_all(n, own, found.incarnation, found.cluster_id, ret_sentence);
+        rv = listen_all(n, own, found.incarnation, found.cluster_id, ret_message);
     if (rv == 0 && found.fresh) {
-        rv = node_initialise(n, &first, found.cluster_id, ret_sentence);
+        rv = node_initialise(n, &first, found.cluster_id, ret_message);
         found.entries = &first; /* As it was stored just now. */
         found.n_entries = n->config.join ? 0 : 1;
     }
     if (rv == 0)
-        rv = restore(n, &found, ret_sentence);
+        rv = restore(n, &found, ret_message);
     free((void *)(uintptr_t)first.data.data);
     store_loaded_free(n->store);
     return rv;
@@ -364,17 +364,17 @@ static struct node *node_new(const struct node_config *config, const struct node
     return n;
 }
 
-int node_start(const struct node_config *config, struct node **ret_node, char **ret_sentence)
+int node_start(const struct node_config *config, struct node **ret_node, char **ret_message)
 {
     const struct node_member *own = own_member(config);
-    *ret_sentence = NULL;
+    *ret_message = NULL;
     if (own == NULL) {
-        *ret_sentence =
+        *ret_message =
             xasprintf("node %llu is not among the members", (unsigned long long)config->id);
         return -EINVAL;
     }
     struct node *n = node_new(config, own);
-    int rv = start_parts(n, own, ret_sentence);
+    int rv = start_parts(n, own, ret_message);
     if (rv < 0) {
         node_close(n);
         return rv;

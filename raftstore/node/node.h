@@ -66,11 +66,11 @@ struct node_config {
 
 /* Open the data directory, bind, start.
  *
- * @ret_sentence: on failure, malloc()ed.  The loop must then still be run until it is empty, for
+ * @ret_message: on failure, malloc()ed.  The loop must then still be run until it is empty, for
  * what was opened already to close.
  * Return: 0; -EBUSY, -EBADMSG (damaged store), -EADDRINUSE, -EPERM (not loopback and not insecure),
  * ...: negative errno. */
-int node_start(const struct node_config *config, struct node **ret_node, char **ret_sentence);
+int node_start(const struct node_config *config, struct node **ret_node, char **ret_message);
 
 /* A random number that this data directory got when it was made: no other node has it. */
 uint64_t node_incarnation(const struct node *n);
@@ -78,9 +78,9 @@ uint64_t node_incarnation(const struct node *n);
 /* Read the certificates anew; connections go on with what they began with, but for those whose
  * other side is not trusted any more (its authority is gone, or it is revoked): they end.
  *
- * Return: 0 (also without TLS); negative errno: the old ones stay, *ret_sentence (malloc()ed) says
+ * Return: 0 (also without TLS); negative errno: the old ones stay, *ret_message (malloc()ed) says
  * why. */
-int node_reload_tls(struct node *n, char **ret_sentence);
+int node_reload_tls(struct node *n, char **ret_message);
 
 /* Append what the node counts, in Prometheus' text format. */
 void node_metrics(const struct node *n, struct buf *out);

@@ -44,28 +44,26 @@ static int bootstrap_entry(const struct node_config *config, struct bytes *ret_d
     return rv;
 }
 
-int node_first_members(const struct node_config *config,
-                       struct bytes *ret_data,
-                       char **ret_sentence)
+int node_first_members(const struct node_config *config, struct bytes *ret_data, char **ret_message)
 {
     if (bootstrap_entry(config, ret_data) == 0)
         return 0;
-    *ret_sentence = xasprintf("a cluster starts with 1, 3, 5 or 7 members whose ids and "
-                              "addresses all differ (%u were given)",
-                              config->n_members);
+    *ret_message = xasprintf("a cluster starts with 1, 3, 5 or 7 members whose ids and "
+                             "addresses all differ (%u were given)",
+                             config->n_members);
     return -EINVAL;
 }
 
 int node_plan_fresh(struct node *n,
                     struct replica_entry *ret_first,
                     uint64_t *ret_cluster_id,
-                    char **ret_sentence)
+                    char **ret_message)
 {
     *ret_cluster_id = 0;
     if (n->config.join)
         return 0;
     *ret_first = (struct replica_entry){.index = 1, .term = 1, .type = RAFT_CHANGE};
-    int rv = node_first_members(&n->config, &ret_first->data, ret_sentence);
+    int rv = node_first_members(&n->config, &ret_first->data, ret_message);
     if (rv < 0)
         return rv;
     uint64_t digest = checksum_add(0, ret_first->data.data, ret_first->data.size);
@@ -76,10 +74,10 @@ int node_plan_fresh(struct node *n,
 int node_initialise(struct node *n,
                     const struct replica_entry *first,
                     uint64_t cluster_id,
-                    char **ret_sentence)
+                    char **ret_message)
 {
     unsigned n_entries = n->config.join ? 0 : 1;
-    int rv = store_initialise(n->store, n->config.id, cluster_id, first, n_entries, ret_sentence);
+    int rv = store_initialise(n->store, n->config.id, cluster_id, first, n_entries, ret_message);
     if (rv < 0)
         return rv;
     if (n->config.join)

@@ -42,7 +42,7 @@ static const char *on_unready(void *arg)
     return why[0] != '\0' ? why : NULL;
 }
 
-int node_http_open(struct node *n, char **ret_sentence)
+int node_http_open(struct node *n, char **ret_message)
 {
     struct endpoint_config config = {
         .loop = n->config.loop,
@@ -57,7 +57,7 @@ int node_http_open(struct node *n, char **ret_sentence)
     };
     if (config.address.host[0] == '\0')
         return 0;
-    int rv = endpoint_open(&config, &n->endpoint, ret_sentence);
+    int rv = endpoint_open(&config, &n->endpoint, ret_message);
     if (rv < 0)
         return rv;
     n->n_open++;

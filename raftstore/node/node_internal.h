@@ -207,40 +207,40 @@ void node_member_text(const struct node_member *m, char *out, size_t size);
 int node_plan_fresh(struct node *n,
                     struct replica_entry *ret_first,
                     uint64_t *ret_cluster_id,
-                    char **ret_sentence);
+                    char **ret_message);
 /* Make the fresh directory hold it. */
 int node_initialise(struct node *n,
                     const struct replica_entry *first,
                     uint64_t cluster_id,
-                    char **ret_sentence);
+                    char **ret_message);
 
 /* Is there only the first entry, and has this node never voted?  Then its cluster may still be
  * founded with other members, if the options say so now: */
 bool node_is_unfounded(const struct store_loaded *l);
 void node_plan_again(struct node *n, struct store_loaded *l, struct replica_entry *first);
 
-/* Is it the certificate of this node?  Return: 0; -EINVAL, and *ret_sentence (the caller's). */
+/* Is it the certificate of this node?  Return: 0; -EINVAL, and *ret_message (the caller's). */
 int node_check_owner(const struct node_config *config,
                      const struct tls_context *tls,
-                     char **ret_sentence);
+                     char **ret_message);
 
 /* The configuration of the first members, as the config names them: malloc()ed.
  *
  * Return: 0; -EINVAL, with a malloc()ed sentence. */
 int node_first_members(const struct node_config *config,
                        struct bytes *ret_data,
-                       char **ret_sentence);
+                       char **ret_message);
 
 /* node_io.c */
 void node_io_deinit(struct node *n);
 
 /* node_tls.c: load the certificates, if there are to be some (as node_reload_tls()); once a second:
  * read them again if they were renewed, and tell before they end. */
-int node_load_tls(struct node *n, char **ret_sentence);
+int node_load_tls(struct node *n, char **ret_message);
 void node_tls_sweep(struct node *n);
 
 /* node_policy.c: load the policy, if there is to be one. */
-int node_load_policy(struct node *n, char **ret_sentence);
+int node_load_policy(struct node *n, char **ret_message);
 void node_policy_deinit(struct node *n);
 
 void node_tell_deferred(struct node *n);
@@ -299,7 +299,7 @@ void node_reason_sweep(struct node *n);
 
 /* node_http.c: serve metrics and health, if config.http says where; from node_start() and
  * node_close(). */
-int node_http_open(struct node *n, char **ret_sentence);
+int node_http_open(struct node *n, char **ret_message);
 void node_http_close(struct node *n);
 
 /* node_mark.c: what a file in the data directory says by being there. */
@@ -313,7 +313,7 @@ uint64_t node_era(const struct node *n);
 /* This member belongs to a later era: stop, for good. */
 void node_taken_over(void *arg, uint64_t by);
 /* Was it told so before?  Return: 0; -EBADMSG with a sentence. */
-int node_check_taken_over(const struct node *n, char **ret_sentence);
+int node_check_taken_over(const struct node *n, char **ret_message);
 
 /* node_standby.c */
 

@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-int node_load_policy(struct node *n, char **ret_sentence)
+int node_load_policy(struct node *n, char **ret_message)
 {
     struct policy *policy = NULL;
     char *why = NULL;
@@ -18,7 +18,7 @@ int node_load_policy(struct node *n, char **ret_sentence)
         buf_printf(&text, "policy %s: %s", n->config.policy, why);
         buf_add(&text, "", 1);
         free(why);
-        *ret_sentence = (char *)text.data;
+        *ret_message = (char *)text.data;
         return rv;
     }
     policy_log_doubts(policy, n->config.policy);

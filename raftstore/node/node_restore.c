@@ -43,19 +43,19 @@ static int open_store(uv_loop_t *loop,
                       const char *directory,
                       struct store **ret_store,
                       const struct store_loaded **ret_loaded,
-                      char **ret_sentence)
+                      char **ret_message)
 {
     struct store_config config = {.loop = loop,
                                   .directory = directory,
                                   .on_persisted = ignore_persisted,
                                   .on_failed = ignore_failure};
-    return store_open(&config, ret_store, ret_loaded, ret_sentence);
+    return store_open(&config, ret_store, ret_loaded, ret_message);
 }
 
-static int read_image(const char *path, struct remains *r, char **ret_sentence)
+static int read_image(const char *path, struct remains *r, char **ret_message)
 {
     struct replica_image image;
-    int rv = image_read(path, &r->table, &image, ret_sentence);
+    int rv = image_read(path, &r->table, &image, ret_message);
     if (rv < 0)
         return rv;
     r->index = image.index;
@@ -67,11 +67,11 @@ static int read_image(const char *path, struct remains *r, char **ret_sentence)
 /* The snapshot and all of the log.  Which of the last entries were committed is not known here; to
  * take one for committed that was not is to do what somebody asked for and was not told. */
 static int
-replay(const char *directory, const struct store_loaded *l, struct remains *r, char **ret_sentence)
+replay(const char *directory, const struct store_loaded *l, struct remains *r, char **ret_message)
 {
     int rv = 0;
     if (l->image_path != NULL)
-        rv = read_image(l->image_path, r, ret_sentence);
+        rv = read_image(l->image_path, r, ret_message);
     else
         r->table = lock_table_new();
     struct arena arena;
@@ -85,7 +85,7 @@ replay(const char *directory, const struct store_loaded *l, struct remains *r, c
         if (e->type == RAFT_COMMAND)
             rv = apply_log_entry(r->table, &arena, e->index, e->data, NULL, NULL);
         if (rv < 0)
-            *ret_sentence =
+            *ret_message =
                 xasprintf("%s: log entry %" PRIu64 " can't be applied", directory, e->index);
     }
     arena_deinit(&arena);
@@ -93,21 +93,21 @@ replay(const char *directory, const struct store_loaded *l, struct remains *r, c
 }
 
 static int
-read_directory(uv_loop_t *loop, const char *directory, struct remains *r, char **ret_sentence)
+read_directory(uv_loop_t *loop, const char *directory, struct remains *r, char **ret_message)
 {
     const struct store_loaded *loaded;
     struct store *s;
     char *meta = files_path(directory, "meta.db");
     bool is_one = files_exist(meta); /* Or opening it would make one. */
     free(meta);
-    int rv = is_one ? open_store(loop, directory, &s, &loaded, ret_sentence) : 0;
+    int rv = is_one ? open_store(loop, directory, &s, &loaded, ret_message) : 0;
     if (rv < 0)
         return rv;
     if (!is_one || loaded->fresh) {
-        *ret_sentence = xasprintf("%s is not the data directory of a node", directory);
+        *ret_message = xasprintf("%s is not the data directory of a node", directory);
         rv = -EBADMSG;
     } else {
-        rv = replay(directory, loaded, r, ret_sentence);
+        rv = replay(directory, loaded, r, ret_message);
     }
     if (is_one) {
         store_loaded_free(s);
@@ -116,16 +116,16 @@ read_directory(uv_loop_t *loop, const char *directory, struct remains *r, char *
     return rv;
 }
 
-static int read_source(uv_loop_t *loop, const char *source, struct remains *r, char **ret_sentence)
+static int read_source(uv_loop_t *loop, const char *source, struct remains *r, char **ret_message)
 {
     struct stat st;
     if (stat(source, &st) != 0) {
         int error = errno;
-        *ret_sentence = xasprintf("%s: %s", source, strerror(error));
+        *ret_message = xasprintf("%s: %s", source, strerror(error));
         return -error;
     }
-    return S_ISDIR(st.st_mode) ? read_directory(loop, source, r, ret_sentence)
-                               : read_image(source, r, ret_sentence);
+    return S_ISDIR(st.st_mode) ? read_directory(loop, source, r, ret_message)
+                               : read_image(source, r, ret_message);
 }
 
 static int visit_ttl(void *arg, const struct lock_row *row)
@@ -187,7 +187,7 @@ static int found(const struct node_config *config,
                  struct store *s,
                  const struct remains *r,
                  struct bytes conf,
-                 char **ret_sentence)
+                 char **ret_message)
 {
     char path[PATH_MAX];
     struct lock_effects effects;
@@ -200,9 +200,9 @@ static int found(const struct node_config *config,
     int64_t wall_offset_ns =
         (int64_t)clock_wall_ns(clock_system()) - (int64_t)effects.result.stamp_ns;
     uint64_t id = cluster_id(r->table, conf);
-    int rv = image_write(path, r->table, &image, wall_offset_ns, ret_sentence);
+    int rv = image_write(path, r->table, &image, wall_offset_ns, ret_message);
     if (rv == 0)
-        rv = store_found(s, config->id, id, &image, path, ret_sentence);
+        rv = store_found(s, config->id, id, &image, path, ret_message);
     if (rv == 0)
         LOG_INFO("restored: the node can be started",
                  "cluster=%016" PRIx64 " members=%u index=%" PRIu64, id, config->n_members, index);
@@ -215,21 +215,21 @@ static int restore(uv_loop_t *loop,
                    const struct remains *r,
                    uint64_t wait_ms,
                    struct bytes conf,
-                   char **ret_sentence)
+                   char **ret_message)
 {
     const struct store_loaded *loaded;
     struct store *s;
-    int rv = open_store(loop, config->data, &s, &loaded, ret_sentence);
+    int rv = open_store(loop, config->data, &s, &loaded, ret_message);
     if (rv < 0)
         return rv;
     if (!loaded->fresh) {
-        *ret_sentence = xasprintf("%s belongs to a cluster already, as node %" PRIu64
-                                  ": move it away, or name a new directory",
-                                  config->data, loaded->node_id);
+        *ret_message = xasprintf("%s belongs to a cluster already, as node %" PRIu64
+                                 ": move it away, or name a new directory",
+                                 config->data, loaded->node_id);
         rv = -EEXIST;
     } else {
         wait_for_clients(r, wait_ms);
-        rv = found(config, s, r, conf, ret_sentence);
+        rv = found(config, s, r, conf, ret_message);
     }
     store_loaded_free(s);
     store_close(s);
@@ -240,21 +240,21 @@ int node_restore(const struct node_config *config,
                  const char *source,
                  uint64_t wait_ms,
                  bool take_over,
-                 char **ret_sentence)
+                 char **ret_message)
 {
     struct remains r = {.gap = take_over ? REPLICA_ERA_GAP : INDEX_GAP};
     struct bytes conf = {0};
     uv_loop_t loop;
     int rv = uv_loop_init(&loop);
     if (rv < 0) {
-        *ret_sentence = xstrdup(uv_strerror(rv));
+        *ret_message = xstrdup(uv_strerror(rv));
         return rv;
     }
-    rv = node_first_members(config, &conf, ret_sentence);
+    rv = node_first_members(config, &conf, ret_message);
     if (rv == 0)
-        rv = read_source(&loop, source, &r, ret_sentence);
+        rv = read_source(&loop, source, &r, ret_message);
     if (rv == 0)
-        rv = restore(&loop, config, &r, wait_ms, conf, ret_sentence);
+        rv = restore(&loop, config, &r, wait_ms, conf, ret_message);
     lock_table_free(r.table);
     free((void *)(uintptr_t)conf.data);
     (void)uv_run(&loop, UV_RUN_DEFAULT); /* Closes what the stores left. */

@@ -24,7 +24,7 @@
  * @take_over: the old cluster is out of reach, and may come back.  The new one then begins another era
  *             (replica_era()): its tokens are above those of the old one, whose nodes stop when they hear of
  *             it.
- * @ret_sentence: on failure, malloc()ed.  Then there is no new cluster in the directory.
+ * @ret_message: on failure, malloc()ed.  Then there is no new cluster in the directory.
  *
  * Return: 0; -EINVAL the members; -EBUSY a directory is in use; -EEXIST the new one belongs to a
  *         cluster; -EBADMSG, -ENOTSUP the source can't be used; other negative errno. */
@@ -32,6 +32,6 @@ int node_restore(const struct node_config *config,
                  const char *source,
                  uint64_t wait_ms,
                  bool take_over,
-                 char **ret_sentence);
+                 char **ret_message);
 
 #endif

@@ -36,13 +36,13 @@ void node_taken_over(void *arg, uint64_t by)
               (unsigned long long)by, address, address);
 }
 
-int node_check_taken_over(const struct node *n, char **ret_sentence)
+int node_check_taken_over(const struct node *n, char **ret_message)
 {
     if (!node_mark_is_set(n, MARK))
         return 0;
-    *ret_sentence = xasprintf("another cluster has taken over from the one in %s, which has ended: "
-                              "'holdfast cluster join HOST:PORT --standby' brings this machine to "
-                              "that of the node at HOST:PORT",
-                              n->data);
+    *ret_message = xasprintf("another cluster has taken over from the one in %s, which has ended: "
+                             "'holdfast cluster join HOST:PORT --standby' brings this machine to "
+                             "that of the node at HOST:PORT",
+                             n->data);
     return -EBADMSG;
 }

@@ -17,12 +17,12 @@ static int64_t wall_s(void)
 
 int node_check_owner(const struct node_config *config,
                      const struct tls_context *tls,
-                     char **ret_sentence)
+                     char **ret_message)
 {
     const struct identity *own = tls_context_identity(tls);
     if (own->kind == IDENTITY_NODE && own->node_id == config->id)
         return 0;
-    *ret_sentence =
+    *ret_message =
         xasprintf("%s/tls.crt is the certificate of %s/%s, not of node/%llu", config->tls,
                   identity_kind_name(own->kind), own->name, (unsigned long long)config->id);
     return -EINVAL;
@@ -30,22 +30,22 @@ int node_check_owner(const struct node_config *config,
 
 static void on_renewed(void *arg);
 
-int node_load_tls(struct node *n, char **ret_sentence)
+int node_load_tls(struct node *n, char **ret_message)
 {
     struct tls_context *tls = NULL;
-    *ret_sentence = NULL;
+    *ret_message = NULL;
     if (n->config.tls == NULL)
         return 0;
     n->renewal.dir = n->config.tls;
     n->renewal.on_renewed = on_renewed;
     n->renewal.arg = n;
     renewal_begin(&n->renewal);
-    int rv = tls_context_load(n->config.tls, &tls, ret_sentence);
+    int rv = tls_context_load(n->config.tls, &tls, ret_message);
     if (rv < 0)
         return rv;
-    rv = node_check_owner(&n->config, tls, ret_sentence);
+    rv = node_check_owner(&n->config, tls, ret_message);
     if (rv == 0) /* Nobody would let it in otherwise. */
-        rv = tls_context_check_time(tls, wall_s(), ret_sentence);
+        rv = tls_context_check_time(tls, wall_s(), ret_message);
     if (rv == 0) {
         stream_hub_set_tls(&n->hub, tls);
         n->tls_told_s = 0;
@@ -57,9 +57,9 @@ int node_load_tls(struct node *n, char **ret_sentence)
     return rv;
 }
 
-int node_reload_tls(struct node *n, char **ret_sentence)
+int node_reload_tls(struct node *n, char **ret_message)
 {
-    int rv = node_load_tls(n, ret_sentence);
+    int rv = node_load_tls(n, ret_message);
     if (rv == 0 && n->config.tls != NULL)
         stream_hub_recheck(&n->hub);
     return rv;

@@ -595,10 +595,10 @@ struct peers *peers_new(const struct peers_config *config)
     return p;
 }
 
-int peers_listen(struct peers *p, const struct address *address, bool insecure, char **ret_sentence)
+int peers_listen(struct peers *p, const struct address *address, bool insecure, char **ret_message)
 {
     return bind_listen(&p->bind, p->config.hub->loop, address, insecure, peers_connection, p,
-                       ret_sentence);
+                       ret_message);
 }
 
 uint16_t peers_port(const struct peers *p)

@@ -75,7 +75,7 @@ struct peers_config {
     bool (*image_wanted)(void *arg, uint64_t from, uint64_t index, char *ret_path, size_t size);
     /* Verify a received file; called in the worker pool. Return: 0, or a negative errno with a
      * malloc()ed sentence. NULL = no check beyond the checksum. */
-    int (*image_check)(const char *path, const struct replica_image *image, char **ret_sentence);
+    int (*image_check)(const char *path, const struct replica_image *image, char **ret_message);
     /* A whole image is on disk and verified; the file is the callee's. */
     void (*image_received)(void *arg,
                            uint64_t from,
@@ -89,10 +89,7 @@ struct peers_config {
 struct peers *peers_new(const struct peers_config *config);
 
 /* Listen. Return: as bind_listen(). */
-int peers_listen(struct peers *p,
-                 const struct address *address,
-                 bool insecure,
-                 char **ret_sentence);
+int peers_listen(struct peers *p, const struct address *address, bool insecure, char **ret_message);
 uint16_t peers_port(const struct peers *p);
 
 /* The members as of now (this node may be among them); links to others are made and dropped. */

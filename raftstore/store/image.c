@@ -190,7 +190,7 @@ int image_write_until(const char *path,
                       const struct replica_image *image,
                       int64_t wall_offset_ns,
                       const atomic_bool *stop,
-                      char **ret_sentence)
+                      char **ret_message)
 {
     struct writer w = {.path = path, .stop = stop, .meta.image = *image};
     int error = files_remove_database(path, &w.sentence);
@@ -207,7 +207,7 @@ int image_write_until(const char *path,
         char *ignored = NULL; /* The first error is the one to be told. */
         (void)files_remove_database(path, &ignored);
         free(ignored);
-        *ret_sentence = w.sentence;
+        *ret_message = w.sentence;
     }
     return error;
 }
@@ -216,9 +216,9 @@ int image_write(const char *path,
                 const struct lock_table *table,
                 const struct replica_image *image,
                 int64_t wall_offset_ns,
-                char **ret_sentence)
+                char **ret_message)
 {
-    return image_write_until(path, table, image, wall_offset_ns, NULL, ret_sentence);
+    return image_write_until(path, table, image, wall_offset_ns, NULL, ret_message);
 }
 
 int image_write_bytes(const struct lock_table *table,

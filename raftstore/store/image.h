@@ -24,13 +24,13 @@
  * left.
  *
  * @wall_offset_ns: wall clock minus cluster time now, for the columns that people read.
- * @ret_sentence: on failure, malloc()ed, names the file.
+ * @ret_message: on failure, malloc()ed, names the file.
  * Return: 0; negative errno. */
 int image_write(const char *path,
                 const struct lock_table *table,
                 const struct replica_image *image,
                 int64_t wall_offset_ns,
-                char **ret_sentence);
+                char **ret_message);
 
 /* Read a file that image_write() made.
  *
@@ -39,12 +39,12 @@ int image_write(const char *path,
 int image_read(const char *path,
                struct lock_table **ret_table,
                struct replica_image *ret_image,
-               char **ret_sentence);
+               char **ret_message);
 
 /* Read a whole file, and see that it is the image which was told: same index, term and members.
  *
  * Return: 0; -EBADMSG damaged or another one; negative errno, with a malloc()ed sentence. */
-int image_check(const char *path, const struct replica_image *told, char **ret_sentence);
+int image_check(const char *path, const struct replica_image *told, char **ret_message);
 
 /* The same as bytes in memory, for the simulator: malloc()ed, the caller frees. */
 int image_write_bytes(const struct lock_table *table,

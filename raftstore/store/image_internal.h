@@ -40,7 +40,7 @@ int image_write_until(const char *path,
                       const struct replica_image *image,
                       int64_t wall_offset_ns,
                       const atomic_bool *stop,
-                      char **ret_sentence);
+                      char **ret_message);
 
 /* image_read_bytes() that fails with -ECANCELED when *stop becomes true; NULL = never. */
 int image_read_bytes_until(struct bytes in,

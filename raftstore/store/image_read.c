@@ -183,22 +183,22 @@ read_database(struct reader *r, struct lock_table **ret_table, struct replica_im
 int image_read(const char *path,
                struct lock_table **ret_table,
                struct replica_image *ret_image,
-               char **ret_sentence)
+               char **ret_message)
 {
     struct reader r = {.path = path, .size_bytes = files_size(path)};
     int error = sql_open_immutable(path, &r.db, &r.sentence);
     if (error == 0)
         error = read_database(&r, ret_table, ret_image);
     if (error != 0)
-        *ret_sentence = r.sentence;
+        *ret_message = r.sentence;
     return error;
 }
 
-int image_check(const char *path, const struct replica_image *told, char **ret_sentence)
+int image_check(const char *path, const struct replica_image *told, char **ret_message)
 {
     struct lock_table *table;
     struct replica_image image;
-    int rv = image_read(path, &table, &image, ret_sentence);
+    int rv = image_read(path, &table, &image, ret_message);
     if (rv < 0)
         return rv;
     bool same = image.index == told->index && image.term == told->term &&
@@ -207,7 +207,7 @@ int image_check(const char *path, const struct replica_image *told, char **ret_s
     free((void *)(uintptr_t)image.conf.data);
     if (same)
         return 0;
-    *ret_sentence = xstrdup("the image is not the one that was announced");
+    *ret_message = xstrdup("the image is not the one that was announced");
     return -EBADMSG;
 }
 

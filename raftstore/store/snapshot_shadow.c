@@ -125,7 +125,7 @@ static void do_snapshot(struct shadow *s, struct job *j)
     answer(s, j);
 }
 
-static int map_file(const char *path, struct bytes *ret_mapping, char **ret_sentence)
+static int map_file(const char *path, struct bytes *ret_mapping, char **ret_message)
 {
     struct stat st;
     void *data = MAP_FAILED;
@@ -136,7 +136,7 @@ static int map_file(const char *path, struct bytes *ret_mapping, char **ret_sent
     if (fd >= 0)
         (void)close(fd);
     if (data == MAP_FAILED)
-        return fail_with(error, path, "cannot map the snapshot into memory", ret_sentence);
+        return fail_with(error, path, "cannot map the snapshot into memory", ret_message);
     *ret_mapping = bytes_of(data, (size_t)st.st_size);
     return 0;
 }
@@ -154,15 +154,15 @@ static int open_image(struct shadow *s,
                       const char *path,
                       struct lock_table **ret_table,
                       struct replica_image *ret_image,
-                      char **ret_sentence)
+                      char **ret_message)
 {
     struct lock_table *table;
     struct replica_image image;
     struct bytes mapping = {0};
-    int error = image_read(path, &table, &image, ret_sentence);
+    int error = image_read(path, &table, &image, ret_message);
     if (error != 0)
         return error;
-    error = map_file(path, &mapping, ret_sentence);
+    error = map_file(path, &mapping, ret_message);
     if (error != 0) {
         lock_table_free(table);
         free((void *)(uintptr_t)image.conf.data);
@@ -297,12 +297,12 @@ static struct shadow *shadow_new(const struct shadow_config *config)
 }
 
 /* The handle and the thread. */
-static int start(struct shadow *s, char **ret_sentence)
+static int start(struct shadow *s, char **ret_message)
 {
     int error = wakeup_new(s->config.loop, on_wakeup, s, &s->wakeup);
     if (error == 0)
         error = -pthread_create(&s->thread, NULL, thread_run, s);
-    return error == 0 ? 0 : fail_with(error, "snapshots", "can't be started", ret_sentence);
+    return error == 0 ? 0 : fail_with(error, "snapshots", "can't be started", ret_message);
 }
 
 int shadow_start(const struct shadow_config *config,
@@ -310,21 +310,21 @@ int shadow_start(const struct shadow_config *config,
                  struct shadow **ret_shadow,
                  struct lock_table **ret_table,
                  struct replica_image *ret_image,
-                 char **ret_sentence)
+                 char **ret_message)
 {
     struct shadow *s = shadow_new(config);
     struct lock_table *table = NULL;
     struct replica_image image = {0};
     int error = 0;
     if (image_path != NULL) {
-        error = open_image(s, image_path, &table, &image, ret_sentence);
+        error = open_image(s, image_path, &table, &image, ret_message);
     } else {
         s->table = lock_table_new();
         lock_table_mute(s->table, true);
         table = lock_table_new();
     }
     if (error == 0)
-        error = start(s, ret_sentence);
+        error = start(s, ret_message);
     if (error != 0) {
         lock_table_free(table);
         free((void *)(uintptr_t)image.conf.data);

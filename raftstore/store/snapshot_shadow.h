@@ -30,13 +30,13 @@ struct shadow_config {
  * reads the caller's table.  The thread reads its own table later, even if the file is removed.
  *
  * @ret_table: a second table of the same state, for the loop; owned by the caller.
- * Return: 0; -EBADMSG, -EIO, ... with *ret_sentence malloc()ed. */
+ * Return: 0; -EBADMSG, -EIO, ... with *ret_message malloc()ed. */
 int shadow_start(const struct shadow_config *config,
                  const char *image_path,
                  struct shadow **ret_shadow,
                  struct lock_table **ret_table,
                  struct replica_image *ret_image,
-                 char **ret_sentence);
+                 char **ret_message);
 
 /* End the pause that shadow_config.paused began.  Further calls have no effect. */
 void shadow_resume(struct shadow *s);

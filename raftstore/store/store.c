@@ -136,7 +136,7 @@ static void store_free(struct store *s)
     free(s);
 }
 
-static int start_threads(struct store *s, char **ret_sentence)
+static int start_threads(struct store *s, char **ret_message)
 {
     int rc = pthread_create(&s->keeper, NULL, store_keeper_run, s);
     if (rc == 0) {
@@ -150,7 +150,7 @@ static int start_threads(struct store *s, char **ret_sentence)
         }
     }
     if (rc != 0)
-        return fail_with(-rc, s->directory, "a thread can't be started", ret_sentence);
+        return fail_with(-rc, s->directory, "a thread can't be started", ret_message);
     s->threads_run = true;
     if (s->prepared == NULL)
         store_job_post(s, (struct store_job){.type = JOB_PREPARE});
@@ -160,19 +160,19 @@ static int start_threads(struct store *s, char **ret_sentence)
 int store_open(const struct store_config *config,
                struct store **ret_store,
                const struct store_loaded **ret_loaded,
-               char **ret_sentence)
+               char **ret_message)
 {
     sql_configure();
     struct store *s = store_new(config);
     int error = wakeup_new(config->loop, on_wakeup, s, &s->wakeup);
     if (error != 0)
-        error = fail_with(error, s->directory, "can't be opened", ret_sentence);
+        error = fail_with(error, s->directory, "can't be opened", ret_message);
     if (error == 0)
-        error = files_lock_directory(s->directory, &s->lock_fd, ret_sentence);
+        error = files_lock_directory(s->directory, &s->lock_fd, ret_message);
     if (error == 0)
-        error = store_load(s, ret_sentence);
+        error = store_load(s, ret_message);
     if (error == 0)
-        error = start_threads(s, ret_sentence);
+        error = start_threads(s, ret_message);
     if (error != 0) {
         store_free(s);
         return error;
@@ -373,13 +373,13 @@ static void stop_threads(struct store *s)
 }
 
 /* Without the threads what is theirs may be used here. */
-static int end_threads(struct store *s, char **ret_sentence)
+static int end_threads(struct store *s, char **ret_message)
 {
     stop_threads(s);
     s->threads_run = s->writer_stop = s->keeper_stop = false;
     if (s->failure == NULL)
         return 0;
-    *ret_sentence = xstrdup(s->failure);
+    *ret_message = xstrdup(s->failure);
     return -EIO;
 }
 
@@ -388,16 +388,16 @@ int store_found(struct store *s,
                 uint64_t cluster_id,
                 const struct replica_image *image,
                 const char *path,
-                char **ret_sentence)
+                char **ret_message)
 {
-    int error = end_threads(s, ret_sentence);
+    int error = end_threads(s, ret_message);
     if (error != 0)
         return error;
     char *place = files_snapshot_path(s->directory, image->index);
-    error = files_rename(path, place, ret_sentence);
+    error = files_rename(path, place, ret_message);
     free(place);
     if (error == 0)
-        error = files_sync(s->directory, ret_sentence);
+        error = files_sync(s->directory, ret_message);
     if (error != 0)
         return error;
     /* In one transaction: before it the directory is a fresh one, to which the file is garbage. */
@@ -405,7 +405,7 @@ int store_found(struct store *s,
     s->meta.base_term = image->term;
     s->meta.node_id = node_id;
     s->meta.cluster_id = cluster_id;
-    return meta_save(&s->meta_db, &s->meta, ret_sentence);
+    return meta_save(&s->meta_db, &s->meta, ret_message);
 }
 
 int store_initialise(struct store *s,
@@ -413,29 +413,29 @@ int store_initialise(struct store *s,
                      uint64_t cluster_id,
                      const struct replica_entry *entries,
                      unsigned n_entries,
-                     char **ret_sentence)
+                     char **ret_message)
 {
-    int error = end_threads(s, ret_sentence); /* They are started anew. */
+    int error = end_threads(s, ret_message); /* They are started anew. */
     if (error != 0)
         return error;
     if (n_entries > 0) {
         struct log_file *f = s->current;
         f->head.first_index = entries[0].index;
         f->head_dirty = true;
-        error = log_begin(f, ret_sentence);
+        error = log_begin(f, ret_message);
         for (unsigned i = 0; i < n_entries && error == 0; i++)
-            error = log_insert(f, &entries[i], ret_sentence);
+            error = log_insert(f, &entries[i], ret_message);
         if (error == 0)
-            error = log_commit(f, ret_sentence);
+            error = log_commit(f, ret_message);
         s->next_index = f->last_index + 1;
     }
     /* Only now does the directory belong to somebody: a crash before this begins again. */
     s->meta.node_id = s->loaded.node_id = node_id;
     s->meta.cluster_id = s->loaded.cluster_id = cluster_id;
     if (error == 0)
-        error = meta_save(&s->meta_db, &s->meta, ret_sentence);
+        error = meta_save(&s->meta_db, &s->meta, ret_message);
     if (error == 0)
-        error = start_threads(s, ret_sentence);
+        error = start_threads(s, ret_message);
     return error;
 }
 

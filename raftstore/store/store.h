@@ -60,13 +60,13 @@ struct store_loaded {
 /* Open (blocking; before the loop runs). After a failure, as after store_close(), the loop must run
  * once more to let go of a handle.
  *
- * @ret_sentence: on failure: what is wrong and what to do, malloc()ed, the caller frees it.
+ * @ret_message: on failure: what is wrong and what to do, malloc()ed, the caller frees it.
  * Return: 0; -EBUSY another process has it; -EBADMSG damaged; -ENOSPC, -EIO, ...: negative errno.
  */
 int store_open(const struct store_config *config,
                struct store **ret_store,
                const struct store_loaded **ret_loaded,
-               char **ret_sentence);
+               char **ret_message);
 void store_loaded_free(struct store *s);
 
 /* Set what a fresh directory belongs to, and (n_entries 1) the bootstrap entry; blocking. */
@@ -75,7 +75,7 @@ int store_initialise(struct store *s,
                      uint64_t cluster_id,
                      const struct replica_entry *entries,
                      unsigned n_entries,
-                     char **ret_sentence);
+                     char **ret_message);
 
 /* Set what a fresh directory belongs to when it begins with an image, a finished file at
  * store_image_path(); blocking.  Only store_close() may follow. */
@@ -84,7 +84,7 @@ int store_found(struct store *s,
                 uint64_t cluster_id,
                 const struct replica_image *image,
                 const char *path,
-                char **ret_sentence);
+                char **ret_message);
 
 /* Cluster id learnt later by a joining node; ordered with the writes, not reported. */
 void store_set_cluster_id(struct store *s, uint64_t cluster_id);

@@ -30,18 +30,18 @@ char *files_snapshot_path(const char *directory, uint64_t index)
     return xasprintf("%s/snapshot-%" PRIu64 ".db", directory, index);
 }
 
-int files_lock_directory(const char *directory, int *ret_fd, char **ret_sentence)
+int files_lock_directory(const char *directory, int *ret_fd, char **ret_message)
 {
     if (mkdir(directory, 0700) != 0 && errno != EEXIST)
-        return fail_with(-errno, directory, "the data directory can't be made", ret_sentence);
+        return fail_with(-errno, directory, "the data directory can't be made", ret_message);
     char *path = files_path(directory, "LOCK");
     int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     int error = 0;
     if (fd < 0)
-        error = fail_with(-errno, path, "can't be opened", ret_sentence);
+        error = fail_with(-errno, path, "can't be opened", ret_message);
     else if (flock(fd, LOCK_EX | LOCK_NB) != 0)
         error = fail_with(errno == EWOULDBLOCK ? -EBUSY : -errno, path,
-                          "the data directory is in use by another process", ret_sentence);
+                          "the data directory is in use by another process", ret_message);
     free(path);
     if (error != 0) {
         if (fd >= 0)
@@ -52,36 +52,36 @@ int files_lock_directory(const char *directory, int *ret_fd, char **ret_sentence
     return 0;
 }
 
-int files_sync(const char *path, char **ret_sentence)
+int files_sync(const char *path, char **ret_message)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        return fail_with(-errno, path, "can't be opened", ret_sentence);
+        return fail_with(-errno, path, "can't be opened", ret_message);
     int error = fsync(fd) != 0 ? -errno : 0;
     (void)close(fd); /* Nothing was written through this descriptor. */
-    return error == 0 ? 0 : fail_with(error, path, "can't be made durable", ret_sentence);
+    return error == 0 ? 0 : fail_with(error, path, "can't be made durable", ret_message);
 }
 
-int files_rename(const char *from, const char *to, char **ret_sentence)
+int files_rename(const char *from, const char *to, char **ret_message)
 {
     if (rename(from, to) != 0)
-        return fail_with(-errno, from, "can't be renamed", ret_sentence);
+        return fail_with(-errno, from, "can't be renamed", ret_message);
     return 0;
 }
 
-int files_remove(const char *path, char **ret_sentence)
+int files_remove(const char *path, char **ret_message)
 {
     if (unlink(path) != 0 && errno != ENOENT)
-        return fail_with(-errno, path, "can't be removed", ret_sentence);
+        return fail_with(-errno, path, "can't be removed", ret_message);
     return 0;
 }
 
-int files_remove_database(const char *path, char **ret_sentence)
+int files_remove_database(const char *path, char **ret_message)
 {
     static const char *const suffixes[] = {"-wal", "-shm", "-journal", ""};
     for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
         char *name = xasprintf("%s%s", path, suffixes[i]);
-        int error = files_remove(name, ret_sentence);
+        int error = files_remove(name, ret_message);
         free(name);
         if (error != 0)
             return error;
@@ -112,22 +112,22 @@ static bool spare_fits(const char *spare, size_t size)
            (size_t)st.st_size == size;
 }
 
-int files_make_wal(const char *path, const char *spare, size_t size_bytes, char **ret_sentence)
+int files_make_wal(const char *path, const char *spare, size_t size_bytes, char **ret_message)
 {
     bool reuse = spare_fits(spare, size_bytes);
     const char *made = reuse ? spare : path;
     int fd =
         open(made, reuse ? O_WRONLY | O_CLOEXEC : O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
-        return fail_with(-errno, made, "can't be opened", ret_sentence);
+        return fail_with(-errno, made, "can't be opened", ret_message);
     /* Without its header SQLite takes a WAL for empty. It must be gone for good before the file
      * stands beside another database, or its old pages would be replayed into that one. */
     int error = write_zeros(fd, reuse ? WAL_HEADER_BYTES : size_bytes);
     if (close(fd) != 0 && error == 0)
         error = -errno;
     if (error != 0)
-        return fail_with(error, made, "can't be written", ret_sentence);
-    return reuse ? files_rename(spare, path, ret_sentence) : 0;
+        return fail_with(error, made, "can't be written", ret_message);
+    return reuse ? files_rename(spare, path, ret_message) : 0;
 }
 
 bool files_exist(const char *path)
@@ -179,18 +179,18 @@ static enum files_kind kind_of(const char *name, uint64_t *ret_number)
 int files_visit(const char *directory,
                 int (*visit)(void *arg, enum files_kind kind, const char *name, uint64_t number),
                 void *arg,
-                char **ret_sentence)
+                char **ret_message)
 {
     DIR *d = opendir(directory);
     if (d == NULL)
-        return fail_with(-errno, directory, "can't be read", ret_sentence);
+        return fail_with(-errno, directory, "can't be read", ret_message);
     int error = 0;
     for (;;) {
         errno = 0;
         struct dirent *e = readdir(d);
         if (e == NULL) {
             if (errno != 0)
-                error = fail_with(-errno, directory, "can't be read", ret_sentence);
+                error = fail_with(-errno, directory, "can't be read", ret_message);
             break;
         }
         uint64_t number;

@@ -146,11 +146,11 @@ void *store_keeper_run(void *arg);
 void store_job_post(struct store *s, struct store_job job);
 
 /* Parts of the keeper's work that open and close do too. */
-int keeper_prepare(struct store *s, struct log_file **ret_file, char **ret_sentence);
-int keeper_seal(struct store *s, struct log_file *f, char **ret_sentence); /* Closes f. */
+int keeper_prepare(struct store *s, struct log_file **ret_file, char **ret_message);
+int keeper_seal(struct store *s, struct log_file *f, char **ret_message); /* Closes f. */
 
 /* Everything between the lock file and the threads: load, verify, clean up, start a new log file.
  * Fills s->meta, loaded, current, ... */
-int store_load(struct store *s, char **ret_sentence);
+int store_load(struct store *s, char **ret_message);
 
 #endif

@@ -16,7 +16,7 @@
 struct load {
     struct store *s;
     unsigned n, n_alloc;
-    char **ret_sentence;
+    char **ret_message;
     bool any_ours;      /* A log or snapshot file exists. */
     char foreign[64];   /* Name of one. */
     struct buf garbage; /* Names to be removed, each with its NUL. */
@@ -57,17 +57,17 @@ static int load_meta(struct load *l)
     char *path = files_path(s->directory, "meta.db");
     int error = 0;
     if (!files_exist(path)) {
-        error = files_visit(s->directory, visit_first, l, l->ret_sentence);
+        error = files_visit(s->directory, visit_first, l, l->ret_message);
         if (error == 0 && l->any_ours)
-            error = fail_damaged(l->ret_sentence, path, "the file is missing, but there is %s",
+            error = fail_damaged(l->ret_message, path, "the file is missing, but there is %s",
                                  l->foreign);
         struct meta fresh = {.incarnation = random_system(), .next_seq = 1};
         if (error == 0)
-            error = meta_create(s->directory, &fresh, l->ret_sentence);
+            error = meta_create(s->directory, &fresh, l->ret_message);
     }
     free(path);
     if (error == 0)
-        error = meta_open(s->directory, &s->meta_db, &s->meta, l->ret_sentence);
+        error = meta_open(s->directory, &s->meta_db, &s->meta, l->ret_message);
     if (error == 0)
         s->incarnation = s->meta.incarnation;
     return error;
@@ -79,17 +79,17 @@ static int load_file(struct load *l, struct log_file *f, const struct meta_file 
     struct store *s = l->s;
     uint64_t first = f->head.first_index;
     if (first == 0)
-        return sealed == NULL ? 0 : fail_damaged(l->ret_sentence, f->path, "it has no beginning");
+        return sealed == NULL ? 0 : fail_damaged(l->ret_message, f->path, "it has no beginning");
     pop_from(l, first);
     if (l->n > 0 && s->entries[l->n - 1].index + 1 != first)
-        return fail_damaged(l->ret_sentence, f->path,
+        return fail_damaged(l->ret_message, f->path,
                             "it starts at entry %" PRIu64
                             ", but the log before it ends at %" PRIu64,
                             first, s->entries[l->n - 1].index);
-    int error = log_read(f, push, l, l->ret_sentence);
+    int error = log_read(f, push, l, l->ret_message);
     if (error == 0 && sealed != NULL &&
         (first != sealed->first_index || f->last_index != sealed->last_index))
-        error = fail_damaged(l->ret_sentence, f->path,
+        error = fail_damaged(l->ret_message, f->path,
                              "it ends at entry %" PRIu64 " and must end at %" PRIu64, f->last_index,
                              sealed->last_index);
     s->term = f->head.term;
@@ -110,13 +110,13 @@ static int load_log(struct load *l)
     for (unsigned i = 0; i < s->meta.n_files && error == 0; i++) {
         const struct meta_file m = s->meta.files[i];
         struct log_file *f = NULL;
-        error = m.sealed ? log_open_sealed(s->directory, m.seq, s->incarnation, &f, l->ret_sentence)
+        error = m.sealed ? log_open_sealed(s->directory, m.seq, s->incarnation, &f, l->ret_message)
                          : log_recover(s->directory, m.seq, s->incarnation, m.wal_bytes, &f,
-                                       l->ret_sentence);
+                                       l->ret_message);
         if (error == 0)
             error = load_file(l, f, m.sealed ? &m : NULL);
         if (error == 0 && !m.sealed && f->head.first_index != 0) {
-            error = keeper_seal(s, f, l->ret_sentence);
+            error = keeper_seal(s, f, l->ret_message);
             f = NULL;
         }
         log_close(f);
@@ -132,13 +132,13 @@ static int check_log(struct load *l)
     if (image->index != 0) {
         char *path = files_snapshot_path(s->directory, image->index);
         int error =
-            files_exist(path) ? 0 : fail_damaged(l->ret_sentence, path, "the file is missing");
+            files_exist(path) ? 0 : fail_damaged(l->ret_message, path, "the file is missing");
         free(path);
         if (error != 0)
             return error;
     }
     if (l->n > 0 && s->entries[0].index > image->index + 1)
-        return fail_damaged(l->ret_sentence, s->directory,
+        return fail_damaged(l->ret_message, s->directory,
                             "the log starts at entry %" PRIu64
                             ", but what is before it is only known up to %" PRIu64,
                             s->entries[0].index, image->index);
@@ -160,7 +160,7 @@ static int check_unknown(struct load *l, uint64_t seq)
     }
     free(sentence); /* Half made: as a crash leaves it. */
     if (error == 0 && f->head.first_index != 0)
-        error = fail_damaged(l->ret_sentence, s->directory,
+        error = fail_damaged(l->ret_message, s->directory,
                              "meta.db is older than log file %" PRIu64, seq);
     else
         error = 0;
@@ -189,11 +189,11 @@ static int visit_garbage(void *arg, enum files_kind kind, const char *name, uint
 /* Remove what crashes left: temporary files, and what meta.db does not know. */
 static int remove_garbage(struct load *l)
 {
-    int error = files_visit(l->s->directory, visit_garbage, l, l->ret_sentence);
+    int error = files_visit(l->s->directory, visit_garbage, l, l->ret_message);
     for (size_t at = 0; at < l->garbage.size && error == 0;) {
         const char *name = (const char *)l->garbage.data + at;
         char *path = files_path(l->s->directory, name);
-        error = files_remove_database(path, l->ret_sentence);
+        error = files_remove_database(path, l->ret_message);
         free(path);
         at += strlen(name) + 1;
     }
@@ -239,9 +239,9 @@ static void fill_loaded(struct load *l)
                                       .n_entries = l->n};
 }
 
-int store_load(struct store *s, char **ret_sentence)
+int store_load(struct store *s, char **ret_message)
 {
-    struct load l = {.s = s, .ret_sentence = ret_sentence};
+    struct load l = {.s = s, .ret_message = ret_message};
     int error = load_meta(&l);
     if (error == 0)
         error = load_log(&l);
@@ -261,11 +261,11 @@ int store_load(struct store *s, char **ret_sentence)
         s->next_index = s->meta.image.index + 1;
     }
     forget_files(s, all);
-    error = meta_save(&s->meta_db, &s->meta, ret_sentence);
+    error = meta_save(&s->meta_db, &s->meta, ret_message);
     if (error == 0)
         error = remove_garbage(&l);
     if (error == 0)
-        error = keeper_prepare(s, &s->current, ret_sentence);
+        error = keeper_prepare(s, &s->current, ret_message);
     fill_loaded(&l);
     return error;
 }

@@ -75,12 +75,12 @@ void log_close(struct log_file *f)
 }
 
 /* The empty database, durable; in WAL mode, but without a WAL. */
-static int make_database(const char *path, char **ret_sentence)
+static int make_database(const char *path, char **ret_message)
 {
     SQL_DB *db = NULL;
-    int error = files_remove_database(path, ret_sentence);
+    int error = files_remove_database(path, ret_message);
     if (error == 0)
-        error = sql_open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &db, ret_sentence);
+        error = sql_open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &db, ret_message);
     if (error != 0)
         return error;
     char *sql = xasprintf(
@@ -91,20 +91,20 @@ static int make_database(const char *path, char **ret_sentence)
         "CREATE TABLE entry(idx INTEGER PRIMARY KEY, term INTEGER, type INTEGER, crc INTEGER,"
         " data BLOB); COMMIT; PRAGMA journal_mode=WAL;",
         LOG_PAGE_BYTES, STORE_APPLICATION_ID, STORE_FORMAT_VERSION);
-    error = sql_exec(db, path, sql, ret_sentence);
+    error = sql_exec(db, path, sql, ret_message);
     free(sql);
     if (error != 0)
         return error;
     int rc = sqlite3_close(db); /* Removes the empty WAL. */
     db = NULL;
     if (rc != SQLITE_OK)
-        return sql_fail(NULL, rc, path, "can't be closed", ret_sentence);
+        return sql_fail(NULL, rc, path, "can't be closed", ret_message);
     return 0;
 }
 
-static int open_for_writing(struct log_file *f, char **ret_sentence)
+static int open_for_writing(struct log_file *f, char **ret_message)
 {
-    int error = sql_open(f->path, SQLITE_OPEN_READWRITE, &f->db, ret_sentence);
+    int error = sql_open(f->path, SQLITE_OPEN_READWRITE, &f->db, ret_message);
     if (error != 0)
         return error;
     (void)sqlite3_db_config(f->db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
@@ -114,10 +114,10 @@ static int open_for_writing(struct log_file *f, char **ret_sentence)
     return sql_exec(f->db, f->path,
                     "PRAGMA locking_mode=EXCLUSIVE; PRAGMA synchronous=FULL;"
                     "PRAGMA cache_size=-256; PRAGMA cache_spill=OFF; PRAGMA temp_store=MEMORY;",
-                    ret_sentence);
+                    ret_message);
 }
 
-static int prepare_statements(struct log_file *f, char **ret_sentence)
+static int prepare_statements(struct log_file *f, char **ret_message)
 {
     const struct {
         sqlite3_stmt **stmt;
@@ -131,16 +131,16 @@ static int prepare_statements(struct log_file *f, char **ret_sentence)
     };
     int error = 0;
     for (size_t i = 0; i < sizeof all / sizeof *all && error == 0; i++)
-        error = sql_prepare(f->db, f->path, all[i].sql, all[i].stmt, ret_sentence);
+        error = sql_prepare(f->db, f->path, all[i].sql, all[i].stmt, ret_message);
     return error;
 }
 
 /* The first transaction: an unbegun head. */
-static int write_birth(struct log_file *f, char **ret_sentence)
+static int write_birth(struct log_file *f, char **ret_message)
 {
     f->head_dirty = true;
-    int error = log_begin(f, ret_sentence);
-    return error != 0 ? error : log_commit(f, ret_sentence);
+    int error = log_begin(f, ret_message);
+    return error != 0 ? error : log_commit(f, ret_message);
 }
 
 int log_prepare(const char *directory,
@@ -149,21 +149,21 @@ int log_prepare(const char *directory,
                 size_t wal_bytes,
                 const char *spare,
                 struct log_file **ret_file,
-                char **ret_sentence)
+                char **ret_message)
 {
     struct log_file *f = log_new(directory, seq, incarnation, wal_bytes);
     char *wal = xasprintf("%s-wal", f->path);
-    int error = make_database(f->path, ret_sentence);
+    int error = make_database(f->path, ret_message);
     if (error == 0)
-        error = files_make_wal(wal, spare, wal_bytes, ret_sentence);
+        error = files_make_wal(wal, spare, wal_bytes, ret_message);
     if (error == 0)
-        error = files_sync(directory, ret_sentence);
+        error = files_sync(directory, ret_message);
     if (error == 0)
-        error = open_for_writing(f, ret_sentence);
+        error = open_for_writing(f, ret_message);
     if (error == 0)
-        error = prepare_statements(f, ret_sentence);
+        error = prepare_statements(f, ret_message);
     if (error == 0)
-        error = write_birth(f, ret_sentence);
+        error = write_birth(f, ret_message);
     free(wal);
     if (error != 0) {
         log_close(f);
@@ -173,12 +173,12 @@ int log_prepare(const char *directory,
     return 0;
 }
 
-int log_begin(struct log_file *f, char **ret_sentence)
+int log_begin(struct log_file *f, char **ret_message)
 {
-    return sql_run(f->begin, f->path, "can't be written", ret_sentence);
+    return sql_run(f->begin, f->path, "can't be written", ret_message);
 }
 
-int log_insert(struct log_file *f, const struct replica_entry *e, char **ret_sentence)
+int log_insert(struct log_file *f, const struct replica_entry *e, char **ret_message)
 {
     (void)sql_bind_u64(f->insert, 1, e->index);
     (void)sql_bind_u64(f->insert, 2, e->term);
@@ -187,37 +187,37 @@ int log_insert(struct log_file *f, const struct replica_entry *e, char **ret_sen
     int rc = sqlite3_bind_blob64(f->insert, 5, e->data.size > 0 ? e->data.data : "", e->data.size,
                                  SQLITE_STATIC);
     if (rc != SQLITE_OK)
-        return sql_fail(f->db, rc, f->path, "can't be written", ret_sentence);
-    int error = sql_run(f->insert, f->path, "can't be written", ret_sentence);
+        return sql_fail(f->db, rc, f->path, "can't be written", ret_message);
+    int error = sql_run(f->insert, f->path, "can't be written", ret_message);
     if (error == 0)
         f->last_index = e->index;
     return error;
 }
 
-int log_cut(struct log_file *f, uint64_t from, char **ret_sentence)
+int log_cut(struct log_file *f, uint64_t from, char **ret_message)
 {
     (void)sql_bind_u64(f->truncate, 1, from);
-    int error = sql_run(f->truncate, f->path, "can't be written", ret_sentence);
+    int error = sql_run(f->truncate, f->path, "can't be written", ret_message);
     if (error == 0 && f->last_index >= from)
         f->last_index = from - 1;
     return error;
 }
 
-static int write_head(struct log_file *f, char **ret_sentence)
+static int write_head(struct log_file *f, char **ret_message)
 {
     const struct log_head *h = &f->head;
     const uint64_t values[] = {h->seq,  h->incarnation, h->first_index,
                                h->term, h->voted_for,   head_sum(h)};
     for (int i = 0; i < 6; i++)
         (void)sql_bind_u64(f->write_head, i + 1, values[i]);
-    return sql_run(f->write_head, f->path, "can't be written", ret_sentence);
+    return sql_run(f->write_head, f->path, "can't be written", ret_message);
 }
 
-int log_commit(struct log_file *f, char **ret_sentence)
+int log_commit(struct log_file *f, char **ret_message)
 {
-    int error = f->head_dirty ? write_head(f, ret_sentence) : 0;
+    int error = f->head_dirty ? write_head(f, ret_message) : 0;
     if (error == 0)
-        error = sql_run(f->commit, f->path, "can't be made durable", ret_sentence);
+        error = sql_run(f->commit, f->path, "can't be made durable", ret_message);
     if (error == 0)
         f->head_dirty = false;
     return error;
@@ -229,60 +229,60 @@ unsigned log_frames_of(size_t data_bytes)
     return (unsigned)(data_bytes / (LOG_PAGE_BYTES - 4)) + 3;
 }
 
-int log_checkpoint(struct log_file *f, char **ret_sentence)
+int log_checkpoint(struct log_file *f, char **ret_message)
 {
     int n_frames = -1, n_done = -2;
     int rc = sqlite3_wal_checkpoint_v2(f->db, NULL, SQLITE_CHECKPOINT_PASSIVE, &n_frames, &n_done);
     if (rc != SQLITE_OK)
-        return sql_fail(f->db, rc, f->path, "can't be checkpointed", ret_sentence);
+        return sql_fail(f->db, rc, f->path, "can't be checkpointed", ret_message);
     if (n_frames != n_done)
-        return fail_with(-EIO, f->path, "can't be checkpointed as a whole", ret_sentence);
+        return fail_with(-EIO, f->path, "can't be checkpointed as a whole", ret_message);
     return 0;
 }
 
 /* Read the head and check that the file is what its name says. */
-static int read_head(struct log_file *f, char **ret_sentence)
+static int read_head(struct log_file *f, char **ret_message)
 {
     int64_t version = 0;
-    int error = sql_query_int(f->db, f->path, "PRAGMA user_version", &version, ret_sentence);
+    int error = sql_query_int(f->db, f->path, "PRAGMA user_version", &version, ret_message);
     if (error != 0)
         return error;
     if (version > STORE_FORMAT_VERSION)
-        return fail_with(-ENOTSUP, f->path, "written by a newer version", ret_sentence);
+        return fail_with(-ENOTSUP, f->path, "written by a newer version", ret_message);
     SQL_STMT *stmt = NULL;
     error = sql_prepare(f->db, f->path,
                         "SELECT seq, incarnation, first_index, term, voted_for, crc FROM head",
-                        &stmt, ret_sentence);
+                        &stmt, ret_message);
     if (error != 0)
         return error;
     int rc = sqlite3_step(stmt);
     if (rc != SQLITE_ROW && rc != SQLITE_DONE)
-        return sql_fail(f->db, rc, f->path, "can't be read", ret_sentence);
+        return sql_fail(f->db, rc, f->path, "can't be read", ret_message);
     if (rc == SQLITE_DONE)
-        return fail_damaged(ret_sentence, f->path, "its head is missing");
+        return fail_damaged(ret_message, f->path, "its head is missing");
     struct log_head h = {.seq = sql_u64(stmt, 0),
                          .incarnation = sql_u64(stmt, 1),
                          .first_index = sql_u64(stmt, 2),
                          .term = sql_u64(stmt, 3),
                          .voted_for = sql_u64(stmt, 4)};
     if (head_sum(&h) != sql_u64(stmt, 5))
-        return fail_damaged(ret_sentence, f->path, "its head does not match its checksum");
+        return fail_damaged(ret_message, f->path, "its head does not match its checksum");
     if (h.seq != f->head.seq || h.incarnation != f->head.incarnation)
-        return fail_damaged(ret_sentence, f->path, "it is a file of another place or directory");
+        return fail_damaged(ret_message, f->path, "it is a file of another place or directory");
     f->head = h;
     f->last_index = h.first_index > 0 ? h.first_index - 1 : 0;
     return 0;
 }
 
 /* Is what SQLite found in the WAL what the audit found? */
-static int compare_with_audit(struct log_file *f, const struct wal_audit *a, char **ret_sentence)
+static int compare_with_audit(struct log_file *f, const struct wal_audit *a, char **ret_message)
 {
     int n_frames = -1, n_done = -1;
     int rc = sqlite3_wal_checkpoint_v2(f->db, NULL, SQLITE_CHECKPOINT_PASSIVE, &n_frames, &n_done);
     if (rc != SQLITE_OK)
-        return sql_fail(f->db, rc, f->path, "can't be checkpointed", ret_sentence);
+        return sql_fail(f->db, rc, f->path, "can't be checkpointed", ret_message);
     if (n_frames < 0 || (uint64_t)n_frames != a->frames_committed)
-        return fail_damaged(ret_sentence, f->path,
+        return fail_damaged(ret_message, f->path,
                             "SQLite finds %d frames in its WAL, the audit %" PRIu64, n_frames,
                             a->frames_committed);
     return 0;
@@ -293,31 +293,31 @@ int log_recover(const char *directory,
                 uint64_t incarnation,
                 uint64_t wal_bytes,
                 struct log_file **ret_file,
-                char **ret_sentence)
+                char **ret_message)
 {
     struct log_file *f = log_new(directory, seq, incarnation, wal_bytes);
     char *wal = xasprintf("%s-wal", f->path);
     struct wal_audit audit;
     int error = 0;
     if (!files_exist(f->path))
-        error = fail_damaged(ret_sentence, f->path, "the file is missing");
+        error = fail_damaged(ret_message, f->path, "the file is missing");
     else if (files_size(f->path) < EMPTY_PAGES * LOG_PAGE_BYTES)
-        error = fail_damaged(ret_sentence, f->path, "the file is too short");
+        error = fail_damaged(ret_message, f->path, "the file is too short");
     if (error == 0)
-        error = wal_audit(wal, &audit, ret_sentence);
+        error = wal_audit(wal, &audit, ret_message);
     if (error == 0 && audit.size_bytes < wal_bytes)
         error =
-            fail_damaged(ret_sentence, wal, "it is %" PRIu64 " bytes long and must have %" PRIu64,
+            fail_damaged(ret_message, wal, "it is %" PRIu64 " bytes long and must have %" PRIu64,
                          audit.size_bytes, wal_bytes);
     if (error == 0 && audit.frames_committed == 0)
-        error = fail_damaged(ret_sentence, wal, "its first transaction is missing");
+        error = fail_damaged(ret_message, wal, "its first transaction is missing");
     free(wal);
     if (error == 0)
-        error = open_for_writing(f, ret_sentence);
+        error = open_for_writing(f, ret_message);
     if (error == 0)
-        error = read_head(f, ret_sentence);
+        error = read_head(f, ret_message);
     if (error == 0)
-        error = compare_with_audit(f, &audit, ret_sentence);
+        error = compare_with_audit(f, &audit, ret_message);
     if (error != 0) {
         log_close(f);
         return error;
@@ -330,20 +330,20 @@ int log_open_sealed(const char *directory,
                     uint64_t seq,
                     uint64_t incarnation,
                     struct log_file **ret_file,
-                    char **ret_sentence)
+                    char **ret_message)
 {
     struct log_file *f = log_new(directory, seq, incarnation, WAL_HEADER_BYTES);
     char *wal = xasprintf("%s-wal", f->path);
     int error = 0;
     if (!files_exist(f->path))
-        error = fail_damaged(ret_sentence, f->path, "the file is missing");
+        error = fail_damaged(ret_message, f->path, "the file is missing");
     if (error == 0) /* Of a crash between sealing and taking it away; the database has it all. */
-        error = files_remove(wal, ret_sentence);
+        error = files_remove(wal, ret_message);
     free(wal);
     if (error == 0)
-        error = sql_open_immutable(f->path, &f->db, ret_sentence);
+        error = sql_open_immutable(f->path, &f->db, ret_message);
     if (error == 0)
-        error = read_head(f, ret_sentence);
+        error = read_head(f, ret_message);
     if (error != 0) {
         log_close(f);
         return error;
@@ -355,12 +355,12 @@ int log_open_sealed(const char *directory,
 int log_read(struct log_file *f,
              void (*row)(void *arg, const struct replica_entry *e),
              void *arg,
-             char **ret_sentence)
+             char **ret_message)
 {
     SQL_STMT *stmt = NULL;
     int error =
         sql_prepare(f->db, f->path, "SELECT idx, term, type, data, crc FROM entry ORDER BY idx",
-                    &stmt, ret_sentence);
+                    &stmt, ret_message);
     if (error != 0)
         return error;
     int rc;
@@ -371,14 +371,14 @@ int log_read(struct log_file *f,
                                   .type = (uint32_t)sql_u64(stmt, 2),
                                   .data = sql_bytes(stmt, 3)};
         if (entry_sum(&e) != sql_u64(stmt, 4))
-            return fail_damaged(ret_sentence, f->path,
+            return fail_damaged(ret_message, f->path,
                                 "entry %" PRIu64 " does not match its checksum", e.index);
         if (next == 0 || e.index != next)
-            return fail_damaged(ret_sentence, f->path, "entry %" PRIu64 " is missing", next);
+            return fail_damaged(ret_message, f->path, "entry %" PRIu64 " is missing", next);
         row(arg, &e);
         f->last_index = next++;
     }
     if (rc != SQLITE_DONE)
-        return sql_fail(f->db, rc, f->path, "can't be read", ret_sentence);
+        return sql_fail(f->db, rc, f->path, "can't be read", ret_message);
     return 0;
 }

@@ -61,21 +61,21 @@ int log_prepare(const char *directory,
                 size_t wal_bytes,
                 const char *spare,
                 struct log_file **ret_file,
-                char **ret_sentence);
+                char **ret_message);
 
 /* One transaction: begin, any of the others in any order, commit. After a failure the file is good
  * for nothing but log_close(). Commit is durable when it returns. */
-int log_begin(struct log_file *f, char **ret_sentence);
-int log_insert(struct log_file *f, const struct replica_entry *e, char **ret_sentence);
-int log_cut(struct log_file *f, uint64_t from, char **ret_sentence); /* Rows of this file. */
-int log_commit(struct log_file *f, char **ret_sentence);
+int log_begin(struct log_file *f, char **ret_message);
+int log_insert(struct log_file *f, const struct replica_entry *e, char **ret_message);
+int log_cut(struct log_file *f, uint64_t from, char **ret_message); /* Rows of this file. */
+int log_commit(struct log_file *f, char **ret_message);
 
 /* Frames that a commit of such an entry takes at most, and what a transaction takes besides. */
 unsigned log_frames_of(size_t data_bytes);
 #define LOG_FRAMES_BASE 8u
 
 /* Bring all of the WAL into the database, durable. The WAL stays. */
-int log_checkpoint(struct log_file *f, char **ret_sentence);
+int log_checkpoint(struct log_file *f, char **ret_message);
 
 /* Close without a checkpoint; NULL is accepted. */
 void log_close(struct log_file *f);
@@ -87,14 +87,14 @@ int log_recover(const char *directory,
                 uint64_t incarnation,
                 uint64_t wal_bytes,
                 struct log_file **ret_file,
-                char **ret_sentence);
+                char **ret_message);
 
 /* Open a sealed file, to read only. */
 int log_open_sealed(const char *directory,
                     uint64_t seq,
                     uint64_t incarnation,
                     struct log_file **ret_file,
-                    char **ret_sentence);
+                    char **ret_message);
 
 /* Read every row: checksums, contiguity from head.first_index; sets f->last_index.
  *
@@ -102,6 +102,6 @@ int log_open_sealed(const char *directory,
 int log_read(struct log_file *f,
              void (*row)(void *arg, const struct replica_entry *e),
              void *arg,
-             char **ret_sentence);
+             char **ret_message);
 
 #endif

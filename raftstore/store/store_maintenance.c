@@ -8,17 +8,17 @@
 #include "raftstore/store/store_files.h"
 
 /* Make the file after the youngest one and enter it in meta.db; only then may it be written to. */
-int keeper_prepare(struct store *s, struct log_file **ret_file, char **ret_sentence)
+int keeper_prepare(struct store *s, struct log_file **ret_file, char **ret_message)
 {
     uint64_t seq = s->meta.next_seq;
     struct log_file *f = NULL;
     int error =
-        log_prepare(s->directory, seq, s->incarnation, s->wal_bytes, s->spare, &f, ret_sentence);
+        log_prepare(s->directory, seq, s->incarnation, s->wal_bytes, s->spare, &f, ret_message);
     if (error != 0)
         return error;
     meta_add_file(&s->meta, (struct meta_file){.seq = seq, .wal_bytes = s->wal_bytes});
     s->meta.next_seq = seq + 1;
-    error = meta_save(&s->meta_db, &s->meta, ret_sentence);
+    error = meta_save(&s->meta_db, &s->meta, ret_message);
     if (error != 0) {
         log_close(f);
         return error;
@@ -28,17 +28,17 @@ int keeper_prepare(struct store *s, struct log_file **ret_file, char **ret_sente
 }
 
 /* Take a WAL away that means nothing any more: keep it as the spare, or remove it. */
-static int put_away_wal(struct store *s, const char *wal, char **ret_sentence)
+static int put_away_wal(struct store *s, const char *wal, char **ret_message)
 {
     if (!files_exist(s->spare) && files_size(wal) == s->wal_bytes)
-        return files_rename(wal, s->spare, ret_sentence);
-    return files_remove(wal, ret_sentence);
+        return files_rename(wal, s->spare, ret_message);
+    return files_remove(wal, ret_message);
 }
 
-int keeper_seal(struct store *s, struct log_file *f, char **ret_sentence)
+int keeper_seal(struct store *s, struct log_file *f, char **ret_message)
 {
     char *wal = xasprintf("%s-wal", f->path);
-    int error = log_checkpoint(f, ret_sentence);
+    int error = log_checkpoint(f, ret_message);
     if (error == 0) {
         struct meta_file *m = meta_file(&s->meta, f->head.seq);
         m->sealed = true;
@@ -46,17 +46,17 @@ int keeper_seal(struct store *s, struct log_file *f, char **ret_sentence)
         m->first_index = f->head.first_index;
         m->last_index = f->last_index;
         m->wal_bytes = 0;
-        error = meta_save(&s->meta_db, &s->meta, ret_sentence);
+        error = meta_save(&s->meta_db, &s->meta, ret_message);
     }
     log_close(f);
     if (error == 0)
-        error = put_away_wal(s, wal, ret_sentence);
+        error = put_away_wal(s, wal, ret_message);
     free(wal);
     return error;
 }
 
 /* Remove the n oldest files: from the list first. */
-static int remove_oldest(struct store *s, unsigned n, char **ret_sentence)
+static int remove_oldest(struct store *s, unsigned n, char **ret_message)
 {
     if (n == 0)
         return 0;
@@ -64,17 +64,17 @@ static int remove_oldest(struct store *s, unsigned n, char **ret_sentence)
     for (unsigned i = 0; i < n; i++)
         seqs[i] = s->meta.files[i].seq;
     meta_remove_files(&s->meta, 0, n);
-    int error = meta_save(&s->meta_db, &s->meta, ret_sentence);
+    int error = meta_save(&s->meta_db, &s->meta, ret_message);
     for (unsigned i = 0; i < n && error == 0; i++) {
         char *path = files_log_path(s->directory, seqs[i]);
-        error = files_remove_database(path, ret_sentence);
+        error = files_remove_database(path, ret_message);
         free(path);
     }
     free(seqs);
     return error;
 }
 
-static int do_drop(struct store *s, const struct store_job *job, char **ret_sentence)
+static int do_drop(struct store *s, const struct store_job *job, char **ret_message)
 {
     unsigned n_sealed = 0;
     while (n_sealed < s->meta.n_files && s->meta.files[n_sealed].sealed)
@@ -92,23 +92,23 @@ static int do_drop(struct store *s, const struct store_job *job, char **ret_sent
             break;
         cut = f->first_index < cut ? f->first_index : cut;
     }
-    return remove_oldest(s, n, ret_sentence);
+    return remove_oldest(s, n, ret_message);
 }
 
 /* Rename into place; durable. */
-static int place(struct store *s, const struct snapshot_request *r, char *to, char **ret_sentence)
+static int place(struct store *s, const struct snapshot_request *r, char *to, char **ret_message)
 {
-    int error = strcmp(r->path, to) == 0 ? 0 : files_rename(r->path, to, ret_sentence);
-    return error != 0 ? error : files_sync(s->directory, ret_sentence);
+    int error = strcmp(r->path, to) == 0 ? 0 : files_rename(r->path, to, ret_message);
+    return error != 0 ? error : files_sync(s->directory, ret_message);
 }
 
-static int do_snapshot(struct store *s, struct store_job *job, char **ret_sentence)
+static int do_snapshot(struct store *s, struct store_job *job, char **ret_message)
 {
     struct snapshot_request *r = job->snapshot;
     struct store_done *done = xcalloc(1, sizeof *done);
     done->path = files_snapshot_path(s->directory, r->image.index);
     uint64_t old_index = s->meta.image.index;
-    int error = place(s, r, done->path, ret_sentence);
+    int error = place(s, r, done->path, ret_message);
     if (error == 0) {
         unsigned n_before = 0;
         if (job->type == JOB_INSTALL) {
@@ -119,15 +119,15 @@ static int do_snapshot(struct store *s, struct store_job *job, char **ret_senten
         }
         meta_set_image(&s->meta, &r->image);
         if (n_before > 0)
-            error = remove_oldest(s, n_before, ret_sentence); /* Saves the image as well. */
+            error = remove_oldest(s, n_before, ret_message); /* Saves the image as well. */
         else
-            error = meta_save(&s->meta_db, &s->meta, ret_sentence);
+            error = meta_save(&s->meta_db, &s->meta, ret_message);
     }
     log_close(job->file);
     job->file = NULL;
     if (error == 0 && old_index != 0 && old_index != r->image.index) {
         char *old = files_snapshot_path(s->directory, old_index);
-        error = files_remove_database(old, ret_sentence);
+        error = files_remove_database(old, ret_message);
         free(old);
     }
     if (error != 0) {
@@ -150,10 +150,10 @@ static int do_snapshot(struct store *s, struct store_job *job, char **ret_senten
     return 0;
 }
 
-static int do_prepare(struct store *s, char **ret_sentence)
+static int do_prepare(struct store *s, char **ret_message)
 {
     struct log_file *f;
-    int error = keeper_prepare(s, &f, ret_sentence);
+    int error = keeper_prepare(s, &f, ret_message);
     if (error != 0)
         return error;
     pthread_mutex_lock(&s->mutex);
@@ -163,26 +163,26 @@ static int do_prepare(struct store *s, char **ret_sentence)
     return 0;
 }
 
-static int run_job(struct store *s, struct store_job *job, char **ret_sentence)
+static int run_job(struct store *s, struct store_job *job, char **ret_message)
 {
     struct log_file *f = job->file;
     switch (job->type) {
     case JOB_PREPARE:
-        return do_prepare(s, ret_sentence);
+        return do_prepare(s, ret_message);
     case JOB_SEAL:
         job->file = NULL;
-        return keeper_seal(s, f, ret_sentence);
+        return keeper_seal(s, f, ret_message);
     case JOB_DROP:
-        return do_drop(s, job, ret_sentence);
+        return do_drop(s, job, ret_message);
     case JOB_SNAPSHOT:
     case JOB_INSTALL:
-        return do_snapshot(s, job, ret_sentence);
+        return do_snapshot(s, job, ret_message);
     case JOB_CLUSTER:
         s->meta.cluster_id = job->value;
-        return meta_save(&s->meta_db, &s->meta, ret_sentence);
+        return meta_save(&s->meta_db, &s->meta, ret_message);
     case JOB_PEER:
         meta_set_peer(&s->meta, job->number, job->value);
-        return meta_save(&s->meta_db, &s->meta, ret_sentence);
+        return meta_save(&s->meta_db, &s->meta, ret_message);
     }
     return 0;
 }

@@ -106,70 +106,70 @@ static int insert(sqlite3 *db,
                   const uint64_t *values,
                   int n,
                   const struct bytes *blob,
-                  char **ret_sentence)
+                  char **ret_message)
 {
     SQL_STMT *stmt = NULL;
-    int error = sql_prepare(db, path, sql, &stmt, ret_sentence);
+    int error = sql_prepare(db, path, sql, &stmt, ret_message);
     if (error != 0)
         return error;
     for (int i = 0; i < n; i++)
         (void)sql_bind_u64(stmt, i + 1, values[i]);
     if (blob != NULL)
         (void)sqlite3_bind_blob64(stmt, n + 1, blob->data, blob->size, SQLITE_STATIC);
-    return sql_run(stmt, path, "can't be written", ret_sentence);
+    return sql_run(stmt, path, "can't be written", ret_message);
 }
 
-static int insert_all(sqlite3 *db, const char *path, const struct meta *m, char **ret_sentence)
+static int insert_all(sqlite3 *db, const char *path, const struct meta *m, char **ret_message)
 {
     const uint64_t identity[] = {m->incarnation, m->cluster_id,     m->node_id,
                                  m->base_term,   m->base_voted_for, m->next_seq};
     int error = insert(db, path, "INSERT INTO identity VALUES(?,?,?,?,?,?)", identity, 6, NULL,
-                       ret_sentence);
+                       ret_message);
     if (error == 0 && m->image.index != 0) {
         const uint64_t image[] = {m->image.index, m->image.term, m->image.conf_index};
         error = insert(db, path, "INSERT INTO snapshot VALUES(?,?,?,?)", image, 3, &m->image.conf,
-                       ret_sentence);
+                       ret_message);
     }
     for (unsigned i = 0; i < m->n_files && error == 0; i++) {
         const struct meta_file *f = &m->files[i];
         const uint64_t row[] = {f->seq,         f->sealed,     f->begun,
                                 f->first_index, f->last_index, f->wal_bytes};
-        error = insert(db, path, "INSERT INTO log_file VALUES(?,?,?,?,?,?)", row, 6, NULL,
-                       ret_sentence);
+        error =
+            insert(db, path, "INSERT INTO log_file VALUES(?,?,?,?,?,?)", row, 6, NULL, ret_message);
     }
     for (unsigned i = 0; i < m->n_peers && error == 0; i++) {
         const uint64_t row[] = {m->peers[i].node_id, m->peers[i].incarnation};
-        error = insert(db, path, "INSERT INTO peer VALUES(?,?)", row, 2, NULL, ret_sentence);
+        error = insert(db, path, "INSERT INTO peer VALUES(?,?)", row, 2, NULL, ret_message);
     }
     if (error == 0) {
         const uint64_t sum = meta_sum(m);
-        error = insert(db, path, "INSERT INTO checksum VALUES(?)", &sum, 1, NULL, ret_sentence);
+        error = insert(db, path, "INSERT INTO checksum VALUES(?)", &sum, 1, NULL, ret_message);
     }
     return error;
 }
 
-int meta_save(struct meta_db *db, const struct meta *m, char **ret_sentence)
+int meta_save(struct meta_db *db, const struct meta *m, char **ret_message)
 {
     int error = sql_exec(db->db, db->path,
                          "BEGIN IMMEDIATE; DELETE FROM identity; DELETE FROM snapshot;"
                          "DELETE FROM log_file; DELETE FROM peer; DELETE FROM checksum;",
-                         ret_sentence);
+                         ret_message);
     if (error == 0)
-        error = insert_all(db->db, db->path, m, ret_sentence);
+        error = insert_all(db->db, db->path, m, ret_message);
     if (error == 0)
-        error = sql_exec(db->db, db->path, "COMMIT", ret_sentence);
+        error = sql_exec(db->db, db->path, "COMMIT", ret_message);
     return error;
 }
 
-static int connect(const char *path, int flags, sqlite3 **ret_db, char **ret_sentence)
+static int connect(const char *path, int flags, sqlite3 **ret_db, char **ret_message)
 {
     SQL_DB *db = NULL;
-    int error = sql_open(path, flags, &db, ret_sentence);
+    int error = sql_open(path, flags, &db, ret_message);
     if (error == 0)
         error = sql_exec(db, path,
                          "PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=PERSIST;"
                          "PRAGMA synchronous=FULL; PRAGMA cache_size=-64;",
-                         ret_sentence);
+                         ret_message);
     if (error != 0)
         return error;
     *ret_db = db;
@@ -177,34 +177,34 @@ static int connect(const char *path, int flags, sqlite3 **ret_db, char **ret_sen
     return 0;
 }
 
-int meta_create(const char *directory, const struct meta *m, char **ret_sentence)
+int meta_create(const char *directory, const struct meta *m, char **ret_message)
 {
     char *temporary = files_path(directory, "meta-new.db");
     char *path = files_path(directory, "meta.db");
     struct meta_db made = {NULL, temporary};
-    int error = files_remove_database(temporary, ret_sentence);
+    int error = files_remove_database(temporary, ret_message);
     if (error == 0)
         error =
-            connect(temporary, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &made.db, ret_sentence);
+            connect(temporary, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &made.db, ret_message);
     if (error == 0)
-        error = sql_exec(made.db, temporary, schema, ret_sentence);
+        error = sql_exec(made.db, temporary, schema, ret_message);
     if (error == 0) {
         char *pragma = xasprintf("PRAGMA application_id=%d; PRAGMA user_version=%d;",
                                  STORE_APPLICATION_ID, STORE_FORMAT_VERSION);
-        error = sql_exec(made.db, temporary, pragma, ret_sentence);
+        error = sql_exec(made.db, temporary, pragma, ret_message);
         free(pragma);
     }
     if (error == 0)
-        error = meta_save(&made, m, ret_sentence);
+        error = meta_save(&made, m, ret_message);
     (void)sqlite3_close(made.db); /* Committed; what a close could still fail at is not needed. */
     if (error == 0)
-        error = files_sync(temporary, ret_sentence);
+        error = files_sync(temporary, ret_message);
     if (error == 0)
-        error = files_rename(temporary, path, ret_sentence);
+        error = files_rename(temporary, path, ret_message);
     if (error == 0)
-        error = files_remove_database(temporary, ret_sentence); /* Its journal. */
+        error = files_remove_database(temporary, ret_message); /* Its journal. */
     if (error == 0)
-        error = files_sync(directory, ret_sentence);
+        error = files_sync(directory, ret_message);
     free(temporary);
     free(path);
     return error;
@@ -216,16 +216,16 @@ static int each_row(struct meta_db *db,
                     void (*row)(struct meta *m, sqlite3_stmt *stmt),
                     struct meta *m,
                     unsigned *ret_n,
-                    char **ret_sentence)
+                    char **ret_message)
 {
     SQL_STMT *stmt = NULL;
-    int error = sql_prepare(db->db, db->path, sql, &stmt, ret_sentence);
+    int error = sql_prepare(db->db, db->path, sql, &stmt, ret_message);
     if (error != 0)
         return error;
     int rc;
     for (*ret_n = 0; (rc = sqlite3_step(stmt)) == SQLITE_ROW; (*ret_n)++)
         row(m, stmt);
-    return rc == SQLITE_DONE ? 0 : sql_fail(db->db, rc, db->path, "can't be read", ret_sentence);
+    return rc == SQLITE_DONE ? 0 : sql_fail(db->db, rc, db->path, "can't be read", ret_message);
 }
 
 static void row_identity(struct meta *m, sqlite3_stmt *stmt)
@@ -262,58 +262,58 @@ static void row_peer(struct meta *m, sqlite3_stmt *stmt)
     meta_set_peer(m, sql_u64(stmt, 0), sql_u64(stmt, 1));
 }
 
-static int load(struct meta_db *db, struct meta *m, char **ret_sentence)
+static int load(struct meta_db *db, struct meta *m, char **ret_message)
 {
     int64_t version = 0, sum = 0;
     unsigned identities = 0, snapshots = 0, n = 0;
-    int error = sql_query_int(db->db, db->path, "PRAGMA user_version", &version, ret_sentence);
+    int error = sql_query_int(db->db, db->path, "PRAGMA user_version", &version, ret_message);
     if (error == 0 && version > STORE_FORMAT_VERSION)
-        error = fail_with(-ENOTSUP, db->path, "written by a newer version", ret_sentence);
+        error = fail_with(-ENOTSUP, db->path, "written by a newer version", ret_message);
     if (error == 0 && version < 1)
-        error = fail_damaged(ret_sentence, db->path, "it has no format version");
+        error = fail_damaged(ret_message, db->path, "it has no format version");
     if (error == 0)
-        error = each_row(db, "SELECT * FROM identity", row_identity, m, &identities, ret_sentence);
+        error = each_row(db, "SELECT * FROM identity", row_identity, m, &identities, ret_message);
     if (error == 0)
-        error = each_row(db, "SELECT * FROM snapshot", row_snapshot, m, &snapshots, ret_sentence);
+        error = each_row(db, "SELECT * FROM snapshot", row_snapshot, m, &snapshots, ret_message);
     if (error == 0)
-        error = each_row(db, "SELECT * FROM log_file ORDER BY seq", row_file, m, &n, ret_sentence);
+        error = each_row(db, "SELECT * FROM log_file ORDER BY seq", row_file, m, &n, ret_message);
     if (error == 0)
-        error = each_row(db, "SELECT * FROM peer ORDER BY rowid", row_peer, m, &n, ret_sentence);
+        error = each_row(db, "SELECT * FROM peer ORDER BY rowid", row_peer, m, &n, ret_message);
     if (error == 0)
-        error = sql_query_int(db->db, db->path, "SELECT crc FROM checksum", &sum, ret_sentence);
+        error = sql_query_int(db->db, db->path, "SELECT crc FROM checksum", &sum, ret_message);
     if (error == 0 && (identities != 1 || snapshots > 1 || sum != (int64_t)meta_sum(m)))
-        error = fail_damaged(ret_sentence, db->path, "its rows do not match their checksum");
+        error = fail_damaged(ret_message, db->path, "its rows do not match their checksum");
     return error;
 }
 
 /* The structure of the file, unused parts included: it is going to be written to. */
-static int check(struct meta_db *db, char **ret_sentence)
+static int check(struct meta_db *db, char **ret_message)
 {
     SQL_STMT *stmt = NULL;
-    int error = sql_prepare(db->db, db->path, "PRAGMA integrity_check(1)", &stmt, ret_sentence);
+    int error = sql_prepare(db->db, db->path, "PRAGMA integrity_check(1)", &stmt, ret_message);
     if (error != 0)
         return error;
     int rc = sqlite3_step(stmt);
     if (rc != SQLITE_ROW)
-        return sql_fail(db->db, rc, db->path, "can't be read", ret_sentence);
+        return sql_fail(db->db, rc, db->path, "can't be read", ret_message);
     const char *text = (const char *)sqlite3_column_text(stmt, 0);
     if (text == NULL || strcmp(text, "ok") != 0)
-        return fail_damaged(ret_sentence, db->path, "%s", text != NULL ? text : "unreadable");
+        return fail_damaged(ret_message, db->path, "%s", text != NULL ? text : "unreadable");
     return 0;
 }
 
 int meta_open(const char *directory,
               struct meta_db *ret_db,
               struct meta *ret_meta,
-              char **ret_sentence)
+              char **ret_message)
 {
     struct meta_db db = {.path = files_path(directory, "meta.db")};
     struct meta m = {0};
-    int error = connect(db.path, SQLITE_OPEN_READWRITE, &db.db, ret_sentence);
+    int error = connect(db.path, SQLITE_OPEN_READWRITE, &db.db, ret_message);
     if (error == 0)
-        error = load(&db, &m, ret_sentence);
+        error = load(&db, &m, ret_message);
     if (error == 0)
-        error = check(&db, ret_sentence);
+        error = check(&db, ret_message);
     if (error != 0) {
         meta_deinit(&m);
         meta_close(&db);

@@ -56,14 +56,14 @@ struct meta_db {
 };
 
 /* Make DIRECTORY/meta.db with this content; whole or not at all. */
-int meta_create(const char *directory, const struct meta *m, char **ret_sentence);
+int meta_create(const char *directory, const struct meta *m, char **ret_message);
 
 /* Open and verify it. Return: 0; -EBADMSG damaged; -ENOTSUP of a newer format; negative errno. */
 int meta_open(const char *directory,
               struct meta_db *ret_db,
               struct meta *ret_meta,
-              char **ret_sentence);
-int meta_save(struct meta_db *db, const struct meta *m, char **ret_sentence);
+              char **ret_message);
+int meta_save(struct meta_db *db, const struct meta *m, char **ret_message);
 void meta_close(struct meta_db *db);
 
 #endif

@@ -45,13 +45,13 @@ char *sentence_of(int error, const char *path, const char *what)
                      advice(error));
 }
 
-int fail_with(int error, const char *path, const char *what, char **ret_sentence)
+int fail_with(int error, const char *path, const char *what, char **ret_message)
 {
-    *ret_sentence = sentence_of(error, path, what);
+    *ret_message = sentence_of(error, path, what);
     return error;
 }
 
-int fail_damaged(char **ret_sentence, const char *path, const char *format, ...)
+int fail_damaged(char **ret_message, const char *path, const char *format, ...)
 {
     struct buf b = BUF_INIT;
     va_list args;
@@ -59,7 +59,7 @@ int fail_damaged(char **ret_sentence, const char *path, const char *format, ...)
     buf_vprintf(&b, format, args);
     va_end(args);
     buf_add(&b, "", 1);
-    *ret_sentence = xasprintf("%s: damaged: %s; %s", path, (char *)b.data, advice(-EBADMSG));
+    *ret_message = xasprintf("%s: damaged: %s; %s", path, (char *)b.data, advice(-EBADMSG));
     buf_deinit(&b);
     return -EBADMSG;
 }
@@ -93,13 +93,13 @@ static int sql_errno(sqlite3 *db, int rc)
     }
 }
 
-int sql_fail(sqlite3 *db, int rc, const char *path, const char *what, char **ret_sentence)
+int sql_fail(sqlite3 *db, int rc, const char *path, const char *what, char **ret_message)
 {
     int error = sql_errno(db, rc);
     const char *detail = db != NULL ? sqlite3_errmsg(db) : sqlite3_errstr(rc);
     char text[128];
-    *ret_sentence = xasprintf("%s: %s: %s (%s); %s", path, what,
-                              error_text(error, text, sizeof text), detail, advice(error));
+    *ret_message = xasprintf("%s: %s: %s (%s); %s", path, what,
+                             error_text(error, text, sizeof text), detail, advice(error));
     return error;
 }
 
@@ -115,20 +115,20 @@ void sql_configure(void)
     (void)pthread_once(&once, configure_once);
 }
 
-int sql_open(const char *path, int flags, sqlite3 **ret_db, char **ret_sentence)
+int sql_open(const char *path, int flags, sqlite3 **ret_db, char **ret_message)
 {
     sql_configure();
     SQL_DB *db = NULL;
     int rc = sqlite3_open_v2(path, &db, flags | SQLITE_OPEN_NOMUTEX, NULL);
     if (rc != SQLITE_OK)
-        return sql_fail(db, rc, path, "can't be opened", ret_sentence);
+        return sql_fail(db, rc, path, "can't be opened", ret_message);
     (void)sqlite3_extended_result_codes(db, 1);
     *ret_db = db;
     db = NULL;
     return 0;
 }
 
-int sql_open_immutable(const char *path, sqlite3 **ret_db, char **ret_sentence)
+int sql_open_immutable(const char *path, sqlite3 **ret_db, char **ret_message)
 {
     struct buf uri = BUF_INIT;
     buf_printf(&uri, "file:");
@@ -136,25 +136,25 @@ int sql_open_immutable(const char *path, sqlite3 **ret_db, char **ret_sentence)
         buf_printf(&uri, strchr("?#%", *p) != NULL ? "%%%02x" : "%c", *p);
     buf_add(&uri, "?immutable=1", sizeof "?immutable=1");
     int error = sql_open((const char *)uri.data, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI, ret_db,
-                         ret_sentence);
+                         ret_message);
     buf_deinit(&uri);
     return error;
 }
 
-int sql_exec(sqlite3 *db, const char *path, const char *sql, char **ret_sentence)
+int sql_exec(sqlite3 *db, const char *path, const char *sql, char **ret_message)
 {
     int rc = sqlite3_exec(db, sql, NULL, NULL, NULL);
-    return rc == SQLITE_OK ? 0 : sql_fail(db, rc, path, "can't be used", ret_sentence);
+    return rc == SQLITE_OK ? 0 : sql_fail(db, rc, path, "can't be used", ret_message);
 }
 
 int sql_prepare(
-    sqlite3 *db, const char *path, const char *sql, sqlite3_stmt **ret_stmt, char **ret_sentence)
+    sqlite3 *db, const char *path, const char *sql, sqlite3_stmt **ret_stmt, char **ret_message)
 {
     int rc = sqlite3_prepare_v3(db, sql, -1, SQLITE_PREPARE_PERSISTENT, ret_stmt, NULL);
-    return rc == SQLITE_OK ? 0 : sql_fail(db, rc, path, "can't be used", ret_sentence);
+    return rc == SQLITE_OK ? 0 : sql_fail(db, rc, path, "can't be used", ret_message);
 }
 
-int sql_run(sqlite3_stmt *stmt, const char *path, const char *what, char **ret_sentence)
+int sql_run(sqlite3_stmt *stmt, const char *path, const char *what, char **ret_message)
 {
     int rc;
     do
@@ -162,23 +162,23 @@ int sql_run(sqlite3_stmt *stmt, const char *path, const char *what, char **ret_s
     while (rc == SQLITE_ROW);
     int error = 0;
     if (rc != SQLITE_DONE)
-        error = sql_fail(sqlite3_db_handle(stmt), rc, path, what, ret_sentence);
+        error = sql_fail(sqlite3_db_handle(stmt), rc, path, what, ret_message);
     (void)sqlite3_reset(stmt); /* Repeats the error of the step. */
     return error;
 }
 
 int sql_query_int(
-    sqlite3 *db, const char *path, const char *sql, int64_t *ret_value, char **ret_sentence)
+    sqlite3 *db, const char *path, const char *sql, int64_t *ret_value, char **ret_message)
 {
     SQL_STMT *stmt = NULL;
-    int error = sql_prepare(db, path, sql, &stmt, ret_sentence);
+    int error = sql_prepare(db, path, sql, &stmt, ret_message);
     if (error != 0)
         return error;
     int rc = sqlite3_step(stmt);
     if (rc == SQLITE_DONE)
-        return fail_damaged(ret_sentence, path, "a row is missing");
+        return fail_damaged(ret_message, path, "a row is missing");
     if (rc != SQLITE_ROW)
-        return sql_fail(db, rc, path, "can't be read", ret_sentence);
+        return sql_fail(db, rc, path, "can't be read", ret_message);
     *ret_value = sqlite3_column_int64(stmt, 0);
     return 0;
 }

@@ -139,10 +139,8 @@ static bool later_transaction(const struct wal *w, uint64_t bad)
     return false;
 }
 
-static int audit_frames(const struct wal *w,
-                        const char *path,
-                        struct wal_audit *ret_audit,
-                        char **ret_sentence)
+static int
+audit_frames(const struct wal *w, const char *path, struct wal_audit *ret_audit, char **ret_message)
 {
     struct wal_sum sum = {be32(w->data + 24), be32(w->data + 28)};
     uint64_t i = 0, committed = 0;
@@ -156,14 +154,14 @@ static int audit_frames(const struct wal *w,
     }
     if (i < w->n_frames && (one_bit_repairs(w, i, sum) || later_transaction(w, i)))
         return fail_damaged(
-            ret_sentence, path, "frame %llu at offset %llu does not match its checksum",
+            ret_message, path, "frame %llu at offset %llu does not match its checksum",
             (unsigned long long)(i + 1), (unsigned long long)(frame_at(w, i) - w->data));
     *ret_audit = (struct wal_audit){.frames_committed = committed, .size_bytes = w->size};
     return 0;
 }
 
 static int
-audit_bytes(struct wal *w, const char *path, struct wal_audit *ret_audit, char **ret_sentence)
+audit_bytes(struct wal *w, const char *path, struct wal_audit *ret_audit, char **ret_message)
 {
     const char *wrong = NULL;
     if (w->size < WAL_HEADER_BYTES) {
@@ -178,9 +176,9 @@ audit_bytes(struct wal *w, const char *path, struct wal_audit *ret_audit, char *
             wrong = "its header (offset 0) is not valid";
     }
     if (wrong != NULL)
-        return fail_damaged(ret_sentence, path, "%s", wrong);
+        return fail_damaged(ret_message, path, "%s", wrong);
     w->n_frames = (w->size - WAL_HEADER_BYTES) / (WAL_FRAME_HEADER_BYTES + w->page_bytes);
-    return audit_frames(w, path, ret_audit, ret_sentence);
+    return audit_frames(w, path, ret_audit, ret_message);
 }
 
 /* The whole file; read, not mapped, so that a bad sector is an error and not a signal. */
@@ -207,21 +205,21 @@ static int read_all(int fd, uint8_t **ret_data, size_t *ret_size)
     return 0;
 }
 
-int wal_audit(const char *path, struct wal_audit *ret_audit, char **ret_sentence)
+int wal_audit(const char *path, struct wal_audit *ret_audit, char **ret_message)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT)
-        return fail_damaged(ret_sentence, path, "the file is missing");
+        return fail_damaged(ret_message, path, "the file is missing");
     if (fd < 0)
-        return fail_with(-errno, path, "can't be opened", ret_sentence);
+        return fail_with(-errno, path, "can't be opened", ret_message);
     uint8_t *data = NULL;
     size_t size = 0;
     int error = read_all(fd, &data, &size);
     (void)close(fd); /* Only read from. */
     if (error != 0)
-        return fail_with(error, path, "can't be read", ret_sentence);
+        return fail_with(error, path, "can't be read", ret_message);
     struct wal w = {.data = data, .size = size};
-    error = audit_bytes(&w, path, ret_audit, ret_sentence);
+    error = audit_bytes(&w, path, ret_audit, ret_message);
     free(data);
     return error;
 }

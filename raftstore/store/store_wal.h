@@ -35,6 +35,6 @@ struct wal_audit {
 /* Read the file and judge it.
  *
  * Return: 0; -EBADMSG damaged (also: no valid header); negative errno. */
-int wal_audit(const char *path, struct wal_audit *ret_audit, char **ret_sentence);
+int wal_audit(const char *path, struct wal_audit *ret_audit, char **ret_message);
 
 #endif

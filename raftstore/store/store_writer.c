@@ -66,7 +66,7 @@ static void begin_file(struct store *s)
     f->head_dirty = true;
 }
 
-static int do_truncate(struct store *s, uint64_t from, char **ret_sentence)
+static int do_truncate(struct store *s, uint64_t from, char **ret_message)
 {
     struct log_file *f = s->current;
     if (from >= s->next_index)
@@ -76,10 +76,10 @@ static int do_truncate(struct store *s, uint64_t from, char **ret_sentence)
         f->head.first_index = from;
         f->head_dirty = true;
     }
-    return log_cut(f, from, ret_sentence);
+    return log_cut(f, from, ret_message);
 }
 
-static int do_write(struct store *s, const struct store_item *item, char **ret_sentence)
+static int do_write(struct store *s, const struct store_item *item, char **ret_message)
 {
     struct log_file *f = s->current;
     int error = 0;
@@ -90,10 +90,10 @@ static int do_write(struct store *s, const struct store_item *item, char **ret_s
         f->head_dirty = true;
     }
     if (item->truncate_from != 0)
-        error = do_truncate(s, item->truncate_from, ret_sentence);
+        error = do_truncate(s, item->truncate_from, ret_message);
     for (unsigned i = 0; i < item->n_entries && error == 0; i++) {
         assert(item->entries[i].index == s->next_index); /* The replica never leaves gaps. */
-        error = log_insert(f, &item->entries[i], ret_sentence);
+        error = log_insert(f, &item->entries[i], ret_message);
         s->next_index++;
     }
     return error;

@@ -16,10 +16,10 @@
 
 #define BACKLOG 1024
 
-static int fail(char **ret_sentence, int rv, const char *format, ...)
+static int fail(char **ret_message, int rv, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-static int fail(char **ret_sentence, int rv, const char *format, ...)
+static int fail(char **ret_message, int rv, const char *format, ...)
 {
     struct buf b = BUF_INIT;
     va_list args;
@@ -27,7 +27,7 @@ static int fail(char **ret_sentence, int rv, const char *format, ...)
     buf_vprintf(&b, format, args);
     va_end(args);
     buf_add(&b, "", 1);
-    *ret_sentence = (char *)b.data;
+    *ret_message = (char *)b.data;
     return rv;
 }
 
@@ -55,18 +55,18 @@ static bool unix_is_live(const char *path)
     return live;
 }
 
-static int unlink_stale(const char *path, char **ret_sentence)
+static int unlink_stale(const char *path, char **ret_message)
 {
     struct stat st;
     if (lstat(path, &st) < 0)
         return 0;
     if (!S_ISSOCK(st.st_mode))
-        return fail(ret_sentence, -EEXIST, "%s exists and is not a socket: remove it first", path);
+        return fail(ret_message, -EEXIST, "%s exists and is not a socket: remove it first", path);
     if (unix_is_live(path))
-        return fail(ret_sentence, -EADDRINUSE, "another process is listening on the socket %s",
+        return fail(ret_message, -EADDRINUSE, "another process is listening on the socket %s",
                     path);
     if (unlink(path) < 0)
-        return fail(ret_sentence, -errno, "cannot remove the stale socket %s", path);
+        return fail(ret_message, -errno, "cannot remove the stale socket %s", path);
     return 0;
 }
 
@@ -75,10 +75,10 @@ static int listen_unix(struct bind_set *set,
                        const struct address *address,
                        uv_connection_cb on_connection,
                        void *arg,
-                       char **ret_sentence)
+                       char **ret_message)
 {
     uv_pipe_t *pipe = &set->sockets[0].pipe;
-    int rv = unlink_stale(address->host, ret_sentence);
+    int rv = unlink_stale(address->host, ret_message);
     if (rv < 0)
         return rv;
     (void)uv_pipe_init(loop, pipe, 0); /* Always 0. */
@@ -92,7 +92,7 @@ static int listen_unix(struct bind_set *set,
         rv = uv_listen((uv_stream_t *)pipe, BACKLOG, on_connection);
     }
     if (rv < 0)
-        return fail(ret_sentence, rv, "cannot listen on the socket %s: %s", address->host,
+        return fail(ret_message, rv, "cannot listen on the socket %s: %s", address->host,
                     uv_strerror(rv));
     return 0;
 }
@@ -124,7 +124,7 @@ static int listen_list(struct bind_set *set,
                        bool insecure,
                        uv_connection_cb on_connection,
                        void *arg,
-                       char **ret_sentence)
+                       char **ret_message)
 {
     unsigned n_good = 0;
     int last = UV_EADDRNOTAVAIL;
@@ -135,7 +135,7 @@ static int listen_list(struct bind_set *set,
         if (i->ai_family != AF_INET && i->ai_family != AF_INET6)
             continue;
         if (!insecure && !is_loopback(i->ai_addr))
-            return fail(ret_sentence, -EPERM,
+            return fail(ret_message, -EPERM,
                         "%s is reachable from other machines and connections are not encrypted: "
                         "give certificates with --tls ('holdfast cert' makes them), use a loopback "
                         "address, or allow plain TCP with --insecure",
@@ -145,14 +145,14 @@ static int listen_list(struct bind_set *set,
         if (rv == 0)
             n_good++;
         else if (rv != UV_EADDRNOTAVAIL && rv != UV_EAFNOSUPPORT) /* IPv6 may be switched off. */
-            return fail(ret_sentence, rv, "cannot listen on %s: %s", text, uv_strerror(rv));
+            return fail(ret_message, rv, "cannot listen on %s: %s", text, uv_strerror(rv));
         else
             last = rv;
         if (n_good > 0 && address->port == 0)
             break; /* Each further one would get another port. */
     }
     if (n_good == 0)
-        return fail(ret_sentence, last,
+        return fail(ret_message, last,
                     "cannot listen on %s: %s (is it an address of this machine?)", text,
                     uv_strerror(last));
     return 0;
@@ -164,19 +164,19 @@ int bind_listen(struct bind_set *set,
                 bool insecure,
                 uv_connection_cb on_connection,
                 void *arg,
-                char **ret_sentence)
+                char **ret_message)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
     struct addrinfo *list = NULL;
     char port[8];
     if (address->is_unix)
-        return listen_unix(set, loop, address, on_connection, arg, ret_sentence);
+        return listen_unix(set, loop, address, on_connection, arg, ret_message);
     (void)snprintf(port, sizeof port, "%u", address->port);
     int rv = getaddrinfo(address->host, port, &hints, &list);
     if (rv != 0)
-        return fail(ret_sentence, -EADDRNOTAVAIL, "cannot resolve the name %s to listen on it: %s",
+        return fail(ret_message, -EADDRNOTAVAIL, "cannot resolve the name %s to listen on it: %s",
                     address->host, gai_strerror(rv));
-    rv = listen_list(set, loop, address, list, insecure, on_connection, arg, ret_sentence);
+    rv = listen_list(set, loop, address, list, insecure, on_connection, arg, ret_message);
     freeaddrinfo(list);
     return rv;
 }

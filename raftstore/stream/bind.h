@@ -30,7 +30,7 @@ struct bind_set {
  *
  * @insecure: plain TCP is allowed beyond loopback.
  * @on_connection: libuv's callback; accept with uv_accept(server, ...).
- * @ret_sentence: on failure: malloc()ed.
+ * @ret_message: on failure: malloc()ed.
  * Return: 0; -EPERM not loopback; -EADDRINUSE; ...: negative errno (bind_close() is still needed).
  */
 int bind_listen(struct bind_set *set,
@@ -39,7 +39,7 @@ int bind_listen(struct bind_set *set,
                 bool insecure,
                 uv_connection_cb on_connection,
                 void *arg,
-                char **ret_sentence);
+                char **ret_message);
 
 /* The port of the first socket (after listening on port 0). */
 uint16_t bind_port(const struct bind_set *set);

@@ -324,9 +324,9 @@ static void audit_free(struct audit *a)
     free(a);
 }
 
-static int fail(struct audit *a, int rv, const char *file, char **ret_sentence)
+static int fail(struct audit *a, int rv, const char *file, char **ret_message)
 {
-    *ret_sentence = xasprintf("audit file %s: %s", file, strerror(-rv));
+    *ret_message = xasprintf("audit file %s: %s", file, strerror(-rv));
     audit_free(a);
     return rv;
 }
@@ -344,7 +344,7 @@ int audit_open(const char *file,
                size_t queue_bytes_max,
                struct audit **ret,
                struct audit_position *ret_last,
-               char **ret_sentence)
+               char **ret_message)
 {
     struct audit *a = xcalloc(1, sizeof *a);
     sigset_t all, old;
@@ -368,7 +368,7 @@ int audit_open(const char *file,
         rv = -pthread_create(&a->thread, NULL, writer, a);
     (void)pthread_sigmask(SIG_SETMASK, &old, NULL);
     if (rv < 0)
-        return fail(a, rv, file, ret_sentence);
+        return fail(a, rv, file, ret_message);
     *ret = a;
     return 0;
 }

@@ -39,12 +39,12 @@ struct audit_position {
  * @file: "-" = standard error.
  * @queue_bytes_max: 0 = AUDIT_QUEUE_BYTES_MAX.
  * @ret_last: the position of the last line in the file that has one; index 0: there is none.
- * Return: 0; negative errno, and *ret_sentence (owned by the caller) says why. */
+ * Return: 0; negative errno, and *ret_message (owned by the caller) says why. */
 int audit_open(const char *file,
                size_t queue_bytes_max,
                struct audit **ret,
                struct audit_position *ret_last,
-               char **ret_sentence);
+               char **ret_message);
 
 /* Open the file by its name again before the next line, as logrotate wants it; if that fails, the
  * old one stays in use, and the log says so. */

@@ -325,20 +325,20 @@ static int start(struct endpoint *e, int fd)
 
 int endpoint_open(const struct endpoint_config *config,
                   struct endpoint **ret_endpoint,
-                  char **ret_sentence)
+                  char **ret_message)
 {
     struct endpoint *e = xcalloc(1, sizeof *e);
     e->config = *config;
     TAILQ_INIT(&e->conns);
     int fd =
-        http_listen(&config->address, config->insecure, config->remedy, e->address, ret_sentence);
+        http_listen(&config->address, config->insecure, config->remedy, e->address, ret_message);
     if (fd < 0) {
         free(e);
         return fd;
     }
     int rv = start(e, fd);
     if (rv < 0) {
-        *ret_sentence = xasprintf("libmicrohttpd could not start: %s", uv_strerror(rv));
+        *ret_message = xasprintf("libmicrohttpd could not start: %s", uv_strerror(rv));
         free(e);
         return rv;
     }

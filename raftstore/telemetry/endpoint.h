@@ -41,11 +41,11 @@ struct endpoint_config {
 
 /* Listen and serve.
  *
- * @ret_sentence: on failure malloc()ed: what went wrong, and what to do.
+ * @ret_message: on failure malloc()ed: what went wrong, and what to do.
  * Return: 0; -EPERM not loopback and not insecure; other negative errno. */
 int endpoint_open(const struct endpoint_config *config,
                   struct endpoint **ret_endpoint,
-                  char **ret_sentence);
+                  char **ret_message);
 
 /* "127.0.0.1:9100": where it listens. */
 const char *endpoint_address(const struct endpoint *e);

@@ -72,7 +72,7 @@ int http_listen(const struct address *address,
                 bool insecure,
                 const char *remedy,
                 char *ret_address,
-                char **ret_sentence)
+                char **ret_message)
 {
     char port[8];
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE | AI_NUMERICSERV};
@@ -81,7 +81,7 @@ int http_listen(const struct address *address,
     (void)address_format(address, ret_address, 300);
     int rv = getaddrinfo(address->host, port, &hints, &list);
     if (rv != 0) {
-        *ret_sentence = xasprintf("%s: %s", ret_address, gai_strerror(rv));
+        *ret_message = xasprintf("%s: %s", ret_address, gai_strerror(rv));
         return -EADDRNOTAVAIL;
     }
     int fd = listen_list(list, insecure);
@@ -89,12 +89,12 @@ int http_listen(const struct address *address,
     if (fd >= 0)
         address_bound(fd, address, ret_address);
     else if (fd == -EPERM && !insecure)
-        *ret_sentence =
+        *ret_message =
             xasprintf("%s is reachable from other machines, and what is said there is not "
                       "encrypted: use a loopback address, or allow it with %s",
                       ret_address, remedy);
     else
-        *ret_sentence = xasprintf("can't listen at %s: %s", ret_address, strerror(-fd));
+        *ret_message = xasprintf("can't listen at %s: %s", ret_address, strerror(-fd));
     return fd;
 }
 

@@ -43,13 +43,13 @@ struct http_loop {
  * @insecure: other addresses than loopback are allowed.
  * @remedy: the option that allows them, for the sentence.
  * @ret_address: 300 bytes: where it listens, with the port that was found for port 0.
- * @ret_sentence: on failure malloc()ed: what went wrong, and what to do.
+ * @ret_message: on failure malloc()ed: what went wrong, and what to do.
  * Return: the descriptor, the caller's; -EPERM not loopback; negative errno. */
 int http_listen(const struct address *address,
                 bool insecure,
                 const char *remedy,
                 char *ret_address,
-                char **ret_sentence);
+                char **ret_message);
 
 /* Serve `mhd` on the loop; hl is zeroed.
  *

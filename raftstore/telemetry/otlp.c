@@ -178,7 +178,7 @@ static void init_sync(struct otlp *o)
 int otlp_start(const struct otlp_config *config,
                struct otlp **ret,
                struct spans **ret_spans,
-               char **ret_sentence)
+               char **ret_message)
 {
     sigset_t all, old;
     *ret = NULL;
@@ -187,7 +187,7 @@ int otlp_start(const struct otlp_config *config,
         abort(); /* Out of memory. */
     struct otlp *o = xcalloc(1, sizeof *o);
     init_sync(o);
-    int rv = otlp_settings_read(config, &o->settings, ret_sentence);
+    int rv = otlp_settings_read(config, &o->settings, ret_message);
     for (unsigned i = 0; i < o->settings.n_warnings; i++)
         LOG_WARN("a variable is not used as it stands", "why=%s",
                  log_quote(bytes_str(o->settings.warnings[i])));
@@ -204,7 +204,7 @@ int otlp_start(const struct otlp_config *config,
     rv = -pthread_create(&o->thread, NULL, run, o);
     (void)pthread_sigmask(SIG_SETMASK, &old, NULL);
     if (rv < 0) {
-        *ret_sentence = xasprintf("no thread to send spans with: %s", strerror(-rv));
+        *ret_message = xasprintf("no thread to send spans with: %s", strerror(-rv));
         otlp_free(o);
         return rv;
     }

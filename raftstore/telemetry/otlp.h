@@ -30,8 +30,8 @@ struct otlp_config {
 
 /* Is it a URL that spans may be sent to?
  *
- * Return: 0; -EINVAL: *ret_sentence (valid for ever) says what is wrong with it. */
-int otlp_check_url(const char *url, bool insecure, const char **ret_sentence);
+ * Return: 0; -EINVAL: *ret_message (valid for ever) says what is wrong with it. */
+int otlp_check_url(const char *url, bool insecure, const char **ret_message);
 
 /* For the --check of a program: judge all of it but its files.
  *
@@ -47,11 +47,11 @@ void otlp_check_headers(const char *name, const char *path);
 /* Start the thread, if anybody wants spans.  (After any fork().)
  *
  * @ret, @ret_spans: NULL where nobody does; the spans are freed by otlp_stop().
- * Return: 0; negative errno, and *ret_sentence (owned by the caller) says why. */
+ * Return: 0; negative errno, and *ret_message (owned by the caller) says why. */
 int otlp_start(const struct otlp_config *config,
                struct otlp **ret,
                struct spans **ret_spans,
-               char **ret_sentence);
+               char **ret_message);
 
 /* Name the instance by something that is known only now, and by nothing else: service.instance.id
  * must differ from that of all others.  NULL is accepted. */

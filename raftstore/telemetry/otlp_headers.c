@@ -42,14 +42,14 @@ static char *strip(char *text)
     return text;
 }
 
-int otlp_headers_read(const char *file, struct pairs *ret, char **ret_sentence)
+int otlp_headers_read(const char *file, struct pairs *ret, char **ret_message)
 {
     struct buf content = BUF_INIT;
     unsigned number = 0;
     int rv = text_file_read(file, FILE_BYTES_MAX, &content);
     const char *wrong = rv == 0 ? text_file_clean(&content) : strerror(-rv);
     if (wrong != NULL) {
-        *ret_sentence = xasprintf("%s: %s", file, wrong);
+        *ret_message = xasprintf("%s: %s", file, wrong);
         buf_deinit(&content);
         return rv < 0 ? rv : -EINVAL;
     }
@@ -69,7 +69,7 @@ int otlp_headers_read(const char *file, struct pairs *ret, char **ret_sentence)
             rv = -EINVAL;
     }
     if (rv < 0)
-        *ret_sentence =
+        *ret_message =
             xasprintf("%s: line %u is no header: it must be 'Name: value'", file, number);
     buf_deinit(&content);
     return rv;

@@ -16,8 +16,8 @@ bool otlp_headers_valid(const struct pairs *headers);
 
 /* Read a file of them into an empty list.
  *
- * Return: 0; negative errno, and *ret_sentence (owned by the caller) says why, but for what stands
+ * Return: 0; negative errno, and *ret_message (owned by the caller) says why, but for what stands
  * in the file. */
-int otlp_headers_read(const char *file, struct pairs *ret, char **ret_sentence);
+int otlp_headers_read(const char *file, struct pairs *ret, char **ret_message);
 
 #endif

@@ -40,12 +40,12 @@ static bool may_go_in_the_clear(struct otlp_settings *s)
     return flag(s, name, value);
 }
 
-int otlp_check_url(const char *url, bool insecure, const char **ret_sentence)
+int otlp_check_url(const char *url, bool insecure, const char **ret_message)
 {
     struct otlp_settings ignored = {0};
     char *urls[OTLP_URLS_MAX] = {NULL};
     bool allowed = may_go_in_the_clear(&ignored) || insecure;
-    int rv = otlp_url_parse(url, OTLP_URL_ANY, allowed, urls, ret_sentence);
+    int rv = otlp_url_parse(url, OTLP_URL_ANY, allowed, urls, ret_message);
     for (unsigned i = 0; i < OTLP_URLS_MAX; i++)
         free(urls[i]);
     otlp_settings_deinit(&ignored);
@@ -230,7 +230,7 @@ static void read_resource(struct otlp_settings *s, const struct otlp_config *con
 
 int otlp_settings_read(const struct otlp_config *config,
                        struct otlp_settings *ret,
-                       char **ret_sentence)
+                       char **ret_message)
 {
     char name[OTEL_NAME_BYTES_MAX];
     const char *wrong = NULL;
@@ -242,7 +242,7 @@ int otlp_settings_read(const struct otlp_config *config,
     }
     if (config->url != NULL &&
         otlp_url_parse(config->url, OTLP_URL_ANY, insecure, ret->urls, &wrong) < 0) {
-        *ret_sentence = xstrdup(wrong);
+        *ret_message = xstrdup(wrong);
         return -EINVAL;
     }
     const char *ca_file = otel_exporter_variable("CERTIFICATE", name);

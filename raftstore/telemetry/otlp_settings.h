@@ -40,10 +40,10 @@ struct otlp_settings {
 /* Put together what is to be done.
  *
  * @ret: to be freed in any case.
- * Return: 0; -EINVAL: an option is wrong, and *ret_sentence (owned by the caller) says how. */
+ * Return: 0; -EINVAL: an option is wrong, and *ret_message (owned by the caller) says how. */
 int otlp_settings_read(const struct otlp_config *config,
                        struct otlp_settings *ret,
-                       char **ret_sentence);
+                       char **ret_message);
 
 void otlp_settings_deinit(struct otlp_settings *s);
 

@@ -71,7 +71,7 @@ int otlp_url_parse(const char *text,
                    enum otlp_url_kind kind,
                    bool insecure,
                    char *ret[OTLP_URLS_MAX],
-                   const char **ret_sentence)
+                   const char **ret_message)
 {
     CURLU *url = curl_url();
     char *path = NULL;
@@ -90,7 +90,7 @@ int otlp_url_parse(const char *text,
             ret[n] = below(url, path);
         curl_free(path);
     } else {
-        *ret_sentence = wrong;
+        *ret_message = wrong;
     }
     curl_url_cleanup(url);
     return wrong == NULL ? 0 : -EINVAL;

@@ -17,11 +17,11 @@ enum otlp_url_kind {
 
 /* @insecure: http beyond this machine is allowed.
  * @ret: the URLs to try, in this order; owned; the last ones may be NULL.
- * Return: 0; -EINVAL: *ret_sentence (valid for ever) says what is wrong, without the URL. */
+ * Return: 0; -EINVAL: *ret_message (valid for ever) says what is wrong, without the URL. */
 int otlp_url_parse(const char *text,
                    enum otlp_url_kind kind,
                    bool insecure,
                    char *ret[OTLP_URLS_MAX],
-                   const char **ret_sentence);
+                   const char **ret_message);
 
 #endif

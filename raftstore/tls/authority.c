@@ -30,7 +30,7 @@ struct work {
     struct buf text; /* A file on its way. */
     char *made[3];   /* Files made so far, to be taken away again when the rest fails. */
     unsigned n_made;
-    char **ret_sentence;
+    char **ret_message;
 };
 
 static void work_deinit(struct work *w)
@@ -62,8 +62,8 @@ static int fail(struct work *w, int error, const char *what, const char *why)
     struct buf text = BUF_INIT;
     buf_printf(&text, "%s: %s", what, why != NULL ? why : strerror(-error));
     buf_add(&text, "", 1);
-    free(*w->ret_sentence);
-    *w->ret_sentence = (char *)text.data;
+    free(*w->ret_message);
+    *w->ret_message = (char *)text.data;
     return error;
 }
 
@@ -114,8 +114,8 @@ static int file_read(struct work *w, const char *dir, const char *name, enum pem
     w->text.size = 0;
     int error = pem_read(path, kind, &w->text, &why);
     if (error < 0) {
-        free(*w->ret_sentence);
-        *w->ret_sentence = why;
+        free(*w->ret_message);
+        *w->ret_message = why;
     }
     free(path);
     return error;
@@ -235,12 +235,12 @@ static int create(struct work *w, const char *dir, unsigned days)
     return rv == 0 ? file_write(w, dir, "ca.crt", 0644) : rv;
 }
 
-int authority_create(const char *dir, unsigned days, char **ret_sentence)
+int authority_create(const char *dir, unsigned days, char **ret_message)
 {
-    struct work w = {.ret_sentence = ret_sentence};
+    struct work w = {.ret_message = ret_message};
     char *path = join(dir, "ca.crt");
     int rv = 0;
-    *ret_sentence = NULL;
+    *ret_message = NULL;
     if (access(path, F_OK) < 0) {
         rv = create(&w, dir, days);
         if (rv < 0)
@@ -348,10 +348,10 @@ int authority_issue(const char *dir,
                     const char *const *names,
                     unsigned days,
                     const char *out,
-                    char **ret_sentence)
+                    char **ret_message)
 {
-    struct work w = {.ret_sentence = ret_sentence};
-    *ret_sentence = NULL;
+    struct work w = {.ret_message = ret_message};
+    *ret_message = NULL;
     int rv = issue(&w, dir, identity, names, days, out);
     if (rv < 0)
         take_back(&w);
@@ -436,11 +436,11 @@ int authority_sign(const char *dir,
                    struct bytes request,
                    unsigned days,
                    struct buf *ret_crt,
-                   char **ret_sentence)
+                   char **ret_message)
 {
-    struct work w = {.ret_sentence = ret_sentence};
+    struct work w = {.ret_message = ret_message};
     char *out = xasprintf("%s/%s-%s", dir, identity_kind_name(identity->kind), identity->name);
-    *ret_sentence = NULL;
+    *ret_message = NULL;
     int rv = load_request(&w, request);
     if (rv == 0)
         rv = issue_for(&w, dir, identity, days, out);
@@ -453,10 +453,10 @@ int authority_sign(const char *dir,
     return rv;
 }
 
-int authority_read(const char *dir, struct buf *ret_crt, char **ret_sentence)
+int authority_read(const char *dir, struct buf *ret_crt, char **ret_message)
 {
     char *path = join(dir, "ca.crt");
-    int rv = pem_read(path, PEM_CERTIFICATE, ret_crt, ret_sentence);
+    int rv = pem_read(path, PEM_CERTIFICATE, ret_crt, ret_message);
     free(path);
     return rv;
 }
@@ -467,7 +467,7 @@ int authority_find(const char *dir,
                    struct identity *ret)
 {
     char *ignored = NULL;
-    struct work w = {.ret_sentence = &ignored};
+    struct work w = {.ret_message = &ignored};
     const char *prefix = identity_kind_name(kind);
     size_t size = strlen(prefix);
     DIR *list = load_request(&w, request) == 0 ? opendir(dir) : NULL;
@@ -489,12 +489,12 @@ int authority_find(const char *dir,
     return found ? 0 : -ENOENT;
 }
 
-int authority_request(const char *key_path, struct buf *ret_request, char **ret_sentence)
+int authority_request(const char *key_path, struct buf *ret_request, char **ret_message)
 {
-    struct work w = {.ret_sentence = ret_sentence};
+    struct work w = {.ret_message = ret_message};
     char *dir = xstrdup(key_path), *name = strrchr(dir, '/');
     gnutls_datum_t d = {NULL, 0};
-    *ret_sentence = NULL;
+    *ret_message = NULL;
     *name++ = '\0'; /* NULL is none of ours: the path of a file in a directory is wanted. */
     int rv = 0;
     if (access(key_path, F_OK) == 0) {

@@ -11,20 +11,20 @@
 
 /* Make the authority unless it is there.
  *
- * Return: 1 it was made; 0 it was there; negative errno, and *ret_sentence (the caller's). */
-int authority_create(const char *dir, unsigned days, char **ret_sentence);
+ * Return: 1 it was made; 0 it was there; negative errno, and *ret_message (the caller's). */
+int authority_create(const char *dir, unsigned days, char **ret_message);
 
 /* Issue a certificate into `out`, a directory that is made.
  *
  * @names: DNS names and IP addresses that it is for as well (for HTTPS clients); NULL-terminated;
  *         may be NULL.
- * Return: 0; -EEXIST there is one already; other negative errno; *ret_sentence says more. */
+ * Return: 0; -EEXIST there is one already; other negative errno; *ret_message says more. */
 int authority_issue(const char *dir,
                     const struct identity *identity,
                     const char *const *names,
                     unsigned days,
                     const char *out,
-                    char **ret_sentence);
+                    char **ret_message);
 
 /* ---- For machines that keep their keys to themselves -------------------------------------------
  *
@@ -33,23 +33,23 @@ int authority_issue(const char *dir,
 /* Make a request for the key in a file, which is made if it is missing.  Blocks.
  *
  * @key_path: with a directory, which is there.
- * Return: 0; negative errno, and *ret_sentence (the caller's). */
-int authority_request(const char *key_path, struct buf *ret_request, char **ret_sentence);
+ * Return: 0; negative errno, and *ret_message (the caller's). */
+int authority_request(const char *key_path, struct buf *ret_request, char **ret_message);
 
 /* Issue a certificate for who sends the request, and keep it as DIR/KIND-NAME/tls.crt: with the same key one
  * gets the same certificate again.
  *
  * @ret_crt: PEM, appended.
- * Return: 0; -EEXIST: that name belongs to another key; other negative errno; *ret_sentence says more. */
+ * Return: 0; -EEXIST: that name belongs to another key; other negative errno; *ret_message says more. */
 int authority_sign(const char *dir,
                    const struct identity *identity,
                    struct bytes request,
                    unsigned days,
                    struct buf *ret_crt,
-                   char **ret_sentence);
+                   char **ret_message);
 
-/* Append the certificate of the authority (PEM).  Return: 0; negative errno, and *ret_sentence. */
-int authority_read(const char *dir, struct buf *ret_crt, char **ret_sentence);
+/* Append the certificate of the authority (PEM).  Return: 0; negative errno, and *ret_message. */
+int authority_read(const char *dir, struct buf *ret_crt, char **ret_message);
 
 /* For whom did authority_sign() issue a certificate of that kind for this key?  Return: 0; -ENOENT: nobody. */
 int authority_find(const char *dir,

@@ -12,12 +12,12 @@
 #define PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3"
 #define CHAIN_MAX  8
 
-int tls_fail(char **ret_sentence, const char *dir, const char *name, int error, const char *why)
+int tls_fail(char **ret_message, const char *dir, const char *name, int error, const char *why)
 {
     struct buf text = BUF_INIT;
     buf_printf(&text, "%s/%s: %s", dir, name, why != NULL ? why : strerror(-error));
     buf_add(&text, "", 1);
-    *ret_sentence = (char *)text.data;
+    *ret_message = (char *)text.data;
     return error;
 }
 
@@ -54,22 +54,22 @@ int tls_certificate_identity(gnutls_x509_crt_t crt, struct identity *ret)
 
 /* What our own certificate says. */
 static int
-load_own(struct tls_context *c, gnutls_x509_crt_t crt, const char *dir, char **ret_sentence)
+load_own(struct tls_context *c, gnutls_x509_crt_t crt, const char *dir, char **ret_message)
 {
     c->begins_s = (int64_t)gnutls_x509_crt_get_activation_time(crt);
     c->expires_s = (int64_t)gnutls_x509_crt_get_expiration_time(crt);
     if (tls_certificate_identity(crt, &c->own) < 0)
-        return tls_fail(ret_sentence, dir, "tls.crt", -EINVAL,
+        return tls_fail(ret_message, dir, "tls.crt", -EINVAL,
                         "names nobody that Holdfast knows: it needs one subjectAltName URI such as "
                         "holdfast:mount/HOST (make one with: holdfast cert)");
     return 0;
 }
 
-static int load_pair(struct tls_context *c, const char *dir, char **ret_sentence)
+static int load_pair(struct tls_context *c, const char *dir, char **ret_message)
 {
     struct pem_pair own;
     char *crt = xasprintf("%s/tls.crt", dir), *key = xasprintf("%s/tls.key", dir);
-    int rv = pem_pair_load(crt, key, &own, ret_sentence);
+    int rv = pem_pair_load(crt, key, &own, ret_message);
     free(crt);
     free(key);
     if (rv < 0)
@@ -77,30 +77,30 @@ static int load_pair(struct tls_context *c, const char *dir, char **ret_sentence
     int error =
         gnutls_certificate_set_x509_key(c->credentials, own.chain, (int)own.n_chain, own.key);
     if (error < 0)
-        rv = tls_fail(ret_sentence, dir, "tls.crt and tls.key", -EINVAL, gnutls_strerror(error));
+        rv = tls_fail(ret_message, dir, "tls.crt and tls.key", -EINVAL, gnutls_strerror(error));
     else
-        rv = load_own(c, own.chain[0], dir, ret_sentence);
+        rv = load_own(c, own.chain[0], dir, ret_message);
     pem_pair_deinit(&own);
     return rv;
 }
 
-static int load(struct tls_context *c, const char *dir, struct buf *ca, char **ret_sentence)
+static int load(struct tls_context *c, const char *dir, struct buf *ca, char **ret_message)
 {
     char *path = xasprintf("%s/ca.crt", dir);
-    int rv = pem_read(path, PEM_CERTIFICATE, ca, ret_sentence);
+    int rv = pem_read(path, PEM_CERTIFICATE, ca, ret_message);
     free(path);
     if (rv < 0)
         return rv;
     gnutls_datum_t d = {ca->data, (unsigned)ca->size};
     int n = gnutls_certificate_set_x509_trust_mem(c->credentials, &d, GNUTLS_X509_FMT_PEM);
     if (n <= 0)
-        return tls_fail(ret_sentence, dir, "ca.crt", -EINVAL,
+        return tls_fail(ret_message, dir, "ca.crt", -EINVAL,
                         n < 0 ? gnutls_strerror(n) : "holds no certificate");
-    rv = load_pair(c, dir, ret_sentence);
-    return rv == 0 ? tls_revoked_load(c, dir, ca, ret_sentence) : rv;
+    rv = load_pair(c, dir, ret_message);
+    return rv == 0 ? tls_revoked_load(c, dir, ca, ret_message) : rv;
 }
 
-int tls_context_load(const char *dir, struct tls_context **ret, char **ret_sentence)
+int tls_context_load(const char *dir, struct tls_context **ret, char **ret_message)
 {
     struct buf ca = BUF_INIT;
     struct tls_context *c = xcalloc(1, sizeof *c);
@@ -108,13 +108,13 @@ int tls_context_load(const char *dir, struct tls_context **ret, char **ret_sente
     int rv = gnutls_certificate_allocate_credentials(&c->credentials);
     if (rv < 0) {
         free(c);
-        return tls_fail(ret_sentence, dir, "", -ENOMEM, NULL);
+        return tls_fail(ret_message, dir, "", -ENOMEM, NULL);
     }
     rv = gnutls_priority_init(&c->priorities, PRIORITIES, NULL);
     if (rv < 0) /* This machine's policy for all of GnuTLS forbids it. */
-        rv = tls_fail(ret_sentence, dir, "TLS 1.3", -EINVAL, gnutls_strerror(rv));
+        rv = tls_fail(ret_message, dir, "TLS 1.3", -EINVAL, gnutls_strerror(rv));
     if (rv == 0)
-        rv = load(c, dir, &ca, ret_sentence);
+        rv = load(c, dir, &ca, ret_message);
     buf_deinit(&ca);
     if (rv == 0) {
         gnutls_certificate_set_verify_function(c->credentials, tls_verify_peer);
@@ -150,14 +150,14 @@ int64_t tls_context_expires_s(const struct tls_context *c)
     return c->expires_s;
 }
 
-int tls_context_check_time(const struct tls_context *c, int64_t now_s, char **ret_sentence)
+int tls_context_check_time(const struct tls_context *c, int64_t now_s, char **ret_message)
 {
     char uri[IDENTITY_URI_BYTES_MAX + 1], when[32];
     struct buf text = BUF_INIT;
     struct tm tm;
     bool late = now_s > c->expires_s;
     time_t limit = (time_t)(late ? c->expires_s : c->begins_s);
-    *ret_sentence = NULL;
+    *ret_message = NULL;
     if (now_s >= c->begins_s && !late)
         return 0;
     if (gmtime_r(&limit, &tm) == NULL || strftime(when, sizeof when, "%F %T UTC", &tm) == 0)
@@ -165,7 +165,7 @@ int tls_context_check_time(const struct tls_context *c, int64_t now_s, char **re
     buf_printf(&text, "our own certificate (%s) %s %s by this machine's clock",
                identity_format(&c->own, uri), late ? "expired at" : "is not good before", when);
     buf_add(&text, "", 1);
-    *ret_sentence = (char *)text.data;
+    *ret_message = (char *)text.data;
     return late ? -EKEYEXPIRED : -EKEYREJECTED;
 }
 

@@ -37,17 +37,17 @@ static bool is_authority(const gnutls_datum_t *der, const uint8_t fingerprint[FI
     return memcmp(digest, fingerprint, FINGERPRINT_BYTES) == 0;
 }
 
-static int load_authority(const char *path, gnutls_x509_crt_t *ret, char **ret_sentence)
+static int load_authority(const char *path, gnutls_x509_crt_t *ret, char **ret_message)
 {
     struct buf text = BUF_INIT;
-    int rv = pem_read(path, PEM_CERTIFICATE, &text, ret_sentence);
+    int rv = pem_read(path, PEM_CERTIFICATE, &text, ret_message);
     if (rv == 0) {
         gnutls_datum_t d = {text.data, (unsigned)text.size};
         int error = gnutls_x509_crt_init(ret);
         if (error == 0 && (error = gnutls_x509_crt_import(*ret, &d, GNUTLS_X509_FMT_PEM)) < 0)
             gnutls_x509_crt_deinit(*ret);
         if (error < 0) {
-            *ret_sentence = xasprintf("%s: %s", path, gnutls_strerror(error));
+            *ret_message = xasprintf("%s: %s", path, gnutls_strerror(error));
             rv = -EINVAL;
         }
     }
@@ -57,12 +57,12 @@ static int load_authority(const char *path, gnutls_x509_crt_t *ret, char **ret_s
 
 int exchange_fingerprint(const char *path,
                          uint8_t ret_fingerprint[FINGERPRINT_BYTES],
-                         char **ret_sentence)
+                         char **ret_message)
 {
     uint8_t digest[32];
     gnutls_x509_crt_t crt = NULL;
     gnutls_datum_t der;
-    int rv = load_authority(path, &crt, ret_sentence);
+    int rv = load_authority(path, &crt, ret_message);
     if (rv < 0)
         return rv;
     if (gnutls_x509_crt_export2(crt, GNUTLS_X509_FMT_DER, &der) < 0)
@@ -93,7 +93,7 @@ static void set_deadline(struct exchange *x, unsigned timeout_ms)
 /* GnuTLS has said that it must wait, or what went wrong.
  *
  * Return: 0: try again; negative errno, and a sentence. */
-static int wait_on(struct exchange *x, int error, char **ret_sentence)
+static int wait_on(struct exchange *x, int error, char **ret_message)
 {
     uint64_t now = clock_mono_ns(clock_system());
     short events = gnutls_record_get_direction(x->gnutls) != 0 ? POLLOUT : POLLIN;
@@ -105,18 +105,18 @@ static int wait_on(struct exchange *x, int error, char **ret_sentence)
             now < x->end_mono_ns ? poll(&p, 1, (int)((x->end_mono_ns - now) / NS_PER_MS) + 1) : 0;
         if (n > 0 || (n < 0 && errno == EINTR))
             return 0;
-        *ret_sentence = xstrdup("no answer in time");
+        *ret_message = xstrdup("no answer in time");
         return -ETIMEDOUT;
     }
     if (x->refusal != NULL) {
-        *ret_sentence = xstrdup(x->refusal);
+        *ret_message = xstrdup(x->refusal);
         return -EACCES;
     }
-    *ret_sentence = xstrdup(gnutls_strerror(error));
+    *ret_message = xstrdup(gnutls_strerror(error));
     return -EPROTO;
 }
 
-static int begin(struct exchange *x, unsigned role, char **ret_sentence)
+static int begin(struct exchange *x, unsigned role, char **ret_message)
 {
     static const gnutls_datum_t alpn = {(unsigned char *)(uintptr_t)ALPN, sizeof ALPN - 1};
     int rv = gnutls_init(&x->gnutls, role | GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL | GNUTLS_NO_TICKETS);
@@ -127,7 +127,7 @@ static int begin(struct exchange *x, unsigned role, char **ret_sentence)
     if (rv >= 0)
         rv = gnutls_alpn_set_protocols(x->gnutls, &alpn, 1, GNUTLS_ALPN_MANDATORY);
     if (rv < 0 || fcntl(x->fd, F_SETFL, fcntl(x->fd, F_GETFL) | O_NONBLOCK) < 0) {
-        *ret_sentence = xasprintf("TLS can't be set up: %s", gnutls_strerror(rv));
+        *ret_message = xasprintf("TLS can't be set up: %s", gnutls_strerror(rv));
         return -EPROTO;
     }
     gnutls_session_set_ptr(x->gnutls, x);
@@ -137,19 +137,19 @@ static int begin(struct exchange *x, unsigned role, char **ret_sentence)
         rv = gnutls_handshake(x->gnutls);
         if (rv == GNUTLS_E_SUCCESS)
             return 0;
-        rv = wait_on(x, rv, ret_sentence);
+        rv = wait_on(x, rv, ret_message);
         if (rv < 0)
             return rv;
     }
 }
 
-static int send_text(struct exchange *x, struct bytes text, char **ret_sentence)
+static int send_text(struct exchange *x, struct bytes text, char **ret_message)
 {
     const uint8_t *at = text.data;
     size_t left = text.size;
     while (left > 0) {
         ssize_t n = gnutls_record_send(x->gnutls, at, left);
-        int rv = n < 0 ? wait_on(x, (int)n, ret_sentence) : 0;
+        int rv = n < 0 ? wait_on(x, (int)n, ret_message) : 0;
         if (rv < 0)
             return rv;
         at += n > 0 ? n : 0;
@@ -159,13 +159,13 @@ static int send_text(struct exchange *x, struct bytes text, char **ret_sentence)
         int rv = gnutls_bye(x->gnutls, GNUTLS_SHUT_WR);
         if (rv == GNUTLS_E_SUCCESS)
             return 0;
-        rv = wait_on(x, rv, ret_sentence);
+        rv = wait_on(x, rv, ret_message);
         if (rv < 0)
             return rv;
     }
 }
 
-static int receive_text(struct exchange *x, size_t bytes_max, struct buf *ret, char **ret_sentence)
+static int receive_text(struct exchange *x, size_t bytes_max, struct buf *ret, char **ret_message)
 {
     size_t before = ret->size;
     for (;;) {
@@ -173,12 +173,12 @@ static int receive_text(struct exchange *x, size_t bytes_max, struct buf *ret, c
         ssize_t n = gnutls_record_recv(x->gnutls, to, 4096);
         if (n == 0)
             return 0;
-        int rv = n < 0 ? wait_on(x, (int)n, ret_sentence) : 0;
+        int rv = n < 0 ? wait_on(x, (int)n, ret_message) : 0;
         if (rv < 0)
             return rv;
         ret->size += n > 0 ? (size_t)n : 0;
         if (ret->size - before > bytes_max) {
-            *ret_sentence = xstrdup("the other side says too much");
+            *ret_message = xstrdup("the other side says too much");
             return -EPROTO;
         }
     }
@@ -233,7 +233,7 @@ int exchange_ask(int fd,
                  unsigned timeout_ms,
                  struct buf *ret_answer,
                  struct buf *ret_authority,
-                 char **ret_sentence)
+                 char **ret_message)
 {
     struct exchange *x = xcalloc(1, sizeof *x);
     x->fd = fd;
@@ -243,11 +243,11 @@ int exchange_ask(int fd,
     if (gnutls_certificate_allocate_credentials(&x->credentials) < 0)
         abort(); /* Out of memory. */
     gnutls_certificate_set_verify_function(x->credentials, judge_server);
-    int rv = begin(x, GNUTLS_CLIENT, ret_sentence);
+    int rv = begin(x, GNUTLS_CLIENT, ret_message);
     if (rv == 0)
-        rv = send_text(x, question, ret_sentence);
+        rv = send_text(x, question, ret_message);
     if (rv == 0)
-        rv = receive_text(x, ANSWER_BYTES_MAX, ret_answer, ret_sentence);
+        rv = receive_text(x, ANSWER_BYTES_MAX, ret_answer, ret_message);
     free_exchange(x);
     return rv;
 }
@@ -256,24 +256,24 @@ int exchange_ask(int fd,
 
 /* The node's certificate, and behind it its authority's. */
 static int
-load_chain(struct exchange *x, const char *node_dir, const char *authority, char **ret_sentence)
+load_chain(struct exchange *x, const char *node_dir, const char *authority, char **ret_message)
 {
     struct pem_pair own;
     gnutls_x509_crt_t chain[2];
     char *crt = xasprintf("%s/tls.crt", node_dir), *key = xasprintf("%s/tls.key", node_dir);
-    int rv = pem_pair_load(crt, key, &own, ret_sentence);
+    int rv = pem_pair_load(crt, key, &own, ret_message);
     free(crt);
     free(key);
     if (rv < 0)
         return rv;
-    rv = load_authority(authority, &chain[1], ret_sentence);
+    rv = load_authority(authority, &chain[1], ret_message);
     if (rv == 0) {
         chain[0] = own.chain[0];
         int error = gnutls_certificate_set_x509_key(x->credentials, chain, 2, own.key);
         gnutls_x509_crt_deinit(chain[1]);
         if (error < 0) {
-            *ret_sentence = xasprintf("%s and %s don't belong together: %s", node_dir, authority,
-                                      gnutls_strerror(error));
+            *ret_message = xasprintf("%s and %s don't belong together: %s", node_dir, authority,
+                                     gnutls_strerror(error));
             rv = -EINVAL;
         }
     }
@@ -287,18 +287,18 @@ int exchange_accept(int fd,
                     unsigned timeout_ms,
                     struct exchange **ret,
                     struct buf *ret_question,
-                    char **ret_sentence)
+                    char **ret_message)
 {
     struct exchange *x = xcalloc(1, sizeof *x);
     x->fd = fd;
     set_deadline(x, timeout_ms);
     if (gnutls_certificate_allocate_credentials(&x->credentials) < 0)
         abort(); /* Out of memory. */
-    int rv = load_chain(x, node_dir, authority, ret_sentence);
+    int rv = load_chain(x, node_dir, authority, ret_message);
     if (rv == 0)
-        rv = begin(x, GNUTLS_SERVER, ret_sentence);
+        rv = begin(x, GNUTLS_SERVER, ret_message);
     if (rv == 0)
-        rv = receive_text(x, QUESTION_BYTES_MAX, ret_question, ret_sentence);
+        rv = receive_text(x, QUESTION_BYTES_MAX, ret_question, ret_message);
     if (rv == 0)
         *ret = x;
     else

@@ -18,10 +18,10 @@
 
 /* The fingerprint of the authority in a file; of its first certificate.
  *
- * Return: 0; negative errno, and *ret_sentence (the caller's). */
+ * Return: 0; negative errno, and *ret_message (the caller's). */
 int exchange_fingerprint(const char *path,
                          uint8_t ret_fingerprint[FINGERPRINT_BYTES],
-                         char **ret_sentence);
+                         char **ret_message);
 
 /* SHA-256. */
 void exchange_digest(struct bytes data, uint8_t ret_digest[32]);
@@ -30,14 +30,14 @@ void exchange_digest(struct bytes data, uint8_t ret_digest[32]);
  *
  * @fd: a connected socket; it stays the caller's.
  * @ret_answer: appended.  @ret_authority: the authority's certificate (PEM), appended.
- * Return: 0; -EACCES: the server has another authority; -ETIMEDOUT; -EPROTO; and *ret_sentence. */
+ * Return: 0; -EACCES: the server has another authority; -ETIMEDOUT; -EPROTO; and *ret_message. */
 int exchange_ask(int fd,
                  const uint8_t fingerprint[FINGERPRINT_BYTES],
                  struct bytes question,
                  unsigned timeout_ms,
                  struct buf *ret_answer,
                  struct buf *ret_authority,
-                 char **ret_sentence);
+                 char **ret_message);
 
 struct exchange; /* A client that was accepted. */
 
@@ -52,7 +52,7 @@ int exchange_accept(int fd,
                     unsigned timeout_ms,
                     struct exchange **ret,
                     struct buf *ret_question,
-                    char **ret_sentence);
+                    char **ret_message);
 
 /* Answer it, and be done with it.  Return: 0; negative errno: the client may not have got it. */
 int exchange_answer(struct exchange *x, struct bytes answer, unsigned timeout_ms);

@@ -7,9 +7,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-static int fail(char **ret_sentence, const char *path, int error, const char *why)
+static int fail(char **ret_message, const char *path, int error, const char *why)
 {
-    *ret_sentence = xasprintf("%s: %s", path, why != NULL ? why : strerror(-error));
+    *ret_message = xasprintf("%s: %s", path, why != NULL ? why : strerror(-error));
     return error;
 }
 
@@ -25,7 +25,7 @@ static gnutls_datum_t datum(const struct buf *text)
     return (gnutls_datum_t){text->data, (unsigned)text->size};
 }
 
-int pem_read(const char *path, enum pem_kind kind, struct buf *ret_text, char **ret_sentence)
+int pem_read(const char *path, enum pem_kind kind, struct buf *ret_text, char **ret_message)
 {
     struct buf file = BUF_INIT;
     int rv = text_file_read(path, PEM_BYTES_MAX, &file);
@@ -41,28 +41,28 @@ int pem_read(const char *path, enum pem_kind kind, struct buf *ret_text, char **
     if (rv == 0 && why == NULL)
         buf_add(ret_text, file.data, file.size);
     wipe(&file);
-    return rv == 0 && why == NULL ? 0 : fail(ret_sentence, path, rv < 0 ? rv : -EINVAL, why);
+    return rv == 0 && why == NULL ? 0 : fail(ret_message, path, rv < 0 ? rv : -EINVAL, why);
 }
 
 /* Its text has what is wanted, but GnuTLS can't read that. */
-static int fail_damaged(char **ret_sentence, const char *path, const char *what, int error)
+static int fail_damaged(char **ret_message, const char *path, const char *what, int error)
 {
-    *ret_sentence = xasprintf("%s: %s can't be read (%s): is a part of the file missing?", path,
-                              what, gnutls_strerror(error));
+    *ret_message = xasprintf("%s: %s can't be read (%s): is a part of the file missing?", path,
+                             what, gnutls_strerror(error));
     return -EINVAL;
 }
 
-int pem_check_authorities(const char *path, char **ret_sentence)
+int pem_check_authorities(const char *path, char **ret_message)
 {
     struct buf text = BUF_INIT;
     gnutls_x509_crt_t *list = NULL;
     unsigned n = 0;
-    int rv = pem_read(path, PEM_CERTIFICATE, &text, ret_sentence);
+    int rv = pem_read(path, PEM_CERTIFICATE, &text, ret_message);
     if (rv == 0) {
         const gnutls_datum_t d = datum(&text);
         int error = gnutls_x509_crt_list_import2(&list, &n, &d, GNUTLS_X509_FMT_PEM, 0);
         if (error < 0)
-            rv = fail_damaged(ret_sentence, path, "a certificate", error);
+            rv = fail_damaged(ret_message, path, "a certificate", error);
     }
     for (unsigned i = 0; i < n; i++)
         gnutls_x509_crt_deinit(list[i]);
@@ -116,17 +116,17 @@ static bool sort(struct pem_pair *p)
     return true;
 }
 
-static int load_key(struct pem_pair *p, const char *path, char **ret_sentence)
+static int load_key(struct pem_pair *p, const char *path, char **ret_message)
 {
     struct buf text = BUF_INIT;
-    int rv = pem_read(path, PEM_KEY, &text, ret_sentence);
+    int rv = pem_read(path, PEM_KEY, &text, ret_message);
     if (rv == 0) {
         const gnutls_datum_t d = datum(&text);
         int error = gnutls_x509_privkey_init(&p->key);
         if (error == 0)
             error = gnutls_x509_privkey_import2(p->key, &d, GNUTLS_X509_FMT_PEM, NULL, 0);
         if (error < 0)
-            rv = fail_damaged(ret_sentence, path, "the key", error);
+            rv = fail_damaged(ret_message, path, "the key", error);
     }
     wipe(&text);
     return rv;
@@ -135,23 +135,23 @@ static int load_key(struct pem_pair *p, const char *path, char **ret_sentence)
 int pem_pair_load(const char *crt_path,
                   const char *key_path,
                   struct pem_pair *ret,
-                  char **ret_sentence)
+                  char **ret_message)
 {
     struct buf text = BUF_INIT;
     *ret = (struct pem_pair){0};
-    int rv = pem_read(crt_path, PEM_CERTIFICATE, &text, ret_sentence);
+    int rv = pem_read(crt_path, PEM_CERTIFICATE, &text, ret_message);
     if (rv == 0) {
         const gnutls_datum_t d = datum(&text);
         int error =
             gnutls_x509_crt_list_import2(&ret->chain, &ret->n_chain, &d, GNUTLS_X509_FMT_PEM, 0);
         if (error < 0)
-            rv = fail_damaged(ret_sentence, crt_path, "a certificate", error);
+            rv = fail_damaged(ret_message, crt_path, "a certificate", error);
     }
     wipe(&text); /* The key may stand in the same file. */
     if (rv == 0)
-        rv = load_key(ret, key_path, ret_sentence);
+        rv = load_key(ret, key_path, ret_message);
     if (rv == 0 && !sort(ret))
-        rv = fail(ret_sentence, key_path, -EINVAL, "a key that does not belong to the certificate");
+        rv = fail(ret_message, key_path, -EINVAL, "a key that does not belong to the certificate");
     if (rv < 0)
         pem_pair_deinit(ret);
     return rv;

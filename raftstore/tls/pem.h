@@ -16,12 +16,12 @@ enum pem_kind { PEM_CERTIFICATE, PEM_KEY, PEM_CRL };
 /* Read a file that holds at least one such thing, going by its text.  Blocks.
  *
  * @ret_text: what is in it is appended.  Whoever reads a key wipes it.
- * Return: 0; negative errno, and *ret_sentence (the caller's) begins with the path. */
-int pem_read(const char *path, enum pem_kind kind, struct buf *ret_text, char **ret_sentence);
+ * Return: 0; negative errno, and *ret_message (the caller's) begins with the path. */
+int pem_read(const char *path, enum pem_kind kind, struct buf *ret_text, char **ret_message);
 
 /* Certificates of authorities that another library is going to read: is the file good for it?
  * Return: as pem_read(). */
-int pem_check_authorities(const char *path, char **ret_sentence);
+int pem_check_authorities(const char *path, char **ret_message);
 
 /* Log it if not: that library only says that it trusts nobody.  NULL is accepted. */
 void pem_warn_of_authorities(const char *path);
@@ -39,7 +39,7 @@ struct pem_pair {
 int pem_pair_load(const char *crt_path,
                   const char *key_path,
                   struct pem_pair *ret,
-                  char **ret_sentence);
+                  char **ret_message);
 void pem_pair_deinit(struct pem_pair *pair);
 
 #endif

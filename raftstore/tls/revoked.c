@@ -78,17 +78,17 @@ static void revocation_deinit(struct revocation *r)
 int tls_revoked_load(struct tls_context *c,
                      const char *dir,
                      const struct buf *ca,
-                     char **ret_sentence)
+                     char **ret_message)
 {
     struct revocation r = {0};
     struct buf crl = BUF_INIT;
     c->lists_end_s = INT64_MAX;
     char *path = xasprintf("%s/" FILE_NAME, dir);
-    int rv = pem_read(path, PEM_CRL, &crl, ret_sentence);
+    int rv = pem_read(path, PEM_CRL, &crl, ret_message);
     free(path);
     if (rv == -ENOENT) { /* It need not be there. */
-        free(*ret_sentence);
-        *ret_sentence = NULL;
+        free(*ret_message);
+        *ret_message = NULL;
         return 0;
     }
     if (rv < 0) {
@@ -99,11 +99,11 @@ int tls_revoked_load(struct tls_context *c,
     const gnutls_datum_t lists = {crl.data, (unsigned)crl.size};
     int error = parse(&r, &authorities, &lists);
     if (error >= 0)
-        rv = judge(c, &r, dir, ret_sentence);
+        rv = judge(c, &r, dir, ret_message);
     if (error >= 0 && rv == 0)
         error = gnutls_certificate_set_x509_crl(c->credentials, r.lists, (int)r.n_lists);
     if (error < 0)
-        rv = tls_fail(ret_sentence, dir, FILE_NAME, -EINVAL, gnutls_strerror(error));
+        rv = tls_fail(ret_message, dir, FILE_NAME, -EINVAL, gnutls_strerror(error));
     revocation_deinit(&r);
     buf_deinit(&crl);
     return rv;

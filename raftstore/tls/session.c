@@ -320,10 +320,10 @@ void tls_session_close(struct tls_session *s)
         (void)gnutls_bye(s->gnutls, GNUTLS_SHUT_WR); /* push() can't refuse it. */
 }
 
-int tls_session_recheck(struct tls_session *s, struct tls_context *context, char **ret_sentence)
+int tls_session_recheck(struct tls_session *s, struct tls_context *context, char **ret_message)
 {
     unsigned n = 0, status = 0;
-    *ret_sentence = NULL;
+    *ret_message = NULL;
     if (!tls_session_open(s))
         return 0;
     const gnutls_datum_t *list = gnutls_certificate_get_peers(s->gnutls, &n);
@@ -337,7 +337,7 @@ int tls_session_recheck(struct tls_session *s, struct tls_context *context, char
     buf_printf(&why, "%s", rv == 0 ? (const char *)text.data : gnutls_strerror(rv));
     buf_add(&why, "", 1);
     gnutls_free(text.data);
-    *ret_sentence = (char *)why.data;
+    *ret_message = (char *)why.data;
     return -EACCES;
 }
 

@@ -28,9 +28,9 @@ struct tls_session;
  *
  * That our own certificate is good now is not looked at: see tls_context_check_time().
  *
- * Return: 0; negative errno, and *ret_sentence (owned by the caller) says what is wrong with which
+ * Return: 0; negative errno, and *ret_message (owned by the caller) says what is wrong with which
  * file. */
-int tls_context_load(const char *dir, struct tls_context **ret, char **ret_sentence);
+int tls_context_load(const char *dir, struct tls_context **ret, char **ret_message);
 
 struct tls_context *tls_context_ref(struct tls_context *c); /* Return: c. */
 void tls_context_unref(struct tls_context *c);              /* NULL is accepted. */
@@ -43,8 +43,8 @@ int64_t tls_context_expires_s(const struct tls_context *c);
 
 /* Is our own certificate good at `now_s` (seconds since 1970)?  Nobody would let us in if not.
  *
- * Return: 0; -EKEYEXPIRED or -EKEYREJECTED (not yet), and *ret_sentence (the caller's). */
-int tls_context_check_time(const struct tls_context *c, int64_t now_s, char **ret_sentence);
+ * Return: 0; -EKEYEXPIRED or -EKEYREJECTED (not yet), and *ret_message (the caller's). */
+int tls_context_check_time(const struct tls_context *c, int64_t now_s, char **ret_message);
 
 enum tls_role { TLS_SERVER, TLS_CLIENT };
 
@@ -76,8 +76,8 @@ const struct identity *tls_session_peer(const struct tls_session *s);
 /* Would the other side's certificate still be accepted by `context`, but for its times?  For a
  * reload, after which an authority may be gone or a certificate revoked.
  *
- * Return: 0 yes, or the handshake isn't done; -EACCES no, and *ret_sentence (the caller's). */
-int tls_session_recheck(struct tls_session *s, struct tls_context *context, char **ret_sentence);
+ * Return: 0 yes, or the handshake isn't done; -EACCES no, and *ret_message (the caller's). */
+int tls_session_recheck(struct tls_session *s, struct tls_context *context, char **ret_message);
 
 /* Say that we are done (close_notify), if there is a session to say it in. */
 void tls_session_close(struct tls_session *s);

@@ -19,14 +19,14 @@ struct tls_context {
 
 /* Write a sentence about DIR/NAME; `why` may be NULL, then it is what the error means.
  * Return: error. */
-int tls_fail(char **ret_sentence, const char *dir, const char *name, int error, const char *why);
+int tls_fail(char **ret_message, const char *dir, const char *name, int error, const char *why);
 
 /* Load DIR/ca.crl, if there is one, which an authority of `ca` (PEM) must have made.
  * Return: 0; negative errno, and a sentence. */
 int tls_revoked_load(struct tls_context *c,
                      const char *dir,
                      const struct buf *ca,
-                     char **ret_sentence);
+                     char **ret_message);
 
 /* Is a list past its next update?  It may lack whoever was revoked since, so nobody is let in. */
 bool tls_revoked_outdated(const struct tls_context *c);

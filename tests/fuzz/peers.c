@@ -63,13 +63,13 @@ int bind_listen(struct bind_set *set,
                 bool insecure,
                 uv_connection_cb on_connection,
                 void *arg,
-                char **ret_sentence)
+                char **ret_message)
 {
     (void)set;
     (void)loop;
     (void)address;
     (void)insecure;
-    (void)ret_sentence;
+    (void)ret_message;
     world.on_connection = on_connection;
     world.server.data = arg;
     return 0;

@@ -116,17 +116,17 @@ invite(const char *dir, enum identity_kind kind, unsigned uses, int64_t ends_s)
     return one;
 }
 
-static json_t *members(void *arg, char **ret_sentence)
+static json_t *members(void *arg, char **ret_message)
 {
-    (void)ret_sentence;
+    (void)ret_message;
     return json_incref(arg);
 }
 
 /* What is the same on all nodes. */
-static json_t *shared(void *arg, char **ret_sentence)
+static json_t *shared(void *arg, char **ret_message)
 {
     (void)arg;
-    (void)ret_sentence;
+    (void)ret_message;
     return json_pack("{s:s}", "policy", "{}");
 }
 

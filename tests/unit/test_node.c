@@ -79,7 +79,7 @@ static void cluster_begin(struct cluster *c, unsigned n)
     }
 }
 
-static int try_start(struct cluster *c, unsigned i, bool join, char **ret_sentence)
+static int try_start(struct cluster *c, unsigned i, bool join, char **ret_message)
 {
     struct node_config config = c->config;
     config.id = i + 1;
@@ -88,7 +88,7 @@ static int try_start(struct cluster *c, unsigned i, bool join, char **ret_senten
     config.arg = &c->members[i];
     config.join = join;
     c->members[i].stopped = false;
-    return node_start(&config, &c->members[i].node, ret_sentence);
+    return node_start(&config, &c->members[i].node, ret_message);
 }
 
 static void start(struct cluster *c, unsigned i)

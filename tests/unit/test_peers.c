@@ -123,17 +123,17 @@ static bool side_wanted(void *arg, uint64_t from, uint64_t index, char *ret_path
     return s->want_image;
 }
 
-static int check_good(const char *path, const struct replica_image *image, char **ret_sentence)
+static int check_good(const char *path, const struct replica_image *image, char **ret_message)
 {
-    (void)ret_sentence;
+    (void)ret_message;
     return access(path, R_OK) == 0 && image->index > 0 ? 0 : -EIO;
 }
 
-static int check_bad(const char *path, const struct replica_image *image, char **ret_sentence)
+static int check_bad(const char *path, const struct replica_image *image, char **ret_message)
 {
     (void)path;
     (void)image;
-    *ret_sentence = strdup("it is no image");
+    *ret_message = strdup("it is no image");
     return -EBADMSG;
 }
 

@@ -142,11 +142,11 @@ static const struct {
 
 /* ---- Kinds of files ---------------------------------------------------------------------- */
 
-static int read_policy(char **ret_sentence)
+static int read_policy(char **ret_message)
 {
     const struct policy_subject someone = {.name = "x"};
     struct policy *policy = NULL;
-    int rv = policy_load(at("policy.json"), &policy, ret_sentence);
+    int rv = policy_load(at("policy.json"), &policy, ret_message);
     if (rv == 0) {
         assert_true(policy_allows(policy, &someone, POLICY_READ, bytes_str("a/b"), NULL));
         assert_false(policy_allows(policy, &someone, POLICY_READ, bytes_str("b"), NULL));
@@ -155,26 +155,26 @@ static int read_policy(char **ret_sentence)
     return rv;
 }
 
-static int read_context(char **ret_sentence)
+static int read_context(char **ret_message)
 {
     struct tls_context *c = NULL;
-    int rv = tls_context_load(at("tls"), &c, ret_sentence);
+    int rv = tls_context_load(at("tls"), &c, ret_message);
     if (rv == 0)
         assert_string_equal(tls_context_identity(c)->name, "host-a");
     tls_context_unref(c);
     return rv;
 }
 
-static int read_authorities(char **ret_sentence)
+static int read_authorities(char **ret_message)
 {
-    return pem_check_authorities(at("tls/ca.crt"), ret_sentence);
+    return pem_check_authorities(at("tls/ca.crt"), ret_message);
 }
 
-static int read_authority_to_sign(char **ret_sentence)
+static int read_authority_to_sign(char **ret_message)
 {
     struct identity identity;
     assert_int_equal(identity_parse(bytes_str("holdfast:client/x"), &identity), 0);
-    int rv = authority_issue(at("ca"), &identity, NULL, 1, at("made"), ret_sentence);
+    int rv = authority_issue(at("ca"), &identity, NULL, 1, at("made"), ret_message);
     (void)unlink(at("made/tls.key"));
     (void)unlink(at("made/tls.crt"));
     (void)unlink(at("made/ca.crt"));
@@ -185,7 +185,7 @@ static void test_saved(void **state)
 {
     static const struct {
         const char *file;
-        int (*read)(char **ret_sentence);
+        int (*read)(char **ret_message);
     } kinds[] = {
         {"policy.json", read_policy},          {"tls/ca.crt", read_context},
         {"tls/tls.crt", read_context},         {"tls/tls.key", read_context},

@@ -125,12 +125,12 @@ static void put_all(const char *dir, const struct made *trusted, const struct ma
     put(dir, "tls.key", d, "we");
 }
 
-static int load(const char *dir, struct tls_context **ret, char **ret_sentence)
+static int load(const char *dir, struct tls_context **ret, char **ret_message)
 {
     char path[160];
     (void)snprintf(path, sizeof path, "%s/%s", base, dir);
-    *ret_sentence = NULL;
-    return tls_context_load(path, ret, ret_sentence);
+    *ret_message = NULL;
+    return tls_context_load(path, ret, ret_message);
 }
 
 static struct tls_context *must_load(const char *dir)

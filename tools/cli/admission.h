@@ -19,9 +19,9 @@ struct admission {
     const char *dir; /* Of the authority (raftstore/tls/authority.h); invitations are below. */
     int64_t now_s;
     /* The members of the cluster: [{"id", "raft", "client"}], the caller's; NULL: a sentence says why not. */
-    json_t *(*members)(void *arg, char **ret_sentence);
+    json_t *(*members)(void *arg, char **ret_message);
     /* What a new node must have as the others do: {"policy", "revoked"}, texts; likewise. */
-    json_t *(*shared)(void *arg, char **ret_sentence);
+    json_t *(*shared)(void *arg, char **ret_message);
     /* Has a host an address, as seen from here? */
     bool (*resolves)(void *arg, const char *host);
     void *arg;

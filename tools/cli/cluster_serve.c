@@ -40,7 +40,7 @@
  * certificates.
  *
  * Return: NULL: a file can't be read, as a sentence says. */
-static json_t *read_shared(void *arg, char **ret_sentence)
+static json_t *read_shared(void *arg, char **ret_message)
 {
     const struct machine_node *node = arg;
     char *list = xasprintf("%s/ca.crl", node->tls);
@@ -53,7 +53,7 @@ static json_t *read_shared(void *arg, char **ret_sentence)
             (void)json_object_set_new(shared, files[i][0],
                                       json_stringn((const char *)text.data, text.size));
         } else if (files[i][1] != NULL) {
-            *ret_sentence =
+            *ret_message =
                 xasprintf("the inviting machine can't read %s, which all nodes need", files[i][1]);
             json_decref(shared);
             shared = NULL;
@@ -63,14 +63,14 @@ static json_t *read_shared(void *arg, char **ret_sentence)
     free(list);
     if (shared == NULL || !machine_has_option("--policy"))
         return shared;
-    *ret_sentence = xstrdup("the inviting node has its policy in " MACHINE_NODE_OPTIONS
-                            ": name it in " MACHINE_NODE_CONF
-                            " there, so that new nodes get it.  Then type the same again");
+    *ret_message = xstrdup("the inviting node has its policy in " MACHINE_NODE_OPTIONS
+                           ": name it in " MACHINE_NODE_CONF
+                           " there, so that new nodes get it.  Then type the same again");
     json_decref(shared);
     return NULL;
 }
 
-static json_t *ask_members(void *arg, char **ret_sentence)
+static json_t *ask_members(void *arg, char **ret_message)
 {
     const struct machine_node *node = arg;
     struct cli cli = {
@@ -88,7 +88,7 @@ static json_t *ask_members(void *arg, char **ret_sentence)
             list, json_pack("{s:I, s:s, s:s}", "id", (json_int_t)all.list[i].id, "raft",
                             all.list[i].raft, "client", all.list[i].client));
     if (list == NULL)
-        *ret_sentence =
+        *ret_message =
             xstrdup("the cluster does not answer the inviting machine: 'holdfast status' there "
                     "says more.  Then type the same again");
     return list; /* The process ends soon, and the client with it. */

@@ -42,10 +42,10 @@ static int take(struct pair *p, const struct pem_pair *files)
     return rv;
 }
 
-int certificate_load(const char *cert, const char *key, char **ret_sentence)
+int certificate_load(const char *cert, const char *key, char **ret_message)
 {
     struct pem_pair files;
-    int rv = pem_pair_load(cert, key, &files, ret_sentence);
+    int rv = pem_pair_load(cert, key, &files, ret_message);
     if (rv < 0)
         return rv;
     struct pair *p = xcalloc(1, sizeof *p);
@@ -53,7 +53,7 @@ int certificate_load(const char *cert, const char *key, char **ret_sentence)
     time_t end_s = gnutls_x509_crt_get_expiration_time(files.chain[0]);
     pem_pair_deinit(&files);
     if (error < 0) {
-        *ret_sentence = xasprintf("%s: %s", cert, gnutls_strerror(error));
+        *ret_message = xasprintf("%s: %s", cert, gnutls_strerror(error));
         pair_free(p);
         return -EINVAL;
     }

@@ -7,9 +7,9 @@
 /* Read certificate chain and key (PEM files) and use them for handshakes from now on.  Earlier ones
  * stay until certificate_free_all(): a handshake may be using them.  Blocks for the files.
  *
- * @ret_sentence: owned; set on failure: what is wrong; what was in use stays so.
+ * @ret_message: owned; set on failure: what is wrong; what was in use stays so.
  * Return: 0; negative errno. */
-int certificate_load(const char *cert, const char *key, char **ret_sentence);
+int certificate_load(const char *cert, const char *key, char **ret_message);
 
 void certificate_free_all(void);
 

@@ -22,7 +22,7 @@
 #define DRAIN_POLL_MS  20
 #define CLOSE_GRACE_MS 1000
 
-static int load_certificate(struct gateway *gw, char **ret_sentence)
+static int load_certificate(struct gateway *gw, char **ret_message)
 {
     const struct options *o = gw->options;
     if (o->tls_cert == NULL)
@@ -30,24 +30,24 @@ static int load_certificate(struct gateway *gw, char **ret_sentence)
     gw->https_renewal.file[0] = o->tls_cert;
     gw->https_renewal.file[1] = o->tls_key;
     renewal_begin(&gw->https_renewal);
-    int rv = certificate_load(o->tls_cert, o->tls_key, ret_sentence);
+    int rv = certificate_load(o->tls_cert, o->tls_key, ret_message);
     if (rv == 0)
         renewal_end(&gw->https_renewal);
     return rv;
 }
 
-static int load_cluster_tls(struct gateway *gw, char **ret_sentence)
+static int load_cluster_tls(struct gateway *gw, char **ret_message)
 {
     struct tls_context *tls = NULL;
     if (gw->options->cluster_tls == NULL)
         return 0;
     gw->cluster_renewal.dir = gw->options->cluster_tls;
     renewal_begin(&gw->cluster_renewal);
-    int rv = tls_context_load(gw->options->cluster_tls, &tls, ret_sentence);
+    int rv = tls_context_load(gw->options->cluster_tls, &tls, ret_message);
     if (rv < 0)
         return rv;
     rv = tls_context_check_time(tls, (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S),
-                                ret_sentence); /* Nobody would let us in otherwise. */
+                                ret_message); /* Nobody would let us in otherwise. */
     if (rv < 0) {
         tls_context_unref(tls);
         return rv;
@@ -77,13 +77,13 @@ static void on_policy(void *arg, const char *why)
     audit_policy(arg, why == NULL ? "reloaded" : "refused", why);
 }
 
-static int open_telemetry(struct gateway *gw, char **ret_sentence)
+static int open_telemetry(struct gateway *gw, char **ret_message)
 {
     const struct options *o = gw->options;
     struct audit_position last; /* Gateways have none. */
     char address[300];
     gw->random.state = random_system();
-    int rv = o->audit != NULL ? audit_open(o->audit, 0, &gw->audit, &last, ret_sentence) : 0;
+    int rv = o->audit != NULL ? audit_open(o->audit, 0, &gw->audit, &last, ret_message) : 0;
     if (rv < 0)
         return rv;
     struct otlp_config config = {
@@ -97,7 +97,7 @@ static int open_telemetry(struct gateway *gw, char **ret_sentence)
         .instance =
             o->listen.port != 0 ? address_format(&o->listen, address, sizeof address) : NULL,
     };
-    return otlp_start(&config, &gw->otlp, &gw->spans, ret_sentence);
+    return otlp_start(&config, &gw->otlp, &gw->spans, ret_message);
 }
 
 /* After everything that makes lines and spans. */
@@ -185,7 +185,7 @@ static void on_renewal_look(struct boot_timer *timer)
 
 /* ---- The beginning --------------------------------------------------------------------- */
 
-static int open_guard(struct gateway *gw, char **ret_sentence)
+static int open_guard(struct gateway *gw, char **ret_message)
 {
     const struct options *o = gw->options;
     struct guard_config config = {
@@ -209,13 +209,13 @@ static int open_guard(struct gateway *gw, char **ret_sentence)
     config.arg = gw;
     /* With neither keys nor passwords the guard lets everybody in. */
     assert((o->jwks == NULL && o->passwords == NULL) == o->no_auth);
-    int rv = guard_open(gw->loop, &config, &gw->guard, ret_sentence);
+    int rv = guard_open(gw->loop, &config, &gw->guard, ret_message);
     if (rv == 0 && o->policy != NULL)
         audit_policy(gw, "loaded", NULL);
     return rv;
 }
 
-int gateway_start(struct gateway *gw, char **ret_sentence)
+int gateway_start(struct gateway *gw, char **ret_message)
 {
     char agent[VERSION_AGENT_BYTES];
     struct client_config config = {
@@ -233,13 +233,13 @@ int gateway_start(struct gateway *gw, char **ret_sentence)
     TAILQ_INIT(&gw->any_acquires);
     pem_warn_of_authorities(gw->options->jwks_ca);
     pem_warn_of_authorities(gw->options->otlp_ca);
-    int rv = open_telemetry(gw, ret_sentence);
+    int rv = open_telemetry(gw, ret_message);
     if (rv == 0)
-        rv = load_certificate(gw, ret_sentence);
+        rv = load_certificate(gw, ret_message);
     if (rv == 0)
-        rv = load_cluster_tls(gw, ret_sentence);
+        rv = load_cluster_tls(gw, ret_message);
     if (rv == 0)
-        rv = open_guard(gw, ret_sentence);
+        rv = open_guard(gw, ret_message);
     if (rv == 0)
         rv = boot_timers_init(&gw->timers, gw->loop, clock_system());
     if (rv == 0) {
@@ -247,7 +247,7 @@ int gateway_start(struct gateway *gw, char **ret_sentence)
         config.spans = gw->spans;
         rv = client_new(&config, &gw->client);
         if (rv == -EINVAL)
-            *ret_sentence =
+            *ret_message =
                 xasprintf("'%s' is no list of addresses: HOST:PORT,...", gw->options->cluster);
     }
     if (rv < 0)
@@ -261,7 +261,7 @@ int gateway_start(struct gateway *gw, char **ret_sentence)
     gw->renewal = (struct boot_timer){.cb = on_renewal_look, .arg = gw};
     boot_timer_set(&gw->timers, &gw->renewal,
                    clock_boot_ns(clock_system()) + RENEWAL_LOOK_MS * NS_PER_MS);
-    return server_new(gw, &gw->server, ret_sentence);
+    return server_new(gw, &gw->server, ret_message);
 }
 
 /* ---- The end: server, then streams, client and timers ---------------------------------- */

@@ -7,9 +7,9 @@
 /* Start serving on the loop.
  *
  * @gw: zeroed but for loop, options, on_stopped and arg; all must live until on_stopped().
- * @ret_sentence: owned; set on failure: what went wrong.
+ * @ret_message: owned; set on failure: what went wrong.
  * Return: 0; negative errno, and gateway_stop() cleans up all the same. */
-int gateway_start(struct gateway *gw, char **ret_sentence);
+int gateway_start(struct gateway *gw, char **ret_message);
 
 /* Accept nothing more, finish what was accepted (what waits for a lock is answered with 503), give
  * back what nobody wants any more, then close everything. */

@@ -278,7 +278,7 @@ static unsigned connections_max(unsigned wanted)
     return room < wanted ? (unsigned)room : wanted;
 }
 
-static int start_mhd(struct server *s, const struct options *o, char **ret_sentence)
+static int start_mhd(struct server *s, const struct options *o, char **ret_message)
 {
     unsigned flags = MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ERROR_LOG;
     struct MHD_OptionItem tls[] = {
@@ -300,11 +300,11 @@ static int start_mhd(struct server *s, const struct options *o, char **ret_sente
         tls, MHD_OPTION_END);
     if (s->mhd != NULL)
         return 0;
-    *ret_sentence = xstrdup("libmicrohttpd could not start");
+    *ret_message = xstrdup("libmicrohttpd could not start");
     return -EIO;
 }
 
-static int start_handles(struct server *s, char **ret_sentence)
+static int start_handles(struct server *s, char **ret_message)
 {
     uv_loop_t *loop = s->gw->loop;
     if (s->gw->options->tls_cert != NULL)
@@ -313,7 +313,7 @@ static int start_handles(struct server *s, char **ret_sentence)
     s->http.ran_arg = s;
     int rv = http_loop_start(&s->http, loop, s->mhd);
     if (rv < 0) {
-        *ret_sentence = xasprintf("libmicrohttpd has no epoll: %s", uv_strerror(rv));
+        *ret_message = xasprintf("libmicrohttpd has no epoll: %s", uv_strerror(rv));
         return rv;
     }
     (void)uv_timer_init(loop, &s->sweep); /* These can't fail. */
@@ -322,7 +322,7 @@ static int start_handles(struct server *s, char **ret_sentence)
     return 0;
 }
 
-int server_new(struct gateway *gw, struct server **ret, char **ret_sentence)
+int server_new(struct gateway *gw, struct server **ret, char **ret_message)
 {
     const struct options *o = gw->options;
     struct server *s = xcalloc(1, sizeof *s);
@@ -335,12 +335,12 @@ int server_new(struct gateway *gw, struct server **ret, char **ret_sentence)
     s->conns.on_work = on_work;
     s->conns.arg = s;
     /* What may be beyond loopback was decided with the options. */
-    s->fd = http_listen(&o->listen, true, "--insecure", s->address, ret_sentence);
+    s->fd = http_listen(&o->listen, true, "--insecure", s->address, ret_message);
     int rv = s->fd < 0 ? s->fd : 0;
     if (rv == 0)
-        rv = start_mhd(s, o, ret_sentence);
+        rv = start_mhd(s, o, ret_message);
     if (rv == 0)
-        rv = start_handles(s, ret_sentence);
+        rv = start_handles(s, ret_message);
     if (rv < 0) {
         if (s->mhd != NULL)
             MHD_stop_daemon(s->mhd); /* Closes the socket, too. */

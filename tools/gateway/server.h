@@ -22,9 +22,9 @@ struct server;
 
 /* Listen and serve.
  *
- * @ret_sentence: owned; set on failure: what went wrong.
+ * @ret_message: owned; set on failure: what went wrong.
  * Return: 0; negative errno. */
-int server_new(struct gateway *gw, struct server **ret, char **ret_sentence);
+int server_new(struct gateway *gw, struct server **ret, char **ret_message);
 
 /* "127.0.0.1:8080": where it listens. */
 const char *server_address(const struct server *s);
