@@ -1,7 +1,8 @@
 /* cluster join HOST:PORT: a machine that has a node changes over to another cluster of the same authority, as one
  * that has taken over from its own.  It keeps its certificates and its id, which that cluster has never seen. */
-#include "doctor.h"
 #include "join.h"
+#include "probe.h"
+#include "survey.h"
 
 #include <inttypes.h>
 #include <stdio.h>

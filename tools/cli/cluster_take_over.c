@@ -5,8 +5,9 @@
  *
  * Until the new data is in its place nothing has changed, and an interrupted try begins anew.  From then on
  * the next try goes on (machine_data.c). */
-#include "doctor.h"
 #include "join.h"
+#include "probe.h"
+#include "survey.h"
 
 #include <inttypes.h>
 #include <stdio.h>

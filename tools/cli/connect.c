@@ -1,6 +1,6 @@
 /* From a mount to its cluster, and the client on its loop. */
 #include "cli.h"
-#include "machine.h"
+#include "paths.h"
 
 #include "raftstore/base/version.h"
 

@@ -3,7 +3,7 @@
  *
  * It tells how far it has come: 'n' the name does not resolve, 'c' it does, 'd' done, with errno and
  * what it has read. */
-#include "doctor.h"
+#include "probe.h"
 
 #include "raftstore/base/address.h"
 

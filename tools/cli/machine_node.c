@@ -1,6 +1,7 @@
 /* The node of a machine: its addresses, its configuration and the first data of a cluster. */
-#include "doctor.h"
 #include "machine.h"
+#include "probe.h"
+#include "survey.h"
 
 #include "raftstore/base/address.h"
 #include "raftstore/base/config_file.h"
