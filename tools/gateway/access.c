@@ -1,7 +1,7 @@
 #include "tools/gateway/access.h"
 
 #include "raftstore/base/log.h"
-#include "tools/gateway/common.h"
+#include "tools/gateway/buf_view.h"
 #include "tools/gateway/conn.h"
 #include "tools/gateway/share.h"
 

@@ -6,11 +6,6 @@
 #include "tools/gateway/owner.h"
 #include "tools/gateway/query.h"
 
-struct bytes buf_bytes(const struct buf *b)
-{
-    return bytes_of(b->data, b->size);
-}
-
 void buf_set(struct buf *b, struct bytes content)
 {
     b->size = 0;

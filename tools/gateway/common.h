@@ -2,6 +2,7 @@
 #ifndef HOLDFAST_GATEWAY_COMMON_H
 #define HOLDFAST_GATEWAY_COMMON_H
 
+#include "tools/gateway/buf_view.h"
 #include "tools/gateway/call.h"
 
 /* Add "owner_id": an owner as a caller may see it; an empty one is null. */
@@ -44,7 +45,6 @@ int query_own(
  * or no hold to tell of. */
 const Hf__Node *reply_lock(const struct client_reply *reply);
 
-struct bytes buf_bytes(const struct buf *b);
 void buf_set(struct buf *b, struct bytes content);
 
 #endif

@@ -5,8 +5,8 @@
 #ifndef HOLDFAST_GATEWAY_HTTP_SPAN_H
 #define HOLDFAST_GATEWAY_HTTP_SPAN_H
 
+#include "tools/gateway/buf_view.h"
 #include "tools/gateway/call.h"
-#include "tools/gateway/common.h"
 
 /* The head came. */
 void http_span_request(struct call *call, const char *method, struct bytes path);
