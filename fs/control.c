@@ -3,6 +3,7 @@
 #include "fs/attr.h"
 #include "fs/fuse_request.h"
 #include "fs/notifier_answers.h"
+#include "fs/ops.h"
 #include "fs/root.h"
 #include "raftstore/base/lock_name.h"
 

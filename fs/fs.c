@@ -9,7 +9,6 @@
 #include "fs/lease_renamed.h"
 #include "fs/lock_lost.h"
 #include "fs/locking.h"
-#include "fs/ops.h"
 #include "fs/poller.h"
 #include "fs/user_rate.h"
 #include "fs/watchers.h"
@@ -22,54 +21,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-
-static void on_init(void *userdata, struct fuse_conn_info *conn)
-{
-    struct fs *fs = userdata;
-    /* Messages come by read(2) into one buffer. */
-    conn->want &= ~(FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE |
-                    FUSE_CAP_AUTO_INVAL_DATA);
-    /* One write is one command.  The kernel cuts it where it has no page left, and each part of a writev(2) takes
-     * one, however short, or two.  libfuse's buffer has room for so much anyway. */
-    conn->max_write = 1u << 20;
-    watchers_start(fs);
-}
-
-const struct fuse_lowlevel_ops fs_ops = {
-    .init = on_init,
-    .lookup = ops_lookup,
-    .forget = ops_forget,
-    .forget_multi = ops_forget_multi,
-    .getattr = ops_getattr,
-    .setattr = ops_setattr,
-    .mknod = ops_mknod,
-    .mkdir = ops_mkdir,
-    .unlink = ops_unlink,
-    .rmdir = ops_rmdir,
-    .symlink = ops_symlink,
-    .readlink = ops_readlink,
-    .rename = ops_rename,
-    .link = ops_link,
-    .create = ops_create,
-    .open = ops_open,
-    .read = ops_read,
-    .write = ops_write,
-    .flush = ops_flush,
-    .release = ops_release,
-    .fsync = ops_fsync,
-    .opendir = ops_opendir,
-    .readdir = ops_readdir,
-    .releasedir = ops_releasedir,
-    .statfs = ops_statfs,
-    .getxattr = ops_getxattr,
-    .listxattr = ops_listxattr,
-    .setxattr = ops_setxattr,
-    .removexattr = ops_removexattr,
-    .flock = ops_flock,
-    .poll = ops_poll,
-    .getlk = ops_getlk,
-    .setlk = ops_setlk,
-};
 
 #define EXIT_AT_ONCE_NS (2 * NS_PER_S)
 
@@ -230,18 +181,4 @@ void fs_close(struct fs *fs)
     locking_close(fs);
     leases_close(&fs->leases);
     signal_queue_close(&fs->signals);
-}
-
-void fs_on_gap(struct fs *fs)
-{
-    struct lease *h, *next;
-    if (fs->inherited != NULL)
-        return; /* Likewise. */
-    lock_rechecks_clear(&fs->rechecks);
-    lock_lost_gap(fs);
-    HASH_ITER(hh, fs->leases.by_token, h, next)
-    {
-        if (h->state == LEASE_LIVE)
-            lease_recheck(fs, h);
-    }
 }

@@ -119,10 +119,4 @@ void fs_on_session(struct fs *fs, enum client_session_event event);
 /* The mount ends; before the client is closed. */
 void fs_close(struct fs *fs);
 
-/* Events of our session were missed: ask for every hold that we think we have. */
-void fs_on_gap(struct fs *fs);
-
-/* libfuse's table of operations. */
-extern const struct fuse_lowlevel_ops fs_ops;
-
 #endif

@@ -230,3 +230,17 @@ void lock_lost_close(struct fs *fs)
     }
     frozen_signal(fs, SIGKILL); /* Nobody will ever wake them. */
 }
+
+void fs_on_gap(struct fs *fs)
+{
+    struct lease *h, *next;
+    if (fs->inherited != NULL)
+        return; /* Likewise. */
+    lock_rechecks_clear(&fs->rechecks);
+    lock_lost_gap(fs);
+    HASH_ITER(hh, fs->leases.by_token, h, next)
+    {
+        if (h->state == LEASE_LIVE)
+            lease_recheck(fs, h);
+    }
+}

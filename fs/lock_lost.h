@@ -39,4 +39,7 @@ void lease_lost(struct fs *fs, struct lease *h);
  * himself stays until its end, and the next mount lets him go on.) */
 void lock_lost_close(struct fs *fs);
 
+/* Events of our session were missed: ask for every hold that we think we have. */
+void fs_on_gap(struct fs *fs);
+
 #endif

@@ -114,6 +114,7 @@ fs_logic_sources = files(
   'ops_rename.c',
   'ops_statfs.c',
   'ops_symlink.c',
+  'ops_table.c',
   'ops_xattr.c',
   'path_events.c',
   'poller.c',

@@ -84,4 +84,7 @@ void ops_rename(fuse_req_t req,
 /* ops_refused.c */
 void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t device);
 
+/* libfuse's table of operations. */
+extern const struct fuse_lowlevel_ops fs_ops;
+
 #endif

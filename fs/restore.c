@@ -7,6 +7,7 @@
 #include "fs/handle.h"
 #include "fs/inherited.h"
 #include "fs/lease_saved.h"
+#include "fs/lock_lost.h"
 #include "fs/lock_recheck.h"
 #include "fs/locker_saved.h"
 #include "fs/poller.h"

@@ -4,6 +4,7 @@
 
 #include "fs/attr.h"
 #include "fs/inflight.h"
+#include "fs/lock_lost.h"
 #include "fs/restore.h"
 #include "tests/sim/cable.h"
 
