@@ -1,9 +1,5 @@
 #include "fs/inherited.h"
 
-#include "fs/cluster.h"
-#include "fs/lock_lost.h"
-#include "fs/locking.h"
-#include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
@@ -81,8 +77,7 @@ void inherited_end(struct fs *fs)
 
 /* ---- Who is asked again ---- */
 
-/* Of flock or fcntl. */
-static bool is_lock(const Hf__Command *command)
+bool inherited_is_lock(const Hf__Command *command)
 {
     return command->kind == WIRE_KIND_FLOCK || command->kind == WIRE_KIND_POSIX;
 }
@@ -111,7 +106,7 @@ struct inherited_command *inherited_lock(struct fs *fs, const Hf__Command *comma
 /* Was it given for a name, and not for a certain hold, as whoever waits for nothing does it? */
 static bool does(const Hf__Command *command, uint32_t op, const char *to)
 {
-    bool by_name = !is_lock(command) && (command->flags & WIRE_F_ANYWHERE) == 0;
+    bool by_name = !inherited_is_lock(command) && (command->flags & WIRE_F_ANYWHERE) == 0;
     bool is_there = to == NULL || (command->n_paths > 1 &&
                                    bytes_equal(pack_bytes(command->paths[1]), bytes_str(to)));
     return command->op == op && by_name && is_there;
@@ -138,64 +133,17 @@ int inherited_claim(
     return client_claim(fs->client, c->handle, timeout_ms, cb, arg);
 }
 
-/* ---- The rest ---- */
-
-/* It was for a request that the kernel does not repeat, though it has had no answer that we know of.  So nobody can
- * tell what its locker has. */
-static void settle_lock(struct fs *fs, const char *path, const Hf__Command *command)
-{
-    struct locker *l = locker_with_text(fs, pack_bytes(command->owner));
-    if (l != NULL && !l->lost && (l->ranges.n > 0 || !TAILQ_EMPTY(&l->requests)))
-        lock_lost(fs, l);
-    else if (l != NULL && !l->lost)
-        locker_rename(l);
-    if (command->op == WIRE_OP_RELEASE)
-        locking_release_again(fs, path, command);
-}
-
-static void settle_lease(struct fs *fs, const char *path, const Hf__Command *command)
-{
-    struct lease *h = leases_find(&fs->leases, command->token);
-    bool ends = command->op == WIRE_OP_RELEASE || command->op == WIRE_OP_RENAME ||
-                (command->flags & WIRE_F_LEAVE) != 0;
-    if (h == NULL || !ends || h->state == LEASE_ENDED ||
-        (h->state == LEASE_RELEASING && !h->for_request && !h->left))
-        return; /* Or it is being released already. */
-    LOG_WARN("a lease is given up: nobody knows what its last request has done",
-             "path=%s token=%" PRIu64, log_quote(bytes_str(path)), h->token);
-    cluster_release(fs, path, h->token);
-}
-
-static void settle(struct fs *fs, struct inherited_path *p)
-{
-    struct inherited_command *c;
-    char *path = xcalloc(1, p->path.size + 1);
-    memcpy(path, p->path.data, p->path.size);
-    TAILQ_FOREACH(c, &p->commands, link)
-    {
-        if (c->claimed)
-            continue;
-        if (c->command->op == WIRE_OP_RENEW)
-            continue; /* It changes nothing of what a locker has: locking_inquiry.c. */
-        if (is_lock(c->command) && c->command->owner.len > 0)
-            settle_lock(fs, path, c->command);
-        else if (c->command->token != 0)
-            settle_lease(fs, path, c->command);
-    }
-    free(path);
-}
-
-void inherited_settle(struct fs *fs)
+void inherited_each_unclaimed(struct fs *fs,
+                              void (*visit)(struct fs *fs, const Hf__Command *command))
 {
     struct inherited_path *p, *next;
-    if (fs->inherited == NULL)
-        return;
-    inherited_end(fs); /* The client knows best what is left. */
-    inherited_begin(fs);
+    struct inherited_command *c;
     HASH_ITER(hh, fs->inherited->paths, p, next)
     {
-        settle(fs, p);
+        TAILQ_FOREACH(c, &p->commands, link)
+        {
+            if (!c->claimed)
+                visit(fs, c->command);
+        }
     }
-    inherited_end(fs);
-    client_settle(fs->client);
 }

@@ -40,10 +40,14 @@ int inherited_claim(struct fs *fs,
                     client_result_cb cb,
                     void *arg);
 
-/* Everybody has been asked again: nobody relies any more on what the others may do yet. */
-void inherited_settle(struct fs *fs);
-
 /* Forget them; the mount ends. */
 void inherited_end(struct fs *fs);
+
+/* Return true for a command of flock or fcntl. */
+bool inherited_is_lock(const Hf__Command *command);
+
+/* Visit the commands that no request has claimed, in their original order for each path. */
+void inherited_each_unclaimed(struct fs *fs,
+                              void (*visit)(struct fs *fs, const Hf__Command *command));
 
 #endif

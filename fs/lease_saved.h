@@ -6,16 +6,4 @@
 
 extern const struct saved_type lease_saved_type;
 
-struct fs;
-
-/* In the place of another daemon: take in what it had.  The client is there; whoever refers to leases
- * comes behind, and then leases_restored().
- *
- * Return: 0.  What can't be read is no lease of ours any more: whoever asks for it finds none. */
-int leases_restore(struct fs *fs);
-
-/* All that refers to leases is there: what ended meanwhile is told now, and what was being released for
- * nobody that waits is released again. */
-void leases_restored(struct fs *fs);
-
 #endif
