@@ -1,7 +1,6 @@
 #include "fs/attr.h"
 
 #include "fs/locker.h"
-#include "fs/poller.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
@@ -69,16 +68,6 @@ static bool is_held(const Hf__Node *node, uint64_t token)
     return false;
 }
 
-void attr_bind(struct fs *fs, struct inode *inode, uint64_t file_id)
-{
-    if (inode->file_id != 0 || file_id == 0)
-        return;
-    struct target name = target_of_inode(inode);
-    inode_bind(&fs->inodes, inode, file_id);
-    struct target file = target_of_inode(inode);
-    lockers_bind(fs, &name, &file, inode);
-}
-
 void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node)
 {
     const Hf__File *f = node->file;
@@ -87,7 +76,7 @@ void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node)
     bool is_leased = inode->kind == INODE_HOLD && is_held(node, inode->id);
     /* On a default mount a lease is a lock of the name, and what it contains ends with it. */
     if (!is_leased || fs->options->files || f->hold_token == 0)
-        attr_bind(fs, inode, f->id);
+        bind_inode_to_file(fs, inode, f->id);
     inode->is_leased = is_leased;
     inode_changed(inode);
     if (inode->kind == INODE_FREE)
@@ -174,7 +163,7 @@ struct inode *attr_file_inode(
         inode_unref(&fs->inodes, inode);
         inode = inode_new_free(&fs->inodes, directory, path);
     }
-    attr_bind(fs, inode, file_id);
+    bind_inode_to_file(fs, inode, file_id);
     return inode;
 }
 
@@ -248,7 +237,7 @@ int attr_entry(struct fs *fs,
     if (hold != NULL && hold->kind == WIRE_KIND_DIRECTORY && inode->kind == INODE_HOLD)
         inode_set_draft(&fs->inodes, inode);
     inode->is_name_lock = node->file == NULL || (hold != NULL && !hold->follows);
-    inode->state = poll_state(NULL, node);
+    inode->state = attr_lock_state(NULL, node);
     inode_changed(inode);
     struct fuse_entry_param e = {.ino = inode->number};
     attr_inode(inode, &e.attr);
@@ -256,4 +245,15 @@ int attr_entry(struct fs *fs,
     *ret_entry = e;
     *ret_inode = inode;
     return 0;
+}
+
+uint64_t attr_lock_state(const struct handle *h, const Hf__Node *node)
+{
+    uint64_t state = 0;
+    for (size_t i = 0; i < node->n_holds; i++) {
+        const Hf__Hold *hold = node->holds[i];
+        if (h == NULL || !handle_owns(h, hold->token, pack_bytes(hold->owner)))
+            state += (hold->token * 4 + hold->mode) * UINT64_C(0x9e3779b97f4a7c15);
+    }
+    return state;
 }

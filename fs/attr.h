@@ -16,9 +16,6 @@
  * Return: NULL: the lock is free. */
 const Hf__Hold *attr_hold(const struct fs *fs, const Hf__Node *node);
 
-/* Bind an inode and its locks to a file, unless it is bound already or `file_id` is 0. */
-void attr_bind(struct fs *fs, struct inode *inode, uint64_t file_id);
-
 /* The inode of a file that had this name at log index `index`, with a reference. */
 struct inode *attr_file_inode(
     struct fs *fs, struct inode *directory, const char *path, uint64_t file_id, uint64_t index);
@@ -67,5 +64,12 @@ void attr_update_directory(struct inode *inode, const Hf__Node *node, uint64_t a
  *
  * Return: seconds; 0: it must be asked. */
 double attr_directory_fresh_s(const struct fs *fs, const struct inode *inode);
+
+struct handle;
+
+/* What counts as the state of a lock: who holds it, in which mode.
+ *
+ * @h: its own holds are left out; NULL: none are. */
+uint64_t attr_lock_state(const struct handle *h, const Hf__Node *node);
 
 #endif

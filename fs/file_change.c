@@ -13,15 +13,6 @@
 
 #include <stdlib.h>
 
-#define LEVEL_FILES 2u /* raftstore/wire/level.h: the first that has the commands. */
-
-/* Before the first session that is not known: a new cluster is at its level when it opens one.  What an old
- * one is asked for then is refused; later that must not be, as a lock would never be given back. */
-bool fs_has_files(const struct fs *fs)
-{
-    return client_level(fs->client) >= LEVEL_FILES || !fs->had_session;
-}
-
 bool fs_has_files_at(const struct fs *fs, const char *path)
 {
     return fs_has_files(fs) && !tree_lock_is_at(path);
@@ -107,7 +98,7 @@ void file_change_take_id(struct file_change *c)
     bool is_lease = inode_is_lease(i) && (c->handle == NULL || locker_of_handle(c->handle) == NULL);
     if (is_lease && !c->request.fs->options->files)
         return; /* See attr_update_file(). */
-    attr_bind(c->request.fs, i, c->file_id);
+    bind_inode_to_file(c->request.fs, i, c->file_id);
     i->is_leased = is_lease;
 }
 

@@ -29,9 +29,6 @@ struct file_change {
     void (*on_done)(struct file_change *c, int error);
 };
 
-/* Can the cluster keep files that nobody holds? */
-bool fs_has_files(const struct fs *fs);
-
 /* At this path?  None ever stands at that of a tree lock. */
 bool fs_has_files_at(const struct fs *fs, const char *path);
 

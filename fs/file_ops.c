@@ -4,6 +4,7 @@
 #include "fs/cluster.h"
 #include "fs/file_change.h"
 #include "fs/lease_change.h"
+#include "fs/locker.h"
 #include "fs/open_files.h"
 #include "fs/permission.h"
 #include "raftstore/wire/codes.h"
@@ -164,7 +165,7 @@ static void on_changed(struct file_change *c, int error)
     }
     if (was_lease) {
         leases_ended(left, false);
-        attr_bind(c->request.fs, c->inode, c->file_id);
+        bind_inode_to_file(c->request.fs, c->inode, c->file_id);
         c->inode->is_leased = false;
     }
     file_change_take_id(c);

@@ -86,6 +86,20 @@ void fs_set_client(struct fs *fs, struct client *client)
     fs->path_events.client = client;
 }
 
+static void handle_free_all(struct fs *fs)
+{
+    struct handle *h, *next;
+    LIST_FOREACH_SAFE(h, &fs->handles, link, next)
+    {
+        handle_ref(h);
+        lockers_forget(h); /* These refer to other handles. */
+        next = LIST_NEXT(h, link);
+        handle_unref(fs, h);
+    }
+    while ((h = LIST_FIRST(&fs->handles)) != NULL)
+        handle_unref(fs, h); /* Requests are all answered: the last reference is the kernel's. */
+}
+
 void fs_deinit(struct fs *fs)
 {
     handle_free_all(fs);

@@ -1,8 +1,5 @@
 #include "fs/handle.h"
 
-#include "fs/locker.h"
-#include "fs/poller.h"
-
 #include <errno.h>
 #include <stdlib.h>
 
@@ -54,7 +51,8 @@ void handle_unref(struct fs *fs, struct handle *h)
 {
     if (--h->n_refs > 0)
         return;
-    poll_free(h);
+    if (h->poller != NULL)
+        h->free_poller(h);
     if (!h->closed)
         handle_closed(h);
     LIST_REMOVE(h, link);
@@ -74,31 +72,4 @@ void handle_closed(struct handle *h)
     snapshot_detach(&h->snapshot);
     h->inode->n_open--;
     saved_end(&h->fs->saved, &h->saved);
-}
-
-void handle_free_all(struct fs *fs)
-{
-    struct handle *h, *next;
-    LIST_FOREACH_SAFE(h, &fs->handles, link, next)
-    {
-        handle_ref(h);
-        lockers_forget(h); /* These refer to other handles. */
-        next = LIST_NEXT(h, link);
-        handle_unref(fs, h);
-    }
-    while ((h = LIST_FIRST(&fs->handles)) != NULL)
-        handle_unref(fs, h); /* Requests are all answered: the last reference is the kernel's. */
-}
-
-bool handle_lost(const struct handle *h)
-{
-    struct locker *l;
-    if (h->lost || (handle_lease(h) != NULL && !lease_is_live(h->lease)))
-        return true;
-    LIST_FOREACH(l, &h->lockers, in_handle)
-    {
-        if (locker_holds(l) && !locker_check(l))
-            return true;
-    }
-    return false;
 }

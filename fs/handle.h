@@ -39,6 +39,7 @@ struct handle {
     enum poll_reading reading;
     /* The inode's snapshot, if this handle is one of its readers; otherwise NULL. */
     struct snapshot *snapshot;
+    void (*free_poller)(struct handle *h); /* Set together with `poller`. */
     struct poller *poller;      /* Once it was polled; NULL before.  Not saved, but for: */
     uint64_t poll_number;       /* The kernel's poll handle; 0 if the file was never polled. */
     struct locker_list lockers; /* flock and fcntl locks that were taken through it first. */
@@ -64,9 +65,6 @@ static inline void handle_changed(struct handle *h)
 /* The kernel has closed it, and its locks are given back; requests may still refer to it. */
 void handle_closed(struct handle *h);
 
-/* The mount is gone, with all that was open. */
-void handle_free_all(struct fs *fs);
-
 /* Return: NULL: none of that number is open. */
 struct handle *handle_find(const struct fs *fs, uint64_t number);
 
@@ -80,10 +78,6 @@ static inline struct lease *handle_lease(const struct handle *h)
 {
     return h != NULL && h->lease != NULL && !h->lease->left ? h->lease : NULL;
 }
-
-/* Did this open acquire a hold, or take a lock, that was lost since?  If a session's lock was, the
- * program counts as told. */
-bool handle_lost(const struct handle *h);
 
 /* In another daemon, behind inodes and leases: those of the records.  Return: 0. */
 int handles_restore(struct fs *fs);

@@ -107,7 +107,7 @@ static inline bool inode_is_lease(const struct inode *i)
     return i->kind == INODE_HOLD && (i->file_id == 0 || i->is_leased);
 }
 
-/* Bind an unbound inode to a file.  Use attr_bind(), which also updates its locks. */
+/* Bind an unbound inode to a file.  Use bind_inode_to_file(), which also updates its locks. */
 void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id);
 
 /* The FREE inode of a file, without a reference; NULL if there is none. */

@@ -4,6 +4,7 @@
 #include "fs/cluster.h"
 #include "fs/errno_table.h"
 #include "fs/lock_beside.h"
+#include "fs/locker.h"
 #include "fs/tree_lock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
@@ -83,7 +84,7 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
     leases_end_earlier(l);
     struct inode *inode = inode_hold(&fs->inodes, token, a->path);
     inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->parent), a->path);
-    attr_bind(fs, inode, r->result->file_id);
+    bind_inode_to_file(fs, inode, r->result->file_id);
     inode->is_leased = inode->is_local = true;
     inode->type = attr_type_of_kind(a->kind);
     inode->n_links = inode->type == S_IFDIR ? 2 : 1;

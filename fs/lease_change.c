@@ -436,21 +436,11 @@ static bool lease_change_inherit(struct lease_change *a)
     return true;
 }
 
-struct lease *lease_change_lease_of(struct fs *fs, const struct target *target)
-{
-    struct lease *h = leases_find_live(&fs->leases, target->path);
-    if (h == NULL || target->file_id == 0)
-        return h;
-    const struct inode *i = inode_get(&fs->inodes, inode_hold_number(h->token));
-    bool is_on_file = i != NULL && i->file_id == target->file_id && i->is_leased;
-    return h->file_id == target->file_id || is_on_file ? h : NULL;
-}
-
 /* By the process: on the hold that stands at the path now. */
 static void lease_change_by_process(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
-    struct lease *h = lease_change_lease_of(fs, &a->target);
+    struct lease *h = target_lease(fs, &a->target);
     fuse_request_lineage(&a->request, &a->lineage);
     struct locker *l =
         h == NULL ? locker_find_authorised(fs, &a->target, a->request.caller.uid, &a->lineage)

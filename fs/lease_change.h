@@ -39,9 +39,6 @@ struct lease_change {
     uint64_t context; /* For on_done. WRITE: bytes written; UNLINK: the directory's inode number. */
 };
 
-/* The live lease of this mount on a name, unless the target is another file; or NULL. */
-struct lease *lease_change_lease_of(struct fs *fs, const struct target *target);
-
 /* Begin.
  *
  * @target: copied.  @handle: NULL for operations on a name.

@@ -1,7 +1,7 @@
 #include "fs/lock_leftover.h"
 
-#include "fs/file_change.h"
 #include "fs/locker.h"
+#include "fs/target.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"

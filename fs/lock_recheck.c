@@ -235,7 +235,7 @@ static void on_again(uv_timer_t *timer)
 
 static void send_again(struct lock_recheck *d, uint64_t in_ms)
 {
-    struct lock_rechecks *all = &d->fs->rechecks;
+    struct lock_rechecks *all = d->fs->rechecks;
     TAILQ_INSERT_TAIL(&all->waiting, d, link);
     (void)uv_timer_start(&all->again, on_again, in_ms, 0); /* Never fails. */
 }

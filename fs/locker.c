@@ -1,8 +1,8 @@
 #include "fs/locker.h"
 
-#include "fs/file_change.h"
 #include "fs/locker_ranges.h"
 #include "fs/locker_saved.h"
+#include "fs/target.h"
 #include "raftstore/base/buf.h"
 
 #include <assert.h>
@@ -454,4 +454,40 @@ void locker_go_to(struct locker *l, const struct handle *h)
     l->parent_id = target.parent_id;
     l->is_of_file = h->is_of_file;
     follow(l, &target);
+}
+
+bool handle_lost(const struct handle *h)
+{
+    struct locker *l;
+    if (h->lost || (handle_lease(h) != NULL && !lease_is_live(h->lease)))
+        return true;
+    LIST_FOREACH(l, &h->lockers, in_handle)
+    {
+        if (locker_holds(l) && !locker_check(l))
+            return true;
+    }
+    return false;
+}
+
+bool handle_owns(const struct handle *h, uint64_t token, struct bytes owner)
+{
+    const struct locker *l;
+    if (h->lease != NULL && h->lease->token == token)
+        return true;
+    LIST_FOREACH(l, &h->lockers, in_handle)
+    {
+        if (l->adopted == NULL && bytes_equal(bytes_str(l->text), owner))
+            return true;
+    }
+    return false;
+}
+
+void bind_inode_to_file(struct fs *fs, struct inode *inode, uint64_t file_id)
+{
+    if (inode->file_id != 0 || file_id == 0)
+        return;
+    struct target name = target_of_inode(inode);
+    inode_bind(&fs->inodes, inode, file_id);
+    struct target file = target_of_inode(inode);
+    lockers_bind(fs, &name, &file, inode);
 }

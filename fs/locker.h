@@ -215,4 +215,14 @@ struct locker *locker_of_handle(const struct handle *h);
 /* Does an open file of this inode hold its path by a session's hold? */
 bool lockers_on_inode(const struct fs *fs, const struct inode *inode);
 
+/* Did this open acquire a hold, or take a lock, that was lost since?  If a session's lock was, the
+ * program counts as told. */
+bool handle_lost(const struct handle *h);
+
+/* Return true if the hold with this token or owner was acquired through the open file. */
+bool handle_owns(const struct handle *h, uint64_t token, struct bytes owner);
+
+/* Bind an inode and its locks to a file, unless it is bound already or `file_id` is 0. */
+void bind_inode_to_file(struct fs *fs, struct inode *inode, uint64_t file_id);
+
 #endif

@@ -44,4 +44,13 @@ int range_records_load(struct fs *fs, struct range_records *ret);
  * Return: 0; -EBADMSG if ranges are missing, overlap or are invalid. */
 int locker_ranges_restore(struct locker *l, const Saved__Locker *m, struct range_records *all);
 
+static inline Saved__Range saved_range(uint64_t start, uint64_t end, enum range_mode mode)
+{
+    Saved__Range out = SAVED__RANGE__INIT;
+    out.start = start;
+    out.end_inverted = UINT64_MAX - end;
+    out.mode = (uint32_t)mode;
+    return out;
+}
+
 #endif

@@ -2,8 +2,8 @@
 #include "fs/locking_internal.h"
 
 #include "fs/errno_table.h"
-#include "fs/file_change.h"
 #include "fs/inherited.h"
+#include "fs/target.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"

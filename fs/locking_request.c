@@ -1,12 +1,11 @@
 /* The steps of a request for a lock: see locking.h. */
-#include "fs/attr.h"
 
 #include "fs/errno_table.h"
-#include "fs/file_change.h"
-#include "fs/lease_change.h"
 #include "fs/lock_beside.h"
+#include "fs/locker.h"
 #include "fs/locking_internal.h"
 #include "fs/quota_log.h"
+#include "fs/target.h"
 #include "fs/tree_lock.h"
 #include "raftstore/client/session_retry.h"
 #include "raftstore/wire/codes.h"
@@ -28,7 +27,7 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     struct lease *lease = handle_lease(r->handle);
     if (lease == NULL) {
         struct target target = target_of_inode(r->handle->inode);
-        lease = lease_change_lease_of(fs, &target);
+        lease = target_lease(fs, &target);
         if (lease == NULL || lease->is_open || /* Who has it in hand means to hold it. */
             !process_lineage(fs->processes, r->process, &caller) ||
             !leases_authorised(&fs->leases, lease, r->request.caller.uid, &caller))
@@ -63,7 +62,7 @@ static void settle_lease(struct lock_request *r, bool granted, bool unknown)
         /* No file stays: what stat(2) shows from now on is the lock, which has another number. */
         (void)fuse_lowlevel_notify_inval_inode(lock_request_fs(r)->session, i->number, -1, 0);
     } else if (granted && i != NULL) {
-        attr_bind(lock_request_fs(r), i, lease->file_id);
+        bind_inode_to_file(lock_request_fs(r), i, lease->file_id);
         i->is_leased = false;
         inode_changed(i);
     }
@@ -407,7 +406,7 @@ static void answer_granted(struct lock_request *r, const Hf__Result *result)
         lock_request_ask(r, STEP_ASK);
         return;
     }
-    attr_bind(fs, inode, result->file_id);
+    bind_inode_to_file(fs, inode, result->file_id);
     inode->granted_index = result->index;
     if (inode->is_leased) {
         inode->is_leased = false;

@@ -4,9 +4,10 @@
  * likeness (inherited.h).  So only the others have a record, with that of their locker. */
 #include "fs/locking_internal.h"
 
-#include "fs/file_change.h"
 #include "fs/inherited.h"
+#include "fs/locker_ranges.h"
 #include "fs/saved_parts.h"
+#include "fs/target.h"
 #include "raftstore/wire/codes.h"
 
 #include <stdlib.h>

@@ -43,6 +43,7 @@ fs_pure_sources = files(
   'relay_rules.c',
   'saved.c',
   'saved_check.c',
+  'user_access.c',
   'written_command.c',
 )
 fs_lib = static_library(

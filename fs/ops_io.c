@@ -60,7 +60,7 @@ static void note_read(const struct handle *h, const Hf__QueryReply *reply)
     if (file == NULL)
         return;
     if (inode->kind == INODE_FREE && file->hold_token == 0 && reply->index >= inode->granted_index)
-        attr_bind(h->fs, inode, file->id);
+        bind_inode_to_file(h->fs, inode, file->id);
     inode->report_was_read = !is_plain(h) && file->size > 0 && lockers_on_inode(h->fs, inode);
 }
 
@@ -160,7 +160,7 @@ void ops_write(fuse_req_t req,
         handle_changed(handle);
     }
     struct target target = target_of_inode(handle->inode);
-    bool leased = handle_lease(handle) != NULL || lease_change_lease_of(fs, &target) != NULL;
+    bool leased = handle_lease(handle) != NULL || target_lease(fs, &target) != NULL;
     bool is_text = r == -EFBIG || (r == 0 && command.verb == COMMAND_NOTE);
     if (handle->lost || ((r < 0 || is_text) && handle_lost(handle)))
         (void)fuse_reply_err(req, ESTALE);

@@ -9,6 +9,7 @@
 #include "fs/half_done.h"
 #include "fs/lease_acquire.h"
 #include "fs/lease_change.h"
+#include "fs/locker.h"
 #include "fs/tree_lock.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/base/log.h"
@@ -65,7 +66,7 @@ static void linked(struct lease_change *a)
     inode->file = from->file;
     inode->time_ns = inode->changed_ns = clock_wall_ns(clock_system());
     inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->context), a->to);
-    attr_bind(fs, inode, from->file_id);
+    bind_inode_to_file(fs, inode, from->file_id);
     inode->is_leased = true;
     l->file_id = a->lease != NULL ? a->lease->file_id : a->token;
     from->n_links++;
@@ -110,7 +111,7 @@ static void on_file_linked(struct file_change *c, int error)
         fuse_request_reply_errno(&c->request, EEXIST);
     if (error != 0)
         return;
-    attr_bind(fs, c->inode, c->file_id);
+    bind_inode_to_file(fs, c->inode, c->file_id);
     c->inode->n_links++;
     inode_entries_changed(&fs->inodes, c->context);
     fuse_req_t request = fuse_request_take(&c->request);

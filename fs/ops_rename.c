@@ -11,6 +11,7 @@
 #include "fs/inherited.h"
 #include "fs/lease_change.h"
 #include "fs/lease_renamed.h"
+#include "fs/locker.h"
 #include "fs/locking.h"
 #include "fs/notifier_answers.h"
 #include "fs/ops.h"
@@ -98,7 +99,8 @@ static void follow_rename(struct file_change *c)
     if (c->inode == NULL)
         return;
     if (c->inode->type != S_IFDIR) {
-        attr_bind(fs, c->inode, c->file_id != 0 || c->context == 0 ? c->file_id : c->inode->id);
+        bind_inode_to_file(fs, c->inode,
+                           c->file_id != 0 || c->context == 0 ? c->file_id : c->inode->id);
         c->inode->is_leased = false;
     }
     /* The creator of a file may have another inode open than later lookups found. */

@@ -1,7 +1,7 @@
 #include "fs/permission.h"
 
 #include "fs/fuse_request.h"
-#include "fs/relay_rules.h"
+#include "fs/user_access.h"
 
 #include <stdlib.h>
 

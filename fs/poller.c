@@ -1,5 +1,6 @@
 #include "fs/poller.h"
 
+#include "fs/attr.h"
 #include "fs/cluster.h"
 #include "fs/locker.h"
 #include "fs/target.h"
@@ -29,43 +30,19 @@ struct poller {
 
 /* ---- What is known ---- */
 
-static bool is_own(const struct handle *h, uint64_t token, struct bytes owner)
-{
-    const struct locker *l;
-    if (h->lease != NULL && h->lease->token == token)
-        return true;
-    LIST_FOREACH(l, &h->lockers, in_handle)
-    {
-        if (l->adopted == NULL && bytes_equal(bytes_str(l->text), owner))
-            return true;
-    }
-    return false;
-}
-
-uint64_t poll_state(const struct handle *h, const Hf__Node *node)
-{
-    uint64_t state = 0;
-    for (size_t i = 0; i < node->n_holds; i++) {
-        const Hf__Hold *hold = node->holds[i];
-        if (h == NULL || !is_own(h, hold->token, pack_bytes(hold->owner)))
-            state += (hold->token * 4 + hold->mode) * UINT64_C(0x9e3779b97f4a7c15);
-    }
-    return state;
-}
-
 /* Does somebody wait for what this descriptor holds? */
 static bool is_wanted(const struct handle *h, const Hf__Node *node)
 {
     for (size_t i = 0; i < node->n_holds; i++) {
         const Hf__Hold *held = node->holds[i];
-        if (!is_own(h, held->token, pack_bytes(held->owner)))
+        if (!handle_owns(h, held->token, pack_bytes(held->owner)))
             continue;
         for (size_t k = 0; k < node->n_waiters; k++) {
             const Hf__Waiter *w = node->waiters[k];
             bool overlap = w->start <= UINT64_MAX - held->end_inverted &&
                            held->start <= UINT64_MAX - w->end_inverted;
             bool exclusive = w->mode == WIRE_MODE_EXCLUSIVE || held->mode == WIRE_MODE_EXCLUSIVE;
-            if (overlap && exclusive && !is_own(h, 0, pack_bytes(w->owner)))
+            if (overlap && exclusive && !handle_owns(h, 0, pack_bytes(w->owner)))
                 return true;
         }
     }
@@ -131,9 +108,9 @@ static void on_look(void *arg, const struct client_reply *reply)
     if (answered && reply->query->index >= h->seen_index) {
         const Hf__Node *node = reply->query->nodes[0];
         bool wanted = is_wanted(h, node);
-        bool news = (wanted && !h->wanted) || (!h->has_news && poll_state(h, node) != h->seen);
+        bool news = (wanted && !h->wanted) || (!h->has_news && attr_lock_state(h, node) != h->seen);
         h->wanted = wanted;
-        h->has_news = h->has_news || poll_state(h, node) != h->seen;
+        h->has_news = h->has_news || attr_lock_state(h, node) != h->seen;
         handle_changed(h);
         if (news)
             wake(p);
@@ -185,7 +162,7 @@ static void on_event(struct follower *f, const Hf__Event *e)
 {
     struct poller *p = (struct poller *)((char *)f - offsetof(struct poller, follower));
     struct handle *h = p->handle;
-    bool own = is_own(h, e->token, pack_bytes(e->owner)) || cluster_did_to_file(h->fs, e);
+    bool own = handle_owns(h, e->token, pack_bytes(e->owner)) || cluster_did_to_file(h->fs, e);
     if (own && e->type == WIRE_EFFECT_WANTED) {
         h->wanted = true;
         wake(p);
@@ -208,7 +185,7 @@ void poll_on_read(struct handle *h, const Hf__Node *node, uint64_t index)
 {
     if (index < h->seen_index)
         return;
-    h->seen = poll_state(h, node);
+    h->seen = attr_lock_state(h, node);
     h->seen_index = index;
     handle_changed(h);
     if (h->news_index <= index)
@@ -308,18 +285,6 @@ void poll_wake_number(const struct fs *fs, uint64_t number)
 
 /* ---- The kernel asks ---- */
 
-static struct poller *poller_new(struct handle *h)
-{
-    struct poller *p = xcalloc(1, sizeof *p);
-    p->handle = h;
-    p->follower.on_event = on_event;
-    p->follower.on_news = on_news;
-    LIST_INSERT_HEAD(&h->fs->pollers, p, link);
-    h->poller = p;
-    set_timer(p);
-    return p;
-}
-
 static void on_timer_closed(uv_handle_t *timer)
 {
     free(timer);
@@ -332,20 +297,9 @@ static void stop_timer(struct poller *p)
     p->timer = NULL;
 }
 
-void poll_close(struct fs *fs)
-{
-    struct poller *p;
-    LIST_FOREACH(p, &fs->pollers, link)
-    {
-        stop_timer(p);
-    }
-}
-
-void poll_free(struct handle *h)
+static void poll_free(struct handle *h)
 {
     struct poller *p = h->poller;
-    if (p == NULL)
-        return;
     h->poller = NULL;
     LIST_REMOVE(p, link);
     path_events_stop(&h->fs->path_events, &p->follower);
@@ -353,6 +307,28 @@ void poll_free(struct handle *h)
         fuse_pollhandle_destroy(p->wake);
     stop_timer(p);
     free(p);
+}
+
+static struct poller *poller_new(struct handle *h)
+{
+    struct poller *p = xcalloc(1, sizeof *p);
+    p->handle = h;
+    p->follower.on_event = on_event;
+    p->follower.on_news = on_news;
+    LIST_INSERT_HEAD(&h->fs->pollers, p, link);
+    h->free_poller = poll_free;
+    h->poller = p;
+    set_timer(p);
+    return p;
+}
+
+void poll_close(struct fs *fs)
+{
+    struct poller *p;
+    LIST_FOREACH(p, &fs->pollers, link)
+    {
+        stop_timer(p);
+    }
 }
 
 /* Follow the path; its name may be another one than the last time. */

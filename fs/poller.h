@@ -28,11 +28,6 @@
  * Return: POLLIN, ... */
 unsigned poll_events(struct handle *h, struct fuse_pollhandle *wake_by);
 
-/* What counts as the state of a lock: who holds it, in which mode.
- *
- * @h: its own holds are left out; NULL: none are. */
-uint64_t poll_state(const struct handle *h, const Hf__Node *node);
-
 /* The descriptor has read: what it was shown, at which log index. */
 void poll_on_read(struct handle *h, const Hf__Node *node, uint64_t index);
 
@@ -60,8 +55,5 @@ void poll_wake_number(const struct fs *fs, uint64_t number);
 
 /* The mount ends: no timer may be left, with whatever is open. */
 void poll_close(struct fs *fs);
-
-/* The open file is gone. */
-void poll_free(struct handle *h);
 
 #endif

@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_FS_SAVED_PARTS_H
 #define HOLDFAST_FS_SAVED_PARTS_H
 
-#include "fs/byte_ranges.h"
 #include "fs/process.h"
 #include "raftstore/base/buf.h"
 
@@ -48,15 +47,6 @@ static inline Saved__Process saved_process(struct process_id id)
 static inline struct process_id saved_process_id(const Saved__Process *p)
 {
     return p != NULL ? (struct process_id){p->pid, p->start} : (struct process_id){0, 0};
-}
-
-static inline Saved__Range saved_range(uint64_t start, uint64_t end, enum range_mode mode)
-{
-    Saved__Range out = SAVED__RANGE__INIT;
-    out.start = start;
-    out.end_inverted = UINT64_MAX - end;
-    out.mode = (uint32_t)mode;
-    return out;
 }
 
 #endif

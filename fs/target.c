@@ -9,6 +9,8 @@
 /* No directory has this id.  It lets a command name a file whose directory is unknown. */
 #define NO_DIRECTORY WIRE_LEASE_DIRECTORY
 
+#define LEVEL_FILES 2u /* raftstore/wire/level.h: the first that has the commands. */
+
 bool fs_has_identity(const struct fs *fs)
 {
     return client_level(fs->client) >= WIRE_LEVEL_IDENTITY;
@@ -76,4 +78,21 @@ void target_query(const struct fs *fs, const struct target *target, Hf__Query *q
     query->path = pack_binary(bytes_str(t.path));
     query->parent_id = t.parent_id;
     query->file_id = t.file_id;
+}
+
+struct lease *target_lease(struct fs *fs, const struct target *target)
+{
+    struct lease *h = leases_find_live(&fs->leases, target->path);
+    if (h == NULL || target->file_id == 0)
+        return h;
+    const struct inode *i = inode_get(&fs->inodes, inode_hold_number(h->token));
+    bool is_on_file = i != NULL && i->file_id == target->file_id && i->is_leased;
+    return h->file_id == target->file_id || is_on_file ? h : NULL;
+}
+
+/* Before the first session that is not known: a new cluster is at its level when it opens one.  What an old
+ * one is asked for then is refused; later that must not be, as a lock would never be given back. */
+bool fs_has_files(const struct fs *fs)
+{
+    return client_level(fs->client) >= LEVEL_FILES || !fs->had_session;
 }

@@ -39,4 +39,10 @@ void target_command(const struct fs *fs,
 
 void target_query(const struct fs *fs, const struct target *target, Hf__Query *query);
 
+/* The live lease of this mount on a name, unless the target is another file; or NULL. */
+struct lease *target_lease(struct fs *fs, const struct target *target);
+
+/* Can the cluster keep files that nobody holds? */
+bool fs_has_files(const struct fs *fs);
+
 #endif

@@ -2,7 +2,7 @@
 
 #include "fs/path.h"
 #include "fs/permission.h"
-#include "fs/relay_rules.h"
+#include "fs/user_access.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/lock_name.h"
 
