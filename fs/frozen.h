@@ -5,9 +5,6 @@
 #include "fs/process.h"
 #include "fs/saved.h"
 
-struct frozen;
-LIST_HEAD(frozen_list, frozen);
-
 struct fs;
 
 /* Stop it, unless it is stopped. */

@@ -3,11 +3,13 @@
 #include "fs/cluster.h"
 #include "fs/control.h"
 #include "fs/dir_handle.h"
+#include "fs/frozen.h"
 #include "fs/half_done.h"
 #include "fs/handle.h"
 #include "fs/inherited.h"
 #include "fs/lease_renamed.h"
 #include "fs/lock_lost.h"
+#include "fs/lock_recheck.h"
 #include "fs/locking.h"
 #include "fs/poller.h"
 #include "fs/user_rate.h"
@@ -62,6 +64,7 @@ void fs_init(struct fs *fs,
     *fs = (struct fs){.loop = loop, .options = options, .cluster = cluster};
     saved_init(&fs->saved, records);
     LIST_INIT(&fs->frozen);
+    fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake};
     fs->grace.on_session_end = lock_lost_grace_ended;
     signal_queue_init(&fs->signals, loop);
     fs->processes = process_table_new();
@@ -69,7 +72,7 @@ void fs_init(struct fs *fs,
     inode_table_init(&fs->inodes, &fs->saved);
     owner_namer_init(&fs->namer, host);
     path_events_init(&fs->path_events, loop);
-    lock_rechecks_init(&fs->rechecks, loop, lock_lost);
+    fs->rechecks = lock_rechecks_new(fs, lock_lost);
     fs->watchers = watchers_new(fs);
     fs->notifier = notifier_new(loop, dir, watchers_on_done, fs);
     mount_life_begin(fs);
@@ -109,6 +112,7 @@ void fs_deinit(struct fs *fs)
     dir_handle_free_all(fs);
     inherited_end(fs);
     half_done_free(fs);
+    free(fs->rechecks);
     watchers_free(fs->watchers);
     notifier_free(fs->notifier);
     path_events_deinit(&fs->path_events);
@@ -189,7 +193,7 @@ void fs_close(struct fs *fs)
     watchers_close(fs->watchers);
     notifier_close(fs->notifier);
     path_events_close(&fs->path_events);
-    lock_rechecks_close(&fs->rechecks);
+    lock_rechecks_close(fs->rechecks);
     poll_close(fs);
     user_rate_close(fs->rate);
     locking_close(fs);

@@ -4,13 +4,11 @@
 
 #define FUSE_USE_VERSION 312
 
-#include "fs/frozen.h"
 #include "fs/fuse_stats.h"
 #include "fs/grace.h"
 #include "fs/inode.h"
 #include "fs/lease_keeper.h"
 #include "fs/leases.h"
-#include "fs/lock_recheck.h"
 #include "fs/mount_life.h"
 #include "fs/name_search.h"
 #include "fs/options.h"
@@ -31,11 +29,20 @@ struct dir_handle;
 LIST_HEAD(handle_list, handle);
 struct locker;
 struct lock_file;
+struct lock_rechecks;
 struct notifier;
 struct poller;
 struct watchers;
+LIST_HEAD(frozen_list, frozen);
 LIST_HEAD(locker_list, locker);
 LIST_HEAD(poller_list, poller);
+
+/* Observers of lost locks.  fs_init() sets them, because they belong to higher layers. */
+struct loss_hooks {
+    void (*on_lock_lost)(struct fs *fs, const struct locker *l);
+    void (*on_lease_lost)(struct fs *fs, const struct lease *lease);
+    void (*wake_pollers)(struct handle *h); /* `h` may be NULL. */
+};
 
 struct fs {
     uv_loop_t *loop;
@@ -74,7 +81,7 @@ struct fs {
     uint64_t n_held[2]; /* Lockers that hold something by a hold of their own, by locker_kind. */
     LIST_HEAD(, lock_request) lock_requests; /* All of them. */
     uint64_t n_lockers_made;
-    struct lock_rechecks rechecks;  /* Holds that may be gone. */
+    struct lock_rechecks *rechecks; /* Holds that may be gone. */
     struct path_events path_events; /* Who wants to know of others' locks. */
     struct watchers *watchers;      /* Who hears of it by inotify, */
     struct notifier *notifier;      /* and how. */
@@ -82,6 +89,7 @@ struct fs {
     struct user_rate *rate;    /* user_rate.h; NULL = no limit. */
     uint64_t quota_log_due_ns; /* quota_log.h */
     struct name_searches name_searches;
+    struct loss_hooks loss;
     struct frozen_list frozen;
     struct grace grace;
     struct signal_queue signals;

@@ -1,12 +1,10 @@
 #include "fs/lock_lost.h"
 
 #include "fs/cluster.h"
-#include "fs/control.h"
 #include "fs/frozen.h"
 #include "fs/grace.h"
 #include "fs/lock_recheck.h"
 #include "fs/locking.h"
-#include "fs/poller.h"
 #include "raftstore/base/log.h"
 #include "raftstore/client/resume.h"
 #include "raftstore/wire/codes.h"
@@ -34,8 +32,8 @@ static void lose(struct locker *l)
         handle_changed(l->latest);
     }
     locker_set(l, 0, RANGE_END, RANGE_NONE);
-    poll_wake(l->handle);
-    poll_wake(l->latest);
+    l->file->fs->loss.wake_pollers(l->handle);
+    l->file->fs->loss.wake_pollers(l->latest);
     if (l->leaner != NULL)
         lose(l->leaner);
 }
@@ -66,9 +64,9 @@ static void on_lost(struct fs *fs, struct locker *l)
         return;
     l->lost = true;
     locker_changed(l);
-    control_lock_lost(fs, l);
-    poll_wake(l->handle);
-    poll_wake(l->latest);
+    fs->loss.on_lock_lost(fs, l);
+    l->file->fs->loss.wake_pollers(l->handle);
+    l->file->fs->loss.wake_pollers(l->latest);
     LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
     if (o->lost_freeze)
         frozen_add(fs, process);
@@ -148,7 +146,7 @@ void lock_lost(struct fs *fs, struct locker *l)
     const struct options *o = fs->options;
     struct process_id process = process_of(l);
     LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
-    control_lock_lost(fs, l);
+    fs->loss.on_lock_lost(fs, l);
     lose(l);
     locking_release(l); /* What is left of it; `l` may be gone. */
     if (o->lost_freeze)
@@ -207,7 +205,7 @@ void lock_lost_gap(struct fs *fs)
 void lease_lost(struct fs *fs, struct lease *h)
 {
     const struct options *o = fs->options;
-    control_lease_lost(fs, h);
+    fs->loss.on_lease_lost(fs, h);
     if (o->lost_signal == 0 && !o->lost_freeze)
         return;
     struct process_id process = leases_heir(&fs->leases, h);
@@ -236,7 +234,7 @@ void fs_on_gap(struct fs *fs)
     struct lease *h, *next;
     if (fs->inherited != NULL)
         return; /* Likewise. */
-    lock_rechecks_clear(&fs->rechecks);
+    lock_rechecks_clear(fs->rechecks);
     lock_lost_gap(fs);
     HASH_ITER(hh, fs->leases.by_token, h, next)
     {

@@ -26,14 +26,15 @@ struct lock_recheck {
     TAILQ_ENTRY(lock_recheck) link;
 };
 
-void lock_rechecks_init(struct lock_rechecks *all,
-                        uv_loop_t *loop,
-                        void (*on_gone)(struct fs *fs, struct locker *l))
+struct lock_rechecks *lock_rechecks_new(struct fs *fs,
+                                        void (*on_gone)(struct fs *fs, struct locker *l))
 {
+    struct lock_rechecks *all = xmalloc(sizeof *all);
     *all = (struct lock_rechecks){.on_gone = on_gone};
     TAILQ_INIT(&all->waiting);
-    (void)uv_timer_init(loop, &all->again); /* Never fails. */
-    all->again.data = all;
+    (void)uv_timer_init(fs->loop, &all->again); /* Never fails. */
+    all->again.data = fs;
+    return all;
 }
 
 static void recheck_free(struct lock_recheck *d)
@@ -123,7 +124,7 @@ static bool judge_lock(const struct lock_recheck *d, const Hf__QueryReply *reply
             return false;
         if (shows_all(reply->nodes[0], &l->ranges))
             return true;
-        d->fs->rechecks.on_gone(d->fs, l); /* And who leans on it. */
+        d->fs->rechecks->on_gone(d->fs, l); /* And who leans on it. */
     }
     return true;
 }
@@ -229,8 +230,7 @@ static void ask_next(struct fs *fs);
 
 static void on_again(uv_timer_t *timer)
 {
-    struct lock_rechecks *all = timer->data;
-    ask_next((struct fs *)((char *)all - offsetof(struct fs, rechecks)));
+    ask_next(timer->data);
 }
 
 static void send_again(struct lock_recheck *d, uint64_t in_ms)
@@ -246,14 +246,14 @@ static void on_answer(void *arg, const struct client_reply *reply)
     struct fs *fs = d->fs;
     bool decided =
         true; /* If a policy forbids the question, it will not be answered later either. */
-    fs->rechecks.n_asked--;
+    fs->rechecks->n_asked--;
     if (reply->status == 0 && d->of_session)
         decided = judge_session(d, reply->query);
     else if (reply->status == 0 && d->owner != NULL)
         decided = judge_lock(d, reply->query);
     else if (reply->status == 0)
         judge_lease(d, reply->query);
-    if (fs->rechecks.closed || (decided && reply->status != -EBUSY))
+    if (fs->rechecks->closed || (decided && reply->status != -EBUSY))
         recheck_free(d);
     else
         send_again(d, decided ? BUSY_MS : AGAIN_MS);
@@ -262,7 +262,7 @@ static void on_answer(void *arg, const struct client_reply *reply)
 
 static void ask_next(struct fs *fs)
 {
-    struct lock_rechecks *all = &fs->rechecks;
+    struct lock_rechecks *all = fs->rechecks;
     struct lock_recheck *d;
     while (!all->closed && !uv_is_active((uv_handle_t *)&all->again) &&
            all->n_asked < LOCK_RECHECKS_ASKED_MAX && (d = TAILQ_FIRST(&all->waiting)) != NULL) {
@@ -281,7 +281,7 @@ static void ask_next(struct fs *fs)
 
 static void add(struct lock_recheck *d)
 {
-    TAILQ_INSERT_TAIL(&d->fs->rechecks.waiting, d, link);
+    TAILQ_INSERT_TAIL(&d->fs->rechecks->waiting, d, link);
     ask_next(d->fs);
 }
 

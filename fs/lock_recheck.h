@@ -27,9 +27,9 @@ struct lock_rechecks {
     void (*on_gone)(struct fs *fs, struct locker *l);
 };
 
-void lock_rechecks_init(struct lock_rechecks *all,
-                        uv_loop_t *loop,
-                        void (*on_gone)(struct fs *fs, struct locker *l));
+/* The caller frees the result with free() once the loop has closed its timer. */
+struct lock_rechecks *lock_rechecks_new(struct fs *fs,
+                                        void (*on_gone)(struct fs *fs, struct locker *l));
 
 /* Nothing is asked any more.  Before the client is closed. */
 void lock_rechecks_close(struct lock_rechecks *all);
