@@ -69,7 +69,8 @@ struct client_config {
     uint64_t connect_timeout_ms; /* 0 = 1000. */
     struct tls_context *tls;     /* Speak TLS (not on Unix sockets); a reference is taken. NULL = in
                                     the clear. */
-    const char *relay; /* Socket of a mount (fs/relay.h) through which nodes are reached whenever it
+    const char
+        *relay; /* Socket of a mount (fs/proxy/proxy.h) through which nodes are reached whenever it
                           is there; lives as long as the client. NULL = none. */
     const char *relay_key; /* Likewise: that of the mount. */
     unsigned inflight_max; /* Writes on the wire at once; half as many of those that may wait,

@@ -7,12 +7,12 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "fs/event_log.h"
-#include "fs/lock_text.h"
-#include "fs/options.h"
-#include "fs/owner.h"
-#include "fs/path.h"
-#include "fs/written_command.h"
+#include "fs/config/options.h"
+#include "fs/control/event_log.h"
+#include "fs/core/owner_id.h"
+#include "fs/core/path.h"
+#include "fs/ops/write_command.h"
+#include "fs/view/lock_report.h"
 #include "raftstore/auth/rate.h"
 #include "raftstore/base/address.h"
 #include "raftstore/base/duration.h"

@@ -2,7 +2,7 @@
  *
  * RATE: so many times a second, at most, it tries to lock; 0 or none: as often as it can.
  * Each worker needs a user id of its own: processes of one user that have a common ancestor may
- * inherit each other's locks (fs/leases.h), and the history would not know.
+ * inherit each other's locks (fs/lease/lease_table.h), and the history would not know.
  * It ends with 0, or with 3 when the mount is gone (its daemon was killed). */
 #include "tests/linear/worker.h"
 

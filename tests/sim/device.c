@@ -1,7 +1,7 @@
 /* The kernel's side of /dev/fuse: calls wait here until a daemon answers, and it need not be the one that has read
  * them.  What the kernel keeps of a mount it keeps here, too.
  *
- * fs/inflight.c reads and writes a descriptor.  So read(2) and its kin come here first: the linker sees to it
+ * fs/recovery/inflight.c reads and writes a descriptor.  So read(2) and its kin come here first: the linker sees to it
  * (--wrap, in meson.build). */
 #include "tests/sim/kernel.h"
 

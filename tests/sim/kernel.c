@@ -1,9 +1,9 @@
 /* What a mount looks for in /proc, needs threads for, or serves as `.holdfast`. */
 #include "tests/sim/kernel.h"
 
-#include "fs/control.h"
-#include "fs/notifier.h"
-#include "fs/open_files.h"
+#include "fs/control/control.h"
+#include "fs/sys/open_files.h"
+#include "fs/watch/inotify_thread.h"
 #include "raftstore/base/buf.h"
 
 #include <assert.h>
@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* ---- fs/process.h ------------------------------------------------------------------------ */
+/* ---- fs/sys/process.h ------------------------------------------------------------------------ */
 
 /* A process's start is its number: none is ever used again. */
 struct process_table {
@@ -147,7 +147,7 @@ int kernel_pidfd(uint32_t pid)
     return (int)(UINT32_C(1) << 30 | pid);
 }
 
-/* ---- fs/notifier.h: nobody watches ------------------------------------------------------- */
+/* ---- fs/watch/inotify_thread.h: nobody watches ------------------------------------------------------- */
 
 struct notifier {
     void *nothing;
@@ -236,7 +236,7 @@ void notifier_free(struct notifier *n)
     free(n);
 }
 
-/* ---- fs/control.h: no `.holdfast` -------------------------------------------------------- */
+/* ---- fs/control/control.h: no `.holdfast` -------------------------------------------------------- */
 
 struct control *control_new(struct fs *fs)
 {

@@ -3,12 +3,12 @@
  *     device.c   the kernel's side of /dev/fuse: calls of processes wait there for the daemon
  *     message.c  what those calls are as messages
  *     libfuse.c  functions of the names of libfuse's: the daemon's side
- *     kernel.c   what fs/process.h, fs/notifier.h and fs/control.h would look for in /proc, need threads for, or
+ *     kernel.c   what fs/sys/process.h, fs/watch/inotify_thread.h and fs/control/control.h would look for in /proc, need threads for, or
  *                serve as `.holdfast` */
 #ifndef HOLDFAST_SIM_KERNEL_H
 #define HOLDFAST_SIM_KERNEL_H
 
-#include "fs/fs.h"
+#include "fs/core/fs.h"
 #include "tests/sim/site.h"
 
 #include <fcntl.h>
@@ -110,7 +110,7 @@ void kernel_visit_inodes(const struct kernel *k,
 /* /dev/fuse, as read(2) and write(2) find it. */
 #define DEVICE_FD (1 << 29)
 
-/* ---- message.c: as in fs/ops.h ---- */
+/* ---- message.c: as in fs/ops/ops.h ---- */
 
 void call_init(struct kernel_call *c);
 void call_lookup(struct kernel_call *c, fuse_ino_t parent, const char *name);

@@ -1,8 +1,8 @@
 /* The daemon's side of /dev/fuse: what libfuse does for a mount. */
 #include "tests/sim/kernel.h"
 
-#include "fs/cached_size.h"
-#include "fs/inflight.h"
+#include "fs/core/cached_size.h"
+#include "fs/recovery/inflight.h"
 #include "raftstore/base/buf.h"
 
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* Calls of the simulation's processes as messages of /dev/fuse, and back into the operations of the mount. */
 #include "tests/sim/kernel.h"
 
-#include "fs/ops.h"
+#include "fs/ops/ops.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,11 +1,11 @@
-/* The daemon of a simulated mount, as fs/daemon.c and fs/channel.c have it: from its start to the moment that nothing of
+/* The daemon of a simulated mount, as fs/daemon/daemon.c and fs/daemon/fuse_session.c have it: from its start to the moment that nothing of
  * it is in memory any more. */
 #include "tests/sim/mount_internal.h"
 
-#include "fs/attr.h"
-#include "fs/inflight.h"
-#include "fs/lock_lost.h"
-#include "fs/restore.h"
+#include "fs/loss/lock_lost.h"
+#include "fs/recovery/inflight.h"
+#include "fs/recovery/restore.h"
+#include "fs/view/attr.h"
 #include "tests/sim/cable.h"
 
 #include <stdio.h>

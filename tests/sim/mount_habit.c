@@ -2,7 +2,7 @@
  * descriptor: it is renewed by touch(1) and released by its name. */
 #include "tests/sim/mount_internal.h"
 
-#include "fs/handle.h"
+#include "fs/file/handle.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -13,8 +13,8 @@
 #ifndef HOLDFAST_SIM_MOUNT_INTERNAL_H
 #define HOLDFAST_SIM_MOUNT_INTERNAL_H
 
-#include "fs/locker.h"
-#include "fs/ops.h"
+#include "fs/flock/lock_owner.h"
+#include "fs/ops/ops.h"
 #include "tests/sim/kernel.h"
 #include "tests/sim/mount.h"
 

@@ -1,7 +1,7 @@
 /* What the processes of a simulated mount do with leases: O_EXCL. */
 #include "tests/sim/mount_internal.h"
 
-#include "fs/handle.h"
+#include "fs/file/handle.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -4,8 +4,8 @@
 
 #include "raftstore/client/internal.h"
 
-#include "fs/handle.h"
-#include "fs/inflight.h"
+#include "fs/file/handle.h"
+#include "fs/recovery/inflight.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  * each, one lock that hangs on them, a queue, leaders that come and go.
  *
  * What the code does, and where: raftstore/lock/session.c (alive, lapsed, ended; eviction),
- * acquire.c, grant_waiting.c; raftstore/client/session.c (own deadline, loss, resumption); fs/lock_lost.c with
+ * acquire.c, grant_waiting.c; raftstore/client/session.c (own deadline, loss, resumption); fs/loss/lock_lost.c with
  * lost=freeze, which relies on a hold again once its session was resumed (without it, what was lost
  * stays lost: fewer behaviours).  At most once is lease.pml's: here each command is executed once.
  *

@@ -148,7 +148,7 @@ test(
   'fs_saved',
   executable(
     'test_fs_saved',
-    files('../../fs/saved.c', '../../fs/saved_check.c', 'test_fs_saved.c'),
+    files('../../fs/state/record.c', '../../fs/state/record_check.c', 'test_fs_saved.c'),
     c_args: '-DSAVED_CHECKED',
     dependencies: [wire_dep, saved_pb_dep, cmocka_dep],
   ),
@@ -159,7 +159,7 @@ test(
   'fs_inflight',
   executable(
     'test_fs_inflight',
-    files('../../fs/inflight.c', 'test_fs_inflight.c'),
+    files('../../fs/recovery/inflight.c', 'test_fs_inflight.c'),
     dependencies: [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep, cmocka_dep],
   ),
   suite: 'unit',
@@ -169,7 +169,7 @@ test(
   'fs_inode',
   executable(
     'test_fs_inode',
-    files('../../fs/inode.c', '../../fs/inode_saved.c', 'test_fs_inode.c'),
+    files('../../fs/core/inode.c', '../../fs/core/inode_record.c', 'test_fs_inode.c'),
     dependencies: [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep, cmocka_dep],
   ),
   suite: 'unit',
@@ -180,12 +180,12 @@ test(
   executable(
     'test_fs_handle',
     files(
-      '../../fs/handle.c',
-      '../../fs/handle_saved.c',
-      '../../fs/inode.c',
-      '../../fs/inode_saved.c',
-      '../../fs/cached_size.c',
-      '../../fs/snapshot.c',
+      '../../fs/file/handle.c',
+      '../../fs/file/handle_record.c',
+      '../../fs/core/inode.c',
+      '../../fs/core/inode_record.c',
+      '../../fs/core/cached_size.c',
+      '../../fs/core/report_snapshot.c',
       'test_fs_handle.c',
     ),
     dependencies: [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep, cmocka_dep],

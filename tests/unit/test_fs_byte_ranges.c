@@ -1,4 +1,4 @@
-/* Unit test of fs/byte_ranges.c: against a naive array of bytes. */
+/* Unit test of fs/flock/byte_ranges.c: against a naive array of bytes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-#include "fs/byte_ranges.h"
+#include "fs/flock/byte_ranges.h"
 
 #define BYTES 24u
 

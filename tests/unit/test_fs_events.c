@@ -1,4 +1,4 @@
-/* Unit tests of fs/event_log.c, raftstore/wire/event_line.c and raftstore/base/fields.c. */
+/* Unit tests of fs/control/event_log.c, raftstore/wire/event_line.c and raftstore/base/fields.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/event_log.h"
+#include "fs/control/event_log.h"
 #include "raftstore/base/fields.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/event_line.h"

@@ -1,8 +1,8 @@
 /* Open files, as another daemon finds them: what refers to something that is not there answers ESTALE. */
-#include "fs/handle.h"
+#include "fs/file/handle.h"
 
-#include "fs/locker.h"
-#include "fs/poller.h"
+#include "fs/flock/lock_owner.h"
+#include "fs/watch/poller.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -1,8 +1,8 @@
 /* A request of the kernel fails when daemons die of it, and not because it was there when they were killed. */
-#include "fs/half_done.h"
-#include "fs/inflight.h"
-#include "fs/late_answer.h"
-#include "fs/restore.h"
+#include "fs/core/request_progress.h"
+#include "fs/recovery/inflight.h"
+#include "fs/recovery/reply_replay.h"
+#include "fs/recovery/restore.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -22,7 +22,7 @@ static jmp_buf death;
 static bool dies_at_commit; /* Behind the next one. */
 static unsigned n_undone;
 
-/* ---- What inflight.c needs of the mount ---- */
+/* ---- What recovery/inflight.c needs of the mount ---- */
 
 void fs_save(struct fs *fs)
 {

@@ -1,5 +1,5 @@
 /* Inodes, as another daemon finds them. */
-#include "fs/fs.h"
+#include "fs/core/fs.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"

@@ -1,4 +1,4 @@
-/* Unit tests of fs/lock_text.c and fs/errno_table.c. */
+/* Unit tests of fs/view/lock_report.c and fs/core/errno_table.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,8 +9,8 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/errno_table.h"
-#include "fs/lock_text.h"
+#include "fs/core/errno_table.h"
+#include "fs/view/lock_report.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 

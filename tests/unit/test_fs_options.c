@@ -1,4 +1,4 @@
-/* Unit tests of fs/options.c and fs/path.c. */
+/* Unit tests of fs/config/options.c and fs/core/path.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/mount_call.h"
-#include "fs/options.h"
-#include "fs/path.h"
+#include "fs/config/mount_helper.h"
+#include "fs/config/options.h"
+#include "fs/core/path.h"
 
 /* The words of a command line, separated by blanks.  Return: how many. */
 static int split(char *line, char *words[32])

@@ -1,4 +1,4 @@
-/* Unit tests of fs/process.c and fs/owner.c, with real processes. */
+/* Unit tests of fs/sys/process.c and fs/core/owner_id.c, with real processes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,8 +19,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fs/owner.h"
-#include "fs/process.h"
+#include "fs/core/owner_id.h"
+#include "fs/sys/process.h"
 
 static struct process_table *table;
 

@@ -1,5 +1,5 @@
 /* Limits on the connections to a mount's socket. */
-#include "fs/relay_quota.h"
+#include "fs/proxy/quota.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* The mount's objects have records, and who changes one without a word is found. */
-#include "fs/saved.h"
+#include "fs/state/record.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"

@@ -1,5 +1,5 @@
 /* The supervisor's verdicts on real child processes, with simulated time. */
-#include "fs/keeper_watchdog.h"
+#include "fs/supervisor/watchdog.h"
 #include "raftstore/base/clock.h"
 
 #include <poll.h>

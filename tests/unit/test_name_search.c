@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "fs/name_search.h"
+#include "fs/core/mkstemp_guard.h"
 
 #include <stdio.h>
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "fs/relay_rules.h"
+#include "fs/proxy/permissions.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* Another version of the daemon says beforehand whether it can go on with a mount. */
-#include "fs/saved.h"
-#include "fs/saved_judge.h"
+#include "fs/state/record.h"
+#include "fs/state/record_compat.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"

@@ -43,15 +43,15 @@ enum cli_exit {
 
 struct cli {
     uv_loop_t loop;
-    struct client *client;      /* NULL until it is needed. */
-    char *cluster;              /* Owned: addresses. */
-    char *socket;               /* Owned: that of the mount it was found by (fs/relay.h); NULL = the
+    struct client *client; /* NULL until it is needed. */
+    char *cluster;         /* Owned: addresses. */
+    char *socket;        /* Owned: that of the mount it was found by (fs/proxy/proxy.h); NULL = the
                                    nodes are asked without. */
-    char *socket_key;           /* Owned. */
-    char *socket_away;          /* Owned: a socket that can't be seen from here. */
-    bool by_mount;              /* The command is one that a mount's socket is for. */
-    const char *found;          /* Mount that named the cluster; NULL = none did. */
-    const char *tls_dir;        /* --tls or $HOLDFAST_TLS; NULL = in the clear. */
+    char *socket_key;    /* Owned. */
+    char *socket_away;   /* Owned: a socket that can't be seen from here. */
+    bool by_mount;       /* The command is one that a mount's socket is for. */
+    const char *found;   /* Mount that named the cluster; NULL = none did. */
+    const char *tls_dir; /* --tls or $HOLDFAST_TLS; NULL = in the clear. */
     struct tls_context *tls;    /* Of tls_dir, once it is needed. */
     const char *mount;          /* --mount or $HOLDFAST_MOUNT; NULL = /locks. */
     const char *otlp_url;       /* --otlp; NULL = none. */

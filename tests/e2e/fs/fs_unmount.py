@@ -1,6 +1,6 @@
 """The mount daemon's own system calls on its mount must not make umount(2) fail with EBUSY.
 
-To serve inotify, a thread of the daemon looks up a file 50 ms after its last close (fs/notifier.h)."""
+To serve inotify, a thread of the daemon looks up a file 50 ms after its last close (fs/watch/inotify_thread.h)."""
 import os
 import subprocess
 

@@ -1,0 +1,75 @@
+#include "fs/config/mount_helper.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+static bool is_letter(const char *word, char letter)
+{
+    return word != NULL && word[0] == '-' && word[1] == letter && word[2] == '\0';
+}
+
+bool mount_call_shaped(int argc, char *const *argv, bool strict)
+{
+    int i = 3;
+    bool is_writable_said = false;
+    if (argc < 3 || argv[1][0] == '-' || argv[2][0] != '/')
+        return false;
+    for (const char *letter = "sfnv"; *letter != '\0'; letter++)
+        i += i < argc && is_letter(argv[i], *letter);
+    if (i + 1 < argc && is_letter(argv[i], 'o')) {
+        const char *list = argv[i + 1];
+        is_writable_said = (strncmp(list, "rw", 2) == 0 || strncmp(list, "ro", 2) == 0) &&
+                           (list[2] == ',' || list[2] == '\0');
+        i += 2;
+    }
+    for (const char *letter = "tN"; *letter != '\0'; letter++)
+        i += i + 1 < argc && is_letter(argv[i], *letter) ? 2 : 0;
+    return i == argc && (is_writable_said || !strict);
+}
+
+/* What /proc says of our parent.  Return: its length; 0: nothing. */
+static size_t read_parent(const char *what, bool is_link, char *ret, size_t size)
+{
+    char path[64];
+    (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)getppid(), what);
+    ssize_t n;
+    if (is_link) {
+        n = readlink(path, ret, size - 1);
+    } else {
+        int fd = open(path, O_RDONLY | O_CLOEXEC);
+        n = fd >= 0 ? read(fd, ret, size - 1) : -1;
+        if (fd >= 0)
+            (void)close(fd);
+    }
+    ret[n > 0 ? n : 0] = '\0';
+    return n > 0 ? (size_t)n : 0;
+}
+
+bool mount_call(int argc, char *const *argv)
+{
+    char text[4096];
+    if (!mount_call_shaped(argc, argv, false) || getppid() == 0)
+        return false;
+    /* A script may have the name, but not the program. */
+    if (read_parent("exe", true, text, sizeof text) > 0) {
+        const char *slash = strrchr(text, '/');
+        const char *name = slash != NULL ? slash + 1 : text;
+        return strcmp(name, "mount") == 0 || strcmp(name, "busybox") == 0;
+    }
+    /* That of a set-uid program is not shown to who started it. */
+    if (read_parent("comm", false, text, sizeof text) > 0)
+        return strcmp(text, "mount\n") == 0;
+    return mount_call_shaped(argc, argv, true);
+}
+
+char *mount_call_source(char *source)
+{
+    static char local[] = "local";
+    char *path = source[0] == '/' ? realpath(local, NULL) : NULL;
+    bool same = path != NULL && strcmp(path, source) == 0;
+    free(path);
+    return same ? local : source;
+}

@@ -1,0 +1,57 @@
+/* Configuration files of mounts. */
+#include "fs/config/options_internal.h"
+
+#include "raftstore/base/config_file.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Why options_set() knows nothing of a line. */
+static char *explain_name(const struct config_line *line)
+{
+    struct buf known = BUF_INIT;
+    int wants_value = options_wants_value(line->name);
+    if (wants_value >= 0)
+        return xasprintf("'%s' %s", line->name,
+                         wants_value ? "needs a value" : "takes no value: its line turns it on");
+    buf_printf(&known, "source");
+    options_add_names(&known);
+    buf_add(&known, "", 1);
+    char *sentence = config_unknown_name(line->name, (const char *)known.data);
+    buf_deinit(&known);
+    return sentence;
+}
+
+/* Return: NULL; or what is wrong with a line (an index), owned. */
+static char *take_line(struct options *o, const struct config_file *file, unsigned index)
+{
+    const struct config_line *line = &file->lines[index];
+    unsigned before = config_file_repeats(file, index);
+    char *sentence = NULL;
+    if (line->wrong != NULL)
+        return xstrdup(line->wrong);
+    if (options_has_name("config, remount", line->name))
+        return xasprintf("'%s' is for the command line only", line->name);
+    if (before != 0)
+        return xasprintf("'%s' is on line %u already", line->name, before);
+    if (strcmp(line->name, "source") == 0)
+        (void)options_set_text("source", line->value != NULL ? line->value : "", &o->source,
+                               &sentence);
+    else if (options_set(o, line->name, line->value, &sentence) == -ENOENT)
+        sentence = explain_name(line);
+    return sentence;
+}
+
+int options_take_file(struct options *o, const struct config_file *file, char **ret_message)
+{
+    int r = 0;
+    for (unsigned i = 0; i < file->n_lines; i++) {
+        char *sentence = take_line(o, file, i);
+        if (sentence != NULL)
+            r = options_refuse(ret_message, "%s:%u: %s", file->path, file->lines[i].number,
+                               sentence);
+        free(sentence);
+    }
+    return r;
+}

@@ -1,0 +1,340 @@
+#include "fs/config/options_internal.h"
+
+#include "raftstore/base/option_table.h"
+#include "raftstore/telemetry/otel_variables.h"
+#include "raftstore/telemetry/otlp.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static const char help_head[] =
+    "Usage: mount.holdfast SOURCE DIR [-f] [-v] [-o OPTION[,OPTION...]]\n"
+    "       mount.holdfast --config FILE DIR [-f] [-v] [-o OPTION[,OPTION...]]\n"
+    "Mount the locks of a cluster as files.\n"
+    "\n"
+    "SOURCE is 'local' (a store embedded in this daemon) or HOST:PORT[,HOST:PORT...]\n"
+    "of a cluster.\n"
+    "\n";
+
+static const char help_tail[] =
+    "\n"
+    "Exit status: 0 mounted (or, with -f, unmounted); 1 wrong usage; 32 the mount\n"
+    "failed; 4 with -f: the store of SOURCE 'local' failed.\n"
+    "\n"
+    "mount.holdfast(8) has more.\n";
+
+/* For --help only: parse_letters() and parse_long() know them. */
+static const struct option_row letters[] = {
+    {1, "-f, --foreground", NULL, "stay in the foreground, log to standard error"},
+    {1, "-v", NULL, "log more, as log_level=debug does"},
+    {1, "-o", "OPTION,...", "see below"},
+    {1, "--config", "FILE", "read SOURCE and options from FILE, one a line"},
+    {1, "--check", NULL, "say what is wrong with them and their files; end"},
+    {1, "-s", NULL, "ignore what -o does not know"},
+    {1, "-n", NULL, "no effect; mount(8) may pass it on"},
+    {1, "-t", "TYPE", "holdfast or fuse.holdfast; mount(8) may pass it on"},
+    {1, "-V, --version", NULL, "print the version"},
+    {1, "-h, --help", NULL, "print this text"},
+    {0},
+};
+
+void options_print_help(void)
+{
+    (void)fputs(help_head, stdout);
+    option_table_print(letters, "  ", ' ');
+    (void)fputs("\nOptions of -o, with defaults in parentheses:\n", stdout);
+    options_print_rows();
+    (void)fputs(help_tail, stdout);
+}
+
+/* One option of -o.  Return: as options_set(). */
+static int parse_option(struct options *o, struct bytes word, char **ret_message)
+{
+    char *name = xmalloc(word.size + 1);
+    memcpy(name, word.data, word.size);
+    name[word.size] = '\0';
+    char *value = strchr(name, '=');
+    if (value != NULL)
+        *value++ = '\0';
+    int r = options_set(o, name, value, ret_message);
+    free(name);
+    return r;
+}
+
+static int parse_options(struct options *o, const char *list, bool sloppy, char **ret_message)
+{
+    int result = 0;
+    while (*list != '\0') {
+        size_t n = strcspn(list, ",\r"); /* Lines of an fstab saved on Windows end in '\r'. */
+        int r = n > 0 ? parse_option(o, bytes_of(list, n), ret_message) : 0;
+        if (r == -ENOENT && !sloppy)
+            r = options_refuse(ret_message, "unknown option '%.*s'", (int)strcspn(list, "=,\r"),
+                               list);
+        if (r == -EINVAL)
+            result = r;
+        list += n + (list[n] != '\0');
+    }
+    return result;
+}
+
+/* The argument of an option letter: the rest of the word, or the next word. */
+static const char *argument(int argc, char **argv, int *index, const char *rest)
+{
+    if (*rest != '\0')
+        return rest;
+    return *index + 1 < argc ? argv[++*index] : NULL;
+}
+
+/* What -o said comes after all of the command line, so that -s works wherever it stands. */
+struct arguments {
+    const char *words[2]; /* SOURCE and DIR. */
+    unsigned n_words;
+    const char *lists[64]; /* Arguments of -o. */
+    unsigned n_lists;
+    const char *config; /* Argument of --config; NULL = none. */
+    bool sloppy;        /* -s. */
+    bool by_mount;      /* mount(8) has written it. */
+};
+
+static int parse_long(
+    struct options *o, struct arguments *a, int argc, char **argv, int *index, char **ret_message)
+{
+    const char *word = argv[*index];
+    if (strcmp(word, "--foreground") == 0)
+        o->foreground = true;
+    else if (strcmp(word, "--help") == 0)
+        o->help = true;
+    else if (strcmp(word, "--version") == 0)
+        o->version = true;
+    else if (strcmp(word, "--check") == 0)
+        o->check = true;
+    else if (strcmp(word, "--config") == 0)
+        a->config = argument(argc, argv, index, "");
+    else if (strncmp(word, "--config=", 9) == 0)
+        a->config = word + 9;
+    else
+        return options_refuse(ret_message, "unknown option '%.*s'", (int)strcspn(word, "="), word);
+    if (a->config == NULL && strcmp(word, "--config") == 0)
+        return options_refuse(ret_message, "--config wants a file");
+    return 0;
+}
+
+static int parse_type(const char *type, char **ret_message)
+{
+    if (type != NULL && (strcmp(type, "holdfast") == 0 || strcmp(type, "fuse.holdfast") == 0))
+        return 0;
+    return options_refuse(ret_message, "-t wants holdfast");
+}
+
+/* A word of option letters, as getopt() would take it. */
+static int parse_letters(
+    struct options *o, struct arguments *a, int argc, char **argv, int *index, char **ret_message)
+{
+    for (const char *p = argv[*index] + 1; *p != '\0'; p++) {
+        switch (*p) {
+        case 'f':
+            o->foreground = !a->by_mount;
+            o->fake = a->by_mount;
+            break;
+        case 'v':
+            o->log_level = LOG_LEVEL_DEBUG;
+            break;
+        case 'n':
+            break;
+        case 's':
+            a->sloppy = true;
+            break;
+        case 'h':
+            o->help = true;
+            break;
+        case 'V':
+            o->version = true;
+            break;
+        case 't':
+            return parse_type(argument(argc, argv, index, p + 1), ret_message);
+        case 'o': {
+            const char *list = argument(argc, argv, index, p + 1);
+            if (list == NULL || a->n_lists >= sizeof a->lists / sizeof a->lists[0])
+                return options_refuse(ret_message, "-o wants options");
+            a->lists[a->n_lists++] = list;
+            return 0;
+        }
+        default: /* -N as well: another mount name space is mount(8)'s to enter. */
+            return options_refuse(ret_message, "unknown option '-%c'", *p);
+        }
+    }
+    return 0;
+}
+
+static int refuse_argument(const char *word, char **ret_message)
+{
+    char *shown = option_shown(word);
+    int r = options_refuse(ret_message, "too many arguments: '%s'", shown);
+    free(shown);
+    return r;
+}
+
+static int
+parse_words(struct options *o, struct arguments *a, int argc, char **argv, char **ret_message)
+{
+    bool only_words = false;
+    int result = 0;
+    for (int i = 1; i < argc; i++) {
+        const char *word = argv[i];
+        int r = 0;
+        if (!only_words && strcmp(word, "--") == 0)
+            only_words = true;
+        else if (!only_words && strncmp(word, "--", 2) == 0)
+            r = parse_long(o, a, argc, argv, &i, ret_message);
+        else if (!only_words && word[0] == '-' && word[1] != '\0')
+            r = parse_letters(o, a, argc, argv, &i, ret_message);
+        else if (a->n_words < 2)
+            a->words[a->n_words++] = word;
+        else
+            r = refuse_argument(word, ret_message);
+        result = r < 0 ? r : result;
+    }
+    return result;
+}
+
+/* What belongs together. */
+static int options_check(struct options *o, const struct config_file *config, char **ret_message)
+{
+    int r = 0;
+    if (o->help || o->version)
+        return 0;
+    if (o->check && (o->source == NULL || o->source[0] == '\0'))
+        return options_refuse(ret_message, "the source is missing: the nodes' addresses, or local");
+    if (o->source == NULL && o->dir != NULL && config != NULL)
+        return options_refuse(
+            ret_message, "the nodes are missing: say 'source HOST:PORT,...' in %s", config->path);
+    if (!o->check &&
+        (o->source == NULL || o->dir == NULL || o->source[0] == '\0' || o->dir[0] == '\0'))
+        return options_refuse(ret_message, "SOURCE and DIR are needed (see --help)");
+    /* mount(8) takes `local` for a path where there is a file of that name, but not the other. */
+    o->is_local = strcmp(o->source, "local") == 0 || strcmp(o->source, "local:") == 0;
+    if (o->take_over && !o->foreground && !o->check)
+        r = options_refuse(ret_message, "take_over is for a program in the foreground: say -f");
+    if (!o->is_local && o->data != NULL)
+        r = options_refuse(ret_message, "data= is for SOURCE local only");
+    if (o->otlp == NULL && (o->otlp_headers != NULL || o->trace_ratio > 0) && !otel_wants_spans())
+        r = options_refuse(ret_message, "otlp_headers= and trace_ratio= belong to otlp=");
+    if (o->grace_ms != 0 && o->lost_signal == 0 && !o->lost_freeze)
+        r = options_refuse(ret_message, "grace= requires lost=: add lost=TERM, or remove grace=");
+    if (o->is_local && o->tls != NULL)
+        r = options_refuse(ret_message,
+                           "tls= is for the nodes of a cluster; SOURCE local has none");
+    return r;
+}
+
+/* The value of `config` in a list of -o, which is the last one's.  Return: `before` if there is none. */
+static char *config_in_list(const char *list, char *before)
+{
+    static const char name[] = "config=";
+    for (; *list != '\0'; list += strspn(list, ",\r")) {
+        size_t n = strcspn(list, ",\r");
+        if (strncmp(list, name, sizeof name - 1) == 0) {
+            free(before);
+            before = xasprintf("%.*s", (int)(n - (sizeof name - 1)), list + sizeof name - 1);
+        }
+        list += n;
+    }
+    return before;
+}
+
+char *options_config(int argc, char **argv)
+{
+    struct options o = {0};
+    struct arguments a = {0};
+    char *sentence = NULL;
+    (void)parse_words(&o, &a, argc, argv, &sentence); /* options_parse() says what is wrong. */
+    char *path = a.config != NULL ? xstrdup(a.config) : NULL;
+    for (unsigned i = 0; i < a.n_lists; i++)
+        path = config_in_list(a.lists[i], path);
+    free(sentence);
+    return path;
+}
+
+/* With a file, which is there to say SOURCE, a single word is DIR. */
+static void take_words(struct options *o, const struct arguments *a)
+{
+    bool has_source = a->n_words == 2 || (a->n_words == 1 && !o->make_dir);
+    if (a->n_words > has_source)
+        o->dir = xstrdup(a->words[has_source]);
+    if (has_source) {
+        free(o->source);
+        o->source = xstrdup(a->words[0]);
+    }
+}
+
+int options_parse(int argc,
+                  char **argv,
+                  bool is_root,
+                  bool by_mount,
+                  const struct config_file *config,
+                  struct options *ret,
+                  char **ret_message)
+{
+    bool is_lasting = by_mount || config != NULL;
+    struct options o = {
+        .background = is_lasting,
+        .guard = is_lasting ? GUARD_LASTING : GUARD_NONE,
+        .make_dir = config != NULL,
+        .allow_other = is_root,
+        .unseen_by_uid = true,
+        .ttl_ms = 30000,
+        .session_ttl_ms = 10000,
+        .timeout_ms = 10000,
+        .dircache_ms = OPTIONS_DIRCACHE_MS,
+        .trace_ratio = OTLP_RATIO_NONE,
+        .log_level = LOG_LEVEL_INFO,
+    };
+    struct arguments a = {.by_mount = by_mount};
+    *ret_message = NULL;
+    /* First, so that the command line wins. */
+    int r = config != NULL ? options_take_file(&o, config, ret_message) : 0;
+    r |= parse_words(&o, &a, argc, argv, ret_message);
+    take_words(&o, &a);
+    for (unsigned i = 0; i < a.n_lists; i++) /* With what the kernel says of the mount. */
+        a.sloppy |= options_has_name(a.lists[i], "remount");
+    for (unsigned i = 0; i < a.n_lists; i++)
+        r |= parse_options(&o, a.lists[i], a.sloppy, ret_message);
+    if (r == 0 || o.check)
+        r |= options_check(&o, config, ret_message);
+    if (r != 0 && !o.check) {
+        options_deinit(&o);
+        return -EINVAL;
+    }
+    *ret = o;
+    return 0;
+}
+
+void options_deinit(struct options *o)
+{
+    free(o->source);
+    free(o->dir);
+    free(o->data);
+    free(o->host);
+    free(o->log);
+    free(o->tls);
+    free(o->otlp);
+    free(o->otlp_headers);
+    buf_deinit(&o->fuse);
+}
+
+char *options_data_default(bool is_root, const char *xdg_state_home, const char *home)
+{
+    struct buf text = BUF_INIT;
+    if (is_root)
+        return xstrdup("/var/lib/holdfast/local");
+    if (xdg_state_home != NULL && xdg_state_home[0] == '/')
+        buf_printf(&text, "%s/holdfast", xdg_state_home);
+    else if (home != NULL && home[0] == '/')
+        buf_printf(&text, "%s/.local/state/holdfast", home);
+    else
+        return NULL;
+    buf_add(&text, "", 1);
+    return (char *)text.data;
+}

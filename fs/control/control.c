@@ -1,0 +1,496 @@
+#include "fs/control/control_internal.h"
+
+#include "fs/core/fuse_request.h"
+#include "fs/ops/ops.h"
+#include "fs/ops/root_getattr.h"
+#include "fs/view/attr.h"
+#include "fs/watch/inotify_replies.h"
+#include "raftstore/base/lock_name.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdlib.h>
+
+static const char *const names[CONTROL_FILES] = {
+    [CONTROL_DIRECTORY] = LOCK_COMPONENT_RESERVED,
+    [CONTROL_STATUS] = "status",
+    [CONTROL_METRICS] = "metrics",
+    [CONTROL_EVENTS] = "events",
+    [CONTROL_SESSIONS] = "sessions",
+    [CONTROL_MEMBERS] = "members",
+    [CONTROL_LOCKS] = "locks",
+};
+
+static bool is_ours(fuse_ino_t number)
+{
+    return (number & CONTROL_BIT) != 0 && number < INODE_FREE_BIT;
+}
+
+static enum control_file file_of(fuse_ino_t number)
+{
+    return (number & CONTROL_VIEW_BIT) != 0 ? CONTROL_LOCKS
+                                            : (enum control_file)(number - CONTROL_NUMBER(0));
+}
+
+static mode_t type_of(enum control_file file)
+{
+    return file == CONTROL_DIRECTORY || file == CONTROL_LOCKS ? S_IFDIR : S_IFREG;
+}
+
+/* The open file that a request is about.  Return: NULL: it is not known (any more), and the request was
+ * answered. */
+static struct control_handle *handle_from(fuse_req_t req, const struct fuse_file_info *fi)
+{
+    struct control_handle *h;
+    HASH_FIND(hh, fuse_request_fs(req)->control->handles, &fi->fh, sizeof fi->fh, h);
+    if (h == NULL)
+        (void)fuse_reply_err(req, ESTALE);
+    return h;
+}
+
+/* ---- Attributes and entries ------------------------------------------------------------- */
+
+static void stat_of(const struct control *c, enum control_file file, struct stat *ret_stat)
+{
+    struct stat st = {.st_ino = CONTROL_INO(file), .st_nlink = 1, .st_blksize = 4096};
+    uint64_t ms = type_of(file) == S_IFDIR ? c->begin_wall_ms
+                  : file == CONTROL_EVENTS ? c->events.time_ms
+                                           : control_wall_ms();
+    st.st_mode = type_of(file) | (type_of(file) == S_IFDIR ? 0555 : 0444);
+    if (file == CONTROL_LOCKS) { /* Who may not list the locks there can't do it here. */
+        const struct inode *root = inode_get(&c->fs->inodes, INODE_ROOT);
+        st.st_mode = S_IFDIR | (root->perm & 0555u);
+        st.st_uid = root->uid;
+        st.st_gid = root->gid;
+    }
+    if (file == CONTROL_EVENTS)
+        st.st_size = (off_t)c->events.log.end; /* tail -f looks at it. */
+    st.st_mtim.tv_sec = (time_t)(ms / 1000);
+    st.st_mtim.tv_nsec = (long)(ms % 1000 * NS_PER_MS);
+    st.st_atim = st.st_ctim = st.st_mtim;
+    *ret_stat = st;
+}
+
+static void reply_entry(fuse_req_t req, enum control_file file)
+{
+    struct fuse_entry_param e = {.ino = CONTROL_NUMBER(file)};
+    stat_of(fuse_request_fs(req)->control, file, &e.attr);
+    snapshot_on_lookup(&fuse_request_fs(req)->control->snapshots[file], &e);
+    (void)fuse_reply_entry(req, &e); /* These inodes are always there: lookups are not counted. */
+}
+
+static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    if (parent == INODE_ROOT && strcmp(name, LOCK_COMPONENT_RESERVED) == 0) {
+        reply_entry(req, CONTROL_DIRECTORY);
+        return;
+    }
+    if (!is_ours(parent)) {
+        fs_ops.lookup(req, parent, name);
+        return;
+    }
+    if (file_of(parent) == CONTROL_LOCKS) {
+        control_locks_lookup(req, parent, name);
+        return;
+    }
+    for (unsigned i = CONTROL_DIRECTORY + 1; i < CONTROL_FILES; i++) {
+        if (strcmp(name, names[i]) == 0) {
+            reply_entry(req, (enum control_file)i);
+            return;
+        }
+    }
+    (void)fuse_reply_err(req, ENOENT);
+}
+
+static void on_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct stat st;
+    if (ino == INODE_ROOT && !notifier_asks(req) &&
+        attr_directory_fresh_s(fs, inode_get(&fs->inodes, ino)) == 0) {
+        root_getattr(req);
+        return;
+    }
+    if (!is_ours(ino)) {
+        fs_ops.getattr(req, ino, fi);
+        return;
+    }
+    if ((ino & CONTROL_VIEW_BIT) == 0)
+        stat_of(fs->control, file_of(ino), &st);
+    else if (!control_locks_stat(fs->control, ino, &st)) {
+        (void)fuse_reply_err(req, ESTALE);
+        return;
+    }
+    const struct snapshot *snapshot = control_snapshot(fs->control, ino);
+    if (snapshot != NULL && fi == NULL)
+        (void)snapshot_on_getattr(snapshot, fs, ino, &st);
+    (void)fuse_reply_attr(req, &st, 0);
+}
+
+static void on_forget(fuse_req_t req, fuse_ino_t ino, uint64_t n_lookups)
+{
+    control_locks_forget(fuse_request_fs(req)->control, ino, n_lookups);
+    fs_ops.forget(req, ino, n_lookups);
+}
+
+static void on_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets)
+{
+    for (size_t i = 0; i < count; i++)
+        control_locks_forget(fuse_request_fs(req)->control, forgets[i].ino, forgets[i].nlookup);
+    fs_ops.forget_multi(req, count, forgets); /* What is ours is nothing to it. */
+}
+
+/* Open a lock's report, or a directory below `locks`. */
+static void open_view(fuse_req_t req, fuse_ino_t ino)
+{
+    char *path = control_locks_path(fuse_request_fs(req)->control, ino);
+    if (path != NULL)
+        control_open(req, ino, CONTROL_LOCKS, path);
+    else
+        (void)fuse_reply_err(req, ESTALE);
+}
+
+static void on_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    if (!is_ours(ino))
+        fs_ops.opendir(req, ino, fi);
+    else if (file_of(ino) == CONTROL_LOCKS)
+        open_view(req, ino);
+    else
+        (void)fuse_reply_open(req, fi);
+}
+
+/* Offsets: 1 ".", 2 "..", then the files. */
+static void
+on_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file_info *fi)
+{
+    char out[1024];
+    size_t used = 0;
+    struct control_handle *h;
+    if (!is_ours(ino)) {
+        fs_ops.readdir(req, ino, size, off, fi);
+        return;
+    }
+    if (file_of(ino) == CONTROL_LOCKS) {
+        if ((h = handle_from(req, fi)) != NULL)
+            control_locks_readdir(req, h, size, off);
+        return;
+    }
+    /* Some read all that is listed there: who holds a lock is among it only where locks do not tell that
+     * themselves. */
+    unsigned n_listed = fuse_request_fs(req)->options->files ? CONTROL_FILES : CONTROL_LOCKS;
+    size = size < sizeof out ? size : sizeof out;
+    for (unsigned i = off > 0 && off < 64 ? (unsigned)off
+                      : off > 0           ? 64
+                                          : 0;
+         i < n_listed + 1u; i++) {
+        struct stat st = {.st_ino = i == 0   ? CONTROL_INO(CONTROL_DIRECTORY)
+                                    : i == 1 ? INODE_ROOT
+                                             : CONTROL_INO(i - 1),
+                          .st_mode = i < 2 ? S_IFDIR : type_of((enum control_file)(i - 1))};
+        const char *name = i == 0 ? "." : i == 1 ? ".." : names[i - 1];
+        size_t n = fuse_add_direntry(req, out + used, size - used, name, &st, (off_t)i + 1);
+        if (n > size - used)
+            break;
+        used += n;
+    }
+    (void)fuse_reply_buf(req, out, used);
+}
+
+static void release(fuse_req_t req, const struct fuse_file_info *fi)
+{
+    struct control_handle *h = handle_from(req, fi);
+    if (h != NULL)
+        control_release(req, h);
+}
+
+static void on_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    if (!is_ours(ino))
+        fs_ops.releasedir(req, ino, fi);
+    else if (file_of(ino) == CONTROL_LOCKS)
+        release(req, fi);
+    else
+        (void)fuse_reply_err(req, 0);
+}
+
+/* ---- Files ------------------------------------------------------------------------------ */
+
+static void on_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    if (!is_ours(ino))
+        fs_ops.open(req, ino, fi);
+    else if ((fi->flags & O_ACCMODE) != O_RDONLY || (fi->flags & O_TRUNC) != 0)
+        (void)fuse_reply_err(req, EROFS);
+    else if (file_of(ino) == CONTROL_LOCKS)
+        open_view(req, ino);
+    else
+        control_open(req, ino, file_of(ino), NULL);
+}
+
+static void
+on_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file_info *fi)
+{
+    struct control_handle *h;
+    if (!is_ours(ino)) {
+        fs_ops.read(req, ino, size, off, fi);
+        return;
+    }
+    if ((h = handle_from(req, fi)) == NULL)
+        return;
+    if (h->open_error != 0 && snapshot_serves(fi))
+        (void)fuse_reply_err(req, h->open_error);
+    else if (h->snapshot != NULL && snapshot_serves(fi))
+        control_reply_text(req, &h->snapshot->text, size, off);
+    else
+        control_read(req, h, size, off);
+}
+
+static void on_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    if (is_ours(ino))
+        (void)fuse_reply_err(req, 0);
+    else
+        fs_ops.flush(req, ino, fi);
+}
+
+static void on_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi)
+{
+    if (is_ours(ino))
+        (void)fuse_reply_err(req, 0);
+    else
+        fs_ops.fsync(req, ino, datasync, fi);
+}
+
+static void on_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    if (is_ours(ino))
+        release(req, fi);
+    else
+        fs_ops.release(req, ino, fi);
+}
+
+/* A text never changes under its reader, so it is always ready. */
+static void
+on_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct fuse_pollhandle *poll)
+{
+    struct control_handle *h;
+    if (!is_ours(ino)) {
+        fs_ops.poll(req, ino, fi, poll);
+        return;
+    }
+    if (file_of(ino) != CONTROL_EVENTS)
+        (void)fuse_reply_poll(req, POLLIN | POLLRDNORM);
+    else if ((h = handle_from(req, fi)) != NULL) {
+        control_events_poll(req, h, poll);
+        return;
+    }
+    if (poll != NULL)
+        fuse_pollhandle_destroy(poll);
+}
+
+static void on_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
+{
+    if (is_ours(ino))
+        (void)fuse_reply_err(req, ENODATA);
+    else
+        fs_ops.getxattr(req, ino, name, size);
+}
+
+static void on_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
+{
+    if (!is_ours(ino))
+        fs_ops.listxattr(req, ino, size);
+    else if (size == 0)
+        (void)fuse_reply_xattr(req, 0);
+    else
+        (void)fuse_reply_buf(req, NULL, 0);
+}
+
+/* ---- What would change something -------------------------------------------------------- */
+
+/* Return: true when it was refused. */
+static bool refuse(fuse_req_t req, fuse_ino_t number, int error)
+{
+    if (is_ours(number))
+        (void)fuse_reply_err(req, error);
+    return is_ours(number);
+}
+
+static void
+on_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, struct fuse_file_info *fi)
+{
+    if (!refuse(req, ino, EROFS))
+        fs_ops.setattr(req, ino, attr, to_set, fi);
+}
+
+static void on_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t device)
+{
+    if (!refuse(req, parent, EPERM))
+        fs_ops.mknod(req, parent, name, mode, device);
+}
+
+static void on_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+{
+    if (!refuse(req, parent, EPERM))
+        fs_ops.mkdir(req, parent, name, mode);
+}
+
+static void on_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    if (!refuse(req, parent, EPERM))
+        fs_ops.unlink(req, parent, name);
+}
+
+static void on_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    if (!refuse(req, parent, EPERM))
+        fs_ops.rmdir(req, parent, name);
+}
+
+static void on_symlink(fuse_req_t req, const char *text, fuse_ino_t parent, const char *name)
+{
+    if (!refuse(req, parent, EPERM))
+        fs_ops.symlink(req, text, parent, name);
+}
+
+static void on_rename(fuse_req_t req,
+                      fuse_ino_t parent,
+                      const char *name,
+                      fuse_ino_t new_parent,
+                      const char *new_name,
+                      unsigned flags)
+{
+    if (!refuse(req, parent, EPERM) && !refuse(req, new_parent, EPERM))
+        fs_ops.rename(req, parent, name, new_parent, new_name, flags);
+}
+
+static void on_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent, const char *new_name)
+{
+    if (!refuse(req, ino, EPERM) && !refuse(req, new_parent, EPERM))
+        fs_ops.link(req, ino, new_parent, new_name);
+}
+
+static void on_create(
+    fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi)
+{
+    if (!refuse(req, parent, EPERM))
+        fs_ops.create(req, parent, name, mode, fi);
+}
+
+static void on_setxattr(
+    fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, size_t size, int flags)
+{
+    if (!refuse(req, ino, EROFS))
+        fs_ops.setxattr(req, ino, name, value, size, flags);
+}
+
+static void on_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
+{
+    if (!refuse(req, ino, EROFS))
+        fs_ops.removexattr(req, ino, name);
+}
+
+static void on_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int op)
+{
+    if (!refuse(req, ino, ENOLCK))
+        fs_ops.flock(req, ino, fi, op);
+}
+
+static void on_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock)
+{
+    if (!refuse(req, ino, ENOLCK))
+        fs_ops.getlk(req, ino, fi, lock);
+}
+
+static void
+on_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock, int sleep)
+{
+    if (!refuse(req, ino, ENOLCK))
+        fs_ops.setlk(req, ino, fi, lock, sleep);
+}
+
+/* What is not here names no inode of ours, or does the same for all. */
+void control_operations(struct fuse_lowlevel_ops *ret_ops)
+{
+    *ret_ops = fs_ops;
+    ret_ops->lookup = on_lookup;
+    ret_ops->forget = on_forget;
+    ret_ops->forget_multi = on_forget_multi;
+    ret_ops->getattr = on_getattr;
+    ret_ops->setattr = on_setattr;
+    ret_ops->mknod = on_mknod;
+    ret_ops->mkdir = on_mkdir;
+    ret_ops->unlink = on_unlink;
+    ret_ops->rmdir = on_rmdir;
+    ret_ops->symlink = on_symlink;
+    ret_ops->rename = on_rename;
+    ret_ops->link = on_link;
+    ret_ops->create = on_create;
+    ret_ops->open = on_open;
+    ret_ops->read = on_read;
+    ret_ops->flush = on_flush;
+    ret_ops->fsync = on_fsync;
+    ret_ops->release = on_release;
+    ret_ops->poll = on_poll;
+    ret_ops->opendir = on_opendir;
+    ret_ops->readdir = on_readdir;
+    ret_ops->releasedir = on_releasedir;
+    ret_ops->getxattr = on_getxattr;
+    ret_ops->listxattr = on_listxattr;
+    ret_ops->setxattr = on_setxattr;
+    ret_ops->removexattr = on_removexattr;
+    ret_ops->flock = on_flock;
+    ret_ops->getlk = on_getlk;
+    ret_ops->setlk = on_setlk;
+}
+
+/* ---- The mount as a whole --------------------------------------------------------------- */
+
+uint64_t control_wall_ms(void)
+{
+    return clock_wall_ns(clock_system()) / NS_PER_MS;
+}
+
+uint64_t control_left_ns(uint64_t deadline_boot_ns)
+{
+    uint64_t now = clock_boot_ns(clock_system());
+    return deadline_boot_ns > now ? deadline_boot_ns - now : 0;
+}
+
+const char *const control_session_states[4] = {"none", "open", "jeopardy", "lost"};
+
+unsigned control_session_state(const struct client_info *info)
+{
+    if (info->session_id == 0)
+        return 0;
+    return info->session_lost || control_left_ns(info->session_deadline_boot_ns) == 0 ? 3
+           : info->jeopardy                                                           ? 2
+                                                                                      : 1;
+}
+
+struct control *control_new(struct fs *fs)
+{
+    struct control *c = xcalloc(1, sizeof *c);
+    c->fs = fs;
+    c->begin_wall_ms = control_wall_ms();
+    control_events_init(c);
+    return c;
+}
+
+void control_close(struct control *c)
+{
+    c->closed = true;
+    control_events_close(c);
+}
+
+void control_free(struct control *c)
+{
+    while (c->handles != NULL)
+        control_handle_unref(c->handles); /* Requests are all answered: the kernel's is the last. */
+    saved_end(&c->fs->saved, &c->events.saved);
+    event_log_clear(&c->events.log);
+    control_locks_free(c);
+    free(c);
+}

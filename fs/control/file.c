@@ -1,0 +1,146 @@
+/* Open files of `.holdfast/`. */
+#include "fs/control/control_internal.h"
+
+#include "fs/core/fuse_request.h"
+
+#include <stdlib.h>
+
+struct control_handle *
+control_handle_new(struct control *c, uint64_t number, enum control_file file, char *path)
+{
+    struct control_handle *h = xcalloc(1, sizeof *h);
+    h->number = number;
+    h->n_refs = 1;
+    h->control = c;
+    h->file = file;
+    h->path = path;
+    HASH_ADD(hh, c->handles, number, sizeof h->number, h);
+    if (file == CONTROL_EVENTS)
+        control_events_opened(c);
+    saved_begin(&c->fs->saved, &h->saved, &control_handle_saved_type, 0);
+    return h;
+}
+
+static void add_metrics(struct control *c, struct buf *out)
+{
+    process_stats_read(&c->process, NULL);
+    build_info_write("mount", out);
+    control_metrics(c->fs, out);
+    process_stats_write(&c->process, out);
+}
+
+static void reply_open(fuse_req_t req, struct control_handle *h)
+{
+    const struct fuse_file_info fi = {.fh = h->number, .direct_io = 1};
+    if (fuse_reply_open(req, &fi) < 0)
+        control_handle_unref(h);
+}
+
+static void on_published(void *arg)
+{
+    struct control_handle *h = arg;
+    reply_open(h->open_request, h);
+}
+
+void control_open_done(fuse_req_t req, struct control_handle *h, const struct buf *text, int error)
+{
+    if (req == NULL) {
+        control_handle_unref(h); /* No RELEASE follows an interrupted OPEN. */
+        return;
+    }
+    struct snapshot *snapshot = control_snapshot(h->control, h->node);
+    if (snapshot == NULL) {
+        reply_open(req, h);
+        return;
+    }
+    h->open_request = req;
+    h->open_error = error; /* Callers expect it from read. */
+    if (error == 0) {
+        snapshot_attach(snapshot, &h->snapshot, bytes_of(text->data, text->size));
+    } else if (snapshot->n_readers == 0) {
+        /* With a cached size of 0, sendfile would send no READ and report an empty file. */
+        snapshot_attach(snapshot, &h->snapshot, bytes_str("\n"));
+    }
+    control_handle_changed(h);
+    snapshot_publish(snapshot, h->control->fs, h->node, on_published, h);
+}
+
+void control_open(fuse_req_t req, fuse_ino_t node, enum control_file file, char *path)
+{
+    struct control *c = fuse_request_fs(req)->control;
+    struct control_handle *h;
+    /* A restarted daemon can receive an OPEN whose handle it has restored already. */
+    HASH_FIND(hh, c->handles, &c->fs->unique, sizeof c->fs->unique, h);
+    if (h == NULL)
+        h = control_handle_new(c, c->fs->unique, file, path);
+    else
+        free(path);
+    h->node = node;
+    if (control_snapshot(c, node) == NULL) {
+        reply_open(req, h);
+    } else if (file == CONTROL_METRICS) {
+        struct buf text = BUF_INIT;
+        add_metrics(c, &text);
+        control_open_done(req, h, &text, 0);
+        buf_deinit(&text);
+    } else {
+        control_ask_for_open(req, h);
+    }
+}
+
+void control_handle_unref(struct control_handle *h)
+{
+    if (--h->n_refs > 0)
+        return;
+    HASH_DEL(h->control->handles, h);
+    saved_end(&h->control->fs->saved, &h->saved);
+    if (h->file == CONTROL_EVENTS)
+        control_events_closed(h->control, h);
+    snapshot_detach(&h->snapshot);
+    buf_deinit(&h->text);
+    control_locks_page_free(h->page);
+    free(h->path);
+    free(h);
+}
+
+void control_handle_changed(struct control_handle *h)
+{
+    saved_changed(&h->control->fs->saved, &h->saved);
+}
+
+void control_release(fuse_req_t req, struct control_handle *h)
+{
+    control_handle_unref(h);
+    (void)fuse_reply_err(req, 0);
+}
+
+void control_reply_text(fuse_req_t req, const struct buf *text, size_t size, off_t off)
+{
+    size_t start = off < 0 || (uint64_t)off > text->size ? text->size : (size_t)off;
+    size_t rest = text->size - start;
+    const char *data = rest > 0 ? (const char *)text->data + start : NULL;
+    (void)fuse_reply_buf(req, data, rest < size ? rest : size);
+}
+
+/* A text is taken at offset 0 and read on from there, so that a reader with a small buffer sees
+ * one moment. */
+void control_read(fuse_req_t req, struct control_handle *h, size_t size, off_t off)
+{
+    if (h->open_error != 0) {
+        (void)fuse_reply_err(req, h->open_error);
+        h->open_error = 0;
+        snapshot_detach(&h->snapshot);
+    } else if (h->file == CONTROL_EVENTS) {
+        control_events_read(req, h, size, off);
+    } else if (off != 0 && h->has_text) {
+        control_reply_text(req, &h->text, size, off);
+    } else if (h->file == CONTROL_METRICS) {
+        h->text.size = 0;
+        h->has_text = true;
+        add_metrics(h->control, &h->text);
+        control_handle_changed(h);
+        control_reply_text(req, &h->text, size, off);
+    } else {
+        control_ask(req, h, size, off);
+    }
+}

@@ -1,0 +1,402 @@
+/* `.holdfast/locks/`: who holds what.
+ *
+ * The names are those of the mount itself.  A directory is a directory; all else, be it a lock that
+ * looks like an empty one, is a file in which the report can be read that a lock file gives on a
+ * mount without -o files, and which is empty while nobody holds the lock.  Owners and modes are the
+ * real ones', without the right to write: who can't read a lock file can't read its report, either.
+ *
+ * An inode stands for a path and lives as long as the kernel knows it; there is nothing else behind
+ * it, and each lookup asks the cluster. */
+#include "fs/control/control_internal.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/errno_table.h"
+#include "fs/core/fuse_request.h"
+#include "fs/core/path.h"
+#include "fs/view/attr.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define PAGE_MAX   1024u
+#define FIRST_NAME UINT64_C(2) /* Offset of the first name in a directory: behind "." and "..". */
+
+static struct control_view *view_find(const struct control *c, fuse_ino_t number)
+{
+    struct control_view *v;
+    uint64_t key = number;
+    HASH_FIND(hh, c->views, &key, sizeof key, v);
+    return v;
+}
+
+struct control_view *control_view_new(struct control *c, uint64_t number, char *key)
+{
+    struct control_view *v = xcalloc(1, sizeof *v);
+    v->number = number;
+    v->key = key;
+    HASH_ADD(hh, c->views, number, sizeof v->number, v);
+    HASH_ADD_KEYPTR(hh_key, c->views_by_key, v->key, strlen(v->key), v);
+    saved_begin(&c->fs->saved, &v->saved, &control_view_saved_type, 0);
+    return v;
+}
+
+static struct control_view *view_need(struct control *c, const char *path, bool is_directory)
+{
+    size_t size = strlen(path);
+    char *key = xmalloc(size + 2);
+    struct control_view *v;
+    memcpy(key, path, size);
+    memcpy(key + size, is_directory ? "/" : "", is_directory ? 2 : 1);
+    HASH_FIND(hh_key, c->views_by_key, key, strlen(key), v);
+    if (v != NULL) {
+        free(key);
+        return v;
+    }
+    return control_view_new(c, CONTROL_VIEW_BIT | CONTROL_BIT | ++c->n_views_made, key);
+}
+
+static void view_free(struct control *c, struct control_view *v)
+{
+    assert(c->views != NULL && c->views_by_key != NULL); /* It is in there. */
+    HASH_DELETE(hh, c->views, v);
+    HASH_DELETE(hh_key, c->views_by_key, v);
+    saved_end(&c->fs->saved, &v->saved);
+    /* A handle outlives its view while an interrupted request is in flight. */
+    for (struct control_handle *h = c->handles; h != NULL && v->snapshot.n_readers > 0;
+         h = h->hh.next) {
+        if (h->snapshot == &v->snapshot)
+            snapshot_detach(&h->snapshot);
+    }
+    free(v->key);
+    free(v);
+}
+
+void control_locks_forget(struct control *c, fuse_ino_t number, uint64_t n_lookups)
+{
+    struct control_view *v = view_find(c, number);
+    if (v == NULL)
+        return;
+    v->n_lookups -= n_lookups < v->n_lookups ? n_lookups : v->n_lookups;
+    saved_changed(&c->fs->saved, &v->saved);
+    if (v->n_lookups == 0)
+        view_free(c, v);
+}
+
+void control_locks_free(struct control *c)
+{
+    struct control_view *v, *next;
+    HASH_ITER(hh, c->views, v, next)
+    {
+        view_free(c, v);
+    }
+}
+
+char *control_locks_path(const struct control *c, fuse_ino_t number)
+{
+    const struct control_view *v = view_find(c, number);
+    if (v == NULL)
+        return number == CONTROL_NUMBER(CONTROL_LOCKS) ? xstrdup("") : NULL;
+    char *path = xstrdup(v->key);
+    size_t size = strlen(path);
+    if (path[size - 1] == '/')
+        path[size - 1] = '\0';
+    return path;
+}
+
+bool control_locks_stat(const struct control *c, fuse_ino_t number, struct stat *ret_stat)
+{
+    const struct control_view *v = view_find(c, number);
+    if (v != NULL)
+        *ret_stat = v->attr;
+    return v != NULL;
+}
+
+struct snapshot *control_snapshot(struct control *c, fuse_ino_t node)
+{
+    struct control_view *v = view_find(c, node);
+    uint64_t file = node - CONTROL_NUMBER(0);
+    if (v != NULL)
+        return S_ISREG(v->attr.st_mode) ? &v->snapshot : NULL;
+    bool is_text = file > CONTROL_DIRECTORY && file < CONTROL_LOCKS && file != CONTROL_EVENTS;
+    return is_text ? &c->snapshots[file] : NULL;
+}
+
+/* What stands there, as it is shown here.  Return: false: nothing does. */
+static bool attr_of(const struct fs *fs, const Hf__Node *node, struct stat *ret)
+{
+    const Hf__Hold *hold = attr_hold(fs, node);
+    const Hf__File *file = node->file;
+    struct stat st = {.st_nlink = 1, .st_blksize = 4096};
+    uint64_t ms = 0;
+    if (node->type == WIRE_NODE_DIRECTORY) {
+        st.st_ino = CONTROL_INO_DIRECTORY(node->directory_id);
+        st.st_mode = S_IFDIR | (node->perm & 0555u);
+        st.st_uid = node->uid;
+        st.st_gid = node->gid;
+        ms = node->changed_wall_ms;
+    } else if (file != NULL) {
+        st.st_ino = CONTROL_INO_REPORT(file->id);
+        st.st_mode = S_IFREG | (file->perm & 0444u);
+        st.st_uid = file->uid;
+        st.st_gid = file->gid;
+        ms = hold != NULL ? hold->renewed_wall_ms : file->changed_wall_ms;
+    } else if (hold != NULL) {
+        st.st_ino = CONTROL_INO_REPORT(hold->token);
+        st.st_mode = S_IFREG | (hold->perm & 0444u);
+        st.st_uid = hold->uid;
+        st.st_gid = hold->gid;
+        ms = hold->renewed_wall_ms;
+    } else {
+        return false;
+    }
+    st.st_mtim.tv_sec = (time_t)(ms / 1000);
+    st.st_mtim.tv_nsec = (long)(ms % 1000 * NS_PER_MS);
+    st.st_atim = st.st_ctim = st.st_mtim;
+    *ret = st;
+    return true;
+}
+
+/* ---- LOOKUP ------------------------------------------------------------------------------- */
+
+struct looking_up {
+    struct fuse_request request;
+    char *path; /* Owned. */
+};
+
+static void reply_entry(struct looking_up *l, const struct stat *attr)
+{
+    struct control *c = l->request.fs->control;
+    fuse_req_t request = fuse_request_take(&l->request);
+    if (request == NULL)
+        return;
+    struct control_view *v = view_need(c, l->path, S_ISDIR(attr->st_mode));
+    struct fuse_entry_param e = {.ino = v->number, .attr = *attr};
+    v->attr = *attr;
+    v->n_lookups++;
+    snapshot_on_lookup(&v->snapshot, &e);
+    saved_changed(&c->fs->saved, &v->saved);
+    if (fuse_reply_entry(request, &e) < 0)
+        control_locks_forget(c, v->number, 1);
+}
+
+static void lookup_done(struct looking_up *l, int error)
+{
+    fuse_request_reply_errno(&l->request, error);
+    free(l->path);
+    free(l);
+}
+
+static void on_looked_up(void *arg, const struct client_reply *reply)
+{
+    struct looking_up *l = arg;
+    struct stat attr;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    if (node != NULL && attr_of(l->request.fs, node, &attr))
+        reply_entry(l, &attr);
+    lookup_done(l, node != NULL ? ENOENT : error);
+}
+
+void control_locks_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    char *directory = control_locks_path(fuse_request_fs(req)->control, parent), *path = NULL;
+    int r = directory != NULL ? path_join_any(directory, name, &path) : -ESTALE;
+    free(directory);
+    if (r < 0) {
+        (void)fuse_reply_err(req, r == -EPERM ? ENOENT : -r);
+        return;
+    }
+    struct looking_up *l = xcalloc(1, sizeof *l);
+    l->path = path;
+    fuse_request_init(&l->request, req, NULL);
+    r = cluster_show(&l->request, &(struct target){.path = path}, on_looked_up, l);
+    if (r != 0)
+        lookup_done(l, r);
+}
+
+/* ---- READDIR ------------------------------------------------------------------------------ */
+
+struct control_entry {
+    struct stat attr;
+    char *name; /* Owned. */
+};
+
+/* Part of a directory, as it was read last. */
+struct control_page {
+    uint64_t first; /* Offset of its first name; 0: nothing was read. */
+    struct control_entry *entries;
+    size_t n;
+    char *last; /* Owned: the name that the next page begins behind. */
+    bool more;  /* There is one. */
+};
+
+static void page_clear(struct control_page *p)
+{
+    for (size_t i = 0; i < p->n; i++)
+        free(p->entries[i].name);
+    free(p->entries);
+    free(p->last);
+    *p = (struct control_page){0};
+}
+
+void control_locks_page_free(struct control_page *p)
+{
+    if (p != NULL)
+        page_clear(p);
+    free(p);
+}
+
+struct reading {
+    struct fuse_request request;
+    struct control_handle *handle; /* With a reference. */
+    size_t size;
+    uint64_t off;
+    char *out; /* Owned: `size` bytes. */
+    size_t used;
+};
+
+static void reading_done(struct reading *r, int error)
+{
+    fuse_req_t request = fuse_request_take(&r->request);
+    if (request != NULL && error != 0 && r->used == 0)
+        (void)fuse_reply_err(request, error);
+    else if (request != NULL)
+        (void)fuse_reply_buf(request, r->out, r->used);
+    control_handle_unref(r->handle);
+    free(r->out);
+    free(r);
+}
+
+/* Return: false: the caller's buffer is full. */
+static bool add_entry(struct reading *r, const char *name, const struct stat *attr)
+{
+    size_t n = fuse_add_direntry(r->request.req, r->out + r->used, r->size - r->used, name, attr,
+                                 (off_t)(r->off + 1));
+    if (n > r->size - r->used)
+        return false;
+    r->used += n;
+    r->off++;
+    return true;
+}
+
+static void take_page(const struct fs *fs, struct control_page *p, const Hf__QueryReply *reply)
+{
+    uint64_t first = p->first == 0 ? FIRST_NAME : p->first + p->n;
+    page_clear(p);
+    p->first = first;
+    p->entries = xcalloc(reply->n_nodes + 1, sizeof p->entries[0]);
+    for (size_t i = 0; i < reply->n_nodes; i++) {
+        const Hf__Node *node = reply->nodes[i];
+        struct control_entry *e = &p->entries[p->n];
+        char *path = xmalloc(node->path.len + 1);
+        memcpy(path, node->path.data, node->path.len);
+        path[node->path.len] = '\0';
+        free(p->last);
+        p->last = xstrdup(path_name(path));
+        free(path);
+        if (attr_of(fs, node, &e->attr)) {
+            e->name = xstrdup(p->last);
+            p->n++;
+        }
+    }
+    p->more = reply->more && reply->n_nodes > 0;
+}
+
+static void read_on(struct reading *r);
+
+static void on_page(void *arg, const struct client_reply *reply)
+{
+    struct reading *r = arg;
+    int error = errno_of_status(reply->status);
+    if (error == 0)
+        error = errno_of_code(ERRNO_DIRECTORY, reply->query->code);
+    if (error != 0 || !fuse_request_waiting(&r->request)) {
+        reading_done(r, error);
+        return;
+    }
+    take_page(r->request.fs, r->handle->page, reply->query);
+    read_on(r);
+}
+
+static void ask_page(struct reading *r)
+{
+    struct fs *fs = r->request.fs;
+    const struct control_page *p = r->handle->page;
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = HF__QUERY__WHAT__LIST;
+    query.path = pack_binary(bytes_str(r->handle->path));
+    query.after = pack_binary(bytes_str(p->last != NULL ? p->last : ""));
+    query.limit = PAGE_MAX;
+    query.brief = true;
+    int error =
+        fs->failed
+            ? EIO
+            : errno_of_status(client_query(fs->client, &query, fuse_request_timeout_ms(&r->request),
+                                           false, on_page, r));
+    if (error != 0)
+        reading_done(r, error);
+}
+
+/* Fill the buffer; comes back after each page.  Whoever goes back reads from the beginning. */
+static void read_on(struct reading *r)
+{
+    struct control_page *p = r->handle->page;
+    if (r->off < p->first)
+        page_clear(p);
+    while (p->first != 0 && r->off - p->first < p->n) {
+        const struct control_entry *e = &p->entries[r->off - p->first];
+        if (!add_entry(r, e->name, &e->attr)) {
+            reading_done(r, 0);
+            return;
+        }
+    }
+    if (p->first == 0 || p->more)
+        ask_page(r);
+    else
+        reading_done(r, 0);
+}
+
+/* Return the inode number of the directory whose path is the first @size bytes of @path. */
+static ino_t directory_ino(const struct control *c, const char *path, size_t size)
+{
+    char key[WIRE_PATH_BYTES_MAX + 2];
+    const struct control_view *v;
+    (void)snprintf(key, sizeof key, "%.*s/", (int)size, path);
+    HASH_FIND(hh_key, c->views_by_key, key, strlen(key), v);
+    return v != NULL ? v->attr.st_ino : CONTROL_INO(CONTROL_LOCKS);
+}
+
+static ino_t parent_ino(const struct control *c, const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    if (path[0] == '\0')
+        return CONTROL_INO(CONTROL_DIRECTORY);
+    return directory_ino(c, path, slash != NULL ? (size_t)(slash - path) : 0);
+}
+
+void control_locks_readdir(fuse_req_t req, struct control_handle *h, size_t size, off_t off)
+{
+    const struct stat directory = {.st_mode = S_IFDIR,
+                                   .st_ino = directory_ino(h->control, h->path, strlen(h->path))};
+    const struct stat parent = {.st_mode = S_IFDIR, .st_ino = parent_ino(h->control, h->path)};
+    struct reading *r = xcalloc(1, sizeof *r);
+    r->handle = h;
+    h->n_refs++;
+    r->size = size;
+    r->off = off > 0 ? (uint64_t)off : 0;
+    r->out = xmalloc(size + 1);
+    fuse_request_init(&r->request, req, NULL);
+    if (h->page == NULL)
+        h->page = xcalloc(1, sizeof *h->page);
+    if (r->off == 0)
+        page_clear(h->page); /* Read afresh. */
+    if ((r->off == 0 && !add_entry(r, ".", &directory)) ||
+        (r->off == 1 && !add_entry(r, "..", &parent)))
+        reading_done(r, 0);
+    else
+        read_on(r);
+}

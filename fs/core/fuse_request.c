@@ -1,0 +1,99 @@
+#include "fs/core/fuse_request.h"
+
+#include "raftstore/base/buf.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+struct fs *fuse_request_fs(fuse_req_t request)
+{
+    return fuse_req_userdata(request);
+}
+
+static void on_grace_closed(uv_handle_t *timer)
+{
+    free(timer);
+}
+
+static void stop_grace(struct fuse_request *r)
+{
+    if (r->grace == NULL)
+        return;
+    uv_close((uv_handle_t *)r->grace, on_grace_closed);
+    r->grace = NULL;
+}
+
+static void on_grace_over(uv_timer_t *timer)
+{
+    struct fuse_request *r = timer->data;
+    fuse_req_t request = fuse_request_take(r);
+    (void)fuse_reply_err(request, EINTR); /* Fails only when the mount is gone. */
+    if (r->on_interrupt != NULL)
+        r->on_interrupt(r);
+}
+
+/* Called by libfuse on our thread: from within the processing of the INTERRUPT request, or from
+ * fuse_request_init() when that came first. */
+static void on_fuse_interrupt(fuse_req_t request, void *arg)
+{
+    struct fuse_request *r = arg;
+    (void)request;
+    if (r->req == NULL || r->grace != NULL)
+        return;
+    r->grace = xcalloc(1, sizeof *r->grace);
+    (void)uv_timer_init(r->fs->loop, r->grace); /* Never fails. */
+    r->grace->data = r;
+    (void)uv_timer_start(r->grace, on_grace_over, FUSE_REQUEST_INTERRUPT_GRACE_MS, 0);
+}
+
+void fuse_request_init(struct fuse_request *r,
+                       fuse_req_t request,
+                       void (*on_interrupt)(struct fuse_request *r))
+{
+    r->fs = fuse_request_fs(request);
+    r->req = request;
+    r->unique = r->fs->unique;
+    r->caller = *fuse_req_ctx(request);
+    r->on_interrupt = on_interrupt;
+    r->until_mono_ns = clock_mono_ns(clock_system()) + r->fs->options->timeout_ms * NS_PER_MS;
+    fuse_req_interrupt_func(request, on_fuse_interrupt, r);
+}
+
+bool fuse_request_waiting(const struct fuse_request *r)
+{
+    return r->req != NULL;
+}
+
+fuse_req_t fuse_request_take(struct fuse_request *r)
+{
+    fuse_req_t request = r->req;
+    stop_grace(r);
+    r->req = NULL;
+    if (request != NULL)
+        fuse_req_interrupt_func(request, NULL, NULL);
+    return request;
+}
+
+void fuse_request_reply_errno(struct fuse_request *r, int error)
+{
+    fuse_req_t request = fuse_request_take(r);
+    if (request != NULL)
+        (void)fuse_reply_err(request, error); /* Fails only when the mount is gone. */
+}
+
+uint64_t fuse_request_timeout_ms(const struct fuse_request *r)
+{
+    uint64_t now = clock_mono_ns(clock_system());
+    return now < r->until_mono_ns ? (r->until_mono_ns - now + NS_PER_MS - 1) / NS_PER_MS : 1;
+}
+
+struct process_id fuse_request_process(const struct fuse_request *r)
+{
+    return process_of_thread(r->fs->processes, (uint32_t)r->caller.pid);
+}
+
+void fuse_request_lineage(const struct fuse_request *r, struct lineage *ret_lineage)
+{
+    (void)process_lineage(r->fs->processes, fuse_request_process(r),
+                          ret_lineage); /* n = 0 on failure. */
+}

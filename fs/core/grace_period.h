@@ -1,0 +1,52 @@
+/* The mount option `grace=`: kill a process that is still running when the grace period of its lost
+ * lock ends.
+ *
+ * The cluster keeps an expired lock until then.  The session's ttl includes the grace period, and
+ * leases are acquired with it as their lock-delay.  Pending kills are saved, so they survive a
+ * daemon restart. */
+#ifndef HOLDFAST_FS_CORE_GRACE_PERIOD_H
+#define HOLDFAST_FS_CORE_GRACE_PERIOD_H
+
+#include "fs/state/record.h"
+#include "fs/sys/process.h"
+
+struct fs;
+struct pending_kill;
+
+enum grace_cause {
+    GRACE_LOCK,    /* A single lock or lease was lost. */
+    GRACE_SESSION, /* The session was lost; it may still be resumed. */
+};
+
+struct grace {
+    LIST_HEAD(, pending_kill) kills;
+    void (*on_session_end)(struct fs *fs); /* The last GRACE_SESSION period has ended. */
+};
+
+/* Kill `process` at `end_boot_ns`, or keep an earlier time that is already set.  Does nothing on a
+ * mount without `grace=`. */
+void grace_begin(struct fs *fs,
+                 struct process_id process,
+                 enum grace_cause cause,
+                 uint64_t end_boot_ns);
+
+/* Return whether a grace period that began with the loss of the session is running. */
+bool grace_session_pending(const struct fs *fs);
+
+/* Return the time of the next kill, or UINT64_MAX if none is pending. */
+uint64_t grace_next_kill_boot_ns(const struct fs *fs);
+
+/* Cancel the kills that the loss of the session caused. */
+void grace_session_cancel(struct fs *fs);
+
+/* Restore the pending kills of the previous daemon.  Return: 0. */
+int grace_restore(struct fs *fs);
+
+/* Block until every process has exited or has been killed at the end of its grace period.  Call
+ * after lock_lost_close() and before closing the client, which releases the session's locks. */
+void grace_finish(struct fs *fs);
+
+/* Free the pending kills without sending them.  The client must be gone. */
+void grace_free(struct fs *fs);
+
+#endif

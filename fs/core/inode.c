@@ -1,0 +1,428 @@
+#include "fs/core/inode.h"
+
+#include "fs/core/path.h"
+#include "raftstore/base/buf.h"
+#include "raftstore/base/clock.h"
+#include "raftstore/wire/codes.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+uint64_t inode_hold_number(uint64_t token)
+{
+    return INODE_HOLD_BIT | token;
+}
+
+uint64_t inode_directory_number(uint64_t directory_id)
+{
+    return directory_id;
+}
+
+/* Tokens are microseconds since 1970 and stay below this range until the year 2184.  The range
+ * above it belongs to `.holdfast`. */
+#define PUBLIC_NAMES     (UINT64_C(6) << 50)
+#define PUBLIC_NAMES_MAX (UINT64_C(1) << 50)
+
+uint64_t inode_public_number(uint64_t number)
+{
+    if ((number & INODE_FREE_BIT) != 0)
+        return PUBLIC_NAMES + number % PUBLIC_NAMES_MAX;
+    return number & ~(INODE_HOLD_BIT | WIRE_LEASE_DIRECTORY);
+}
+
+uint64_t inode_st_ino(const struct inode *i)
+{
+    return i->is_wide ? i->file : inode_public_number(i->file);
+}
+
+uint64_t inode_directory_id(const struct inode *directory)
+{
+    if (directory == NULL)
+        return 0;
+    return directory->kind == INODE_HOLD ? WIRE_LEASE_DIRECTORY | directory->id : directory->id;
+}
+
+struct inode *inode_get(struct inode_table *t, uint64_t number)
+{
+    struct inode *i;
+    HASH_FIND(hh, t->by_number, &number, sizeof number, i);
+    return i;
+}
+
+struct inode *inode_directory_at(const struct inode_table *t, const char *path)
+{
+    struct inode *i;
+    HASH_FIND(hh_path, t->directory_by_path, path, strlen(path), i);
+    return i;
+}
+
+/* The directory that a path is in. */
+static struct inode *parent_of(struct inode_table *t, const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    struct inode *i;
+    size_t n = slash != NULL ? (size_t)(slash - path) : 0;
+    if (*path == '\0')
+        return NULL;
+    HASH_FIND(hh_path, t->directory_by_path, path, n, i);
+    if (i != NULL)
+        inode_ref(i);
+    return i;
+}
+
+/* The tables by path have one inode for a path between them: the one that was seen there last. */
+static void vacate(struct inode_table *t, const char *path)
+{
+    struct inode *directory = inode_directory_at(t, path), *file = inode_free_lock_at(t, path);
+    if (directory != NULL) {
+        HASH_DELETE(hh_path, t->directory_by_path, directory);
+        directory->by_path = false;
+        inode_changed(directory);
+    }
+    if (file != NULL) {
+        HASH_DELETE(hh_path, t->free_by_path, file);
+        file->by_path = false;
+        inode_changed(file);
+    }
+}
+
+static void directory_add(struct inode_table *t, struct inode *i)
+{
+    vacate(t, i->path);
+    i->by_path = true;
+    HASH_ADD_KEYPTR(hh_path, t->directory_by_path, i->path, strlen(i->path), i);
+}
+
+static void free_add(struct inode_table *t, struct inode *i)
+{
+    vacate(t, i->path);
+    i->by_path = true;
+    HASH_ADD_KEYPTR(hh_path, t->free_by_path, i->path, strlen(i->path), i);
+}
+
+struct inode *inode_of_file(const struct inode_table *t, uint64_t file_id)
+{
+    struct inode *i;
+    HASH_FIND(hh_file, t->free_by_file, &file_id, sizeof file_id, i);
+    return i;
+}
+
+static void index_file(struct inode_table *t, struct inode *i)
+{
+    i->by_file = i->kind == INODE_FREE && i->file_id != 0 && inode_of_file(t, i->file_id) == NULL;
+    if (i->by_file)
+        HASH_ADD(hh_file, t->free_by_file, file_id, sizeof i->file_id, i);
+}
+
+void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id)
+{
+    const struct inode *lease = inode_get(t, inode_hold_number(file_id));
+    assert(i->file_id == 0 && file_id != 0);
+    i->file_id = file_id;
+    i->is_wide = i->is_wide || (lease != NULL && lease->is_wide);
+    inode_show_file(i, file_id);
+    index_file(t, i);
+    inode_changed(i);
+}
+
+void inode_insert(struct inode_table *t, struct inode *i, bool by_path)
+{
+    i->table = t;
+    HASH_ADD(hh, t->by_number, number, sizeof i->number, i);
+    if (by_path && i->kind == INODE_FREE) {
+        free_add(t, i);
+    } else if (by_path) {
+        directory_add(t, i);
+    }
+    index_file(t, i);
+}
+
+static struct inode *inode_add(
+    struct inode_table *t, uint64_t number, enum inode_kind kind, uint64_t id, const char *path)
+{
+    struct inode *i = xcalloc(1, sizeof *i);
+    i->number = number;
+    i->kind = kind;
+    i->id = id;
+    i->path = xstrdup(path);
+    i->type = kind == INODE_DIRECTORY ? S_IFDIR : S_IFREG;
+    i->file = number;
+    i->n_links = 1;
+    i->parent = parent_of(t, path);
+    inode_insert(t, i, kind != INODE_HOLD);
+    saved_begin(t->saved, &i->saved, &inode_saved_type, 0);
+    return i;
+}
+
+void inode_show_file(struct inode *i, uint64_t file_id)
+{
+    bool was_free = i->kind == INODE_FREE && i->file == i->number;
+    if (!was_free || i->n_open == 0 || i->n_links > 1)
+        i->file = inode_hold_number(file_id);
+}
+
+static void inode_delete(struct inode_table *t, struct inode *i)
+{
+    assert(t->by_number != NULL); /* It is in there, */
+    HASH_DELETE(hh, t->by_number, i);
+    if (i->by_path && i->kind == INODE_FREE) {
+        assert(t->free_by_path != NULL);
+        HASH_DELETE(hh_path, t->free_by_path, i);
+    } else if (i->by_path) {
+        assert(t->directory_by_path != NULL); /* and in there. */
+        HASH_DELETE(hh_path, t->directory_by_path, i);
+    }
+    if (i->by_file) {
+        assert(t->free_by_file != NULL);
+        HASH_DELETE(hh_file, t->free_by_file, i);
+    }
+    saved_end(t->saved, &i->saved);
+    free(i->path);
+    free(i);
+}
+
+static void inode_drop_unused(struct inode_table *t, struct inode *i)
+{
+    while (i != NULL && i->n_refs == 0 && i->n_lookups == 0) {
+        struct inode *parent = i->parent;
+        inode_delete(t, i);
+        if (parent != NULL)
+            parent->n_refs--;
+        i = parent;
+    }
+}
+
+void inode_table_init(struct inode_table *t, struct saved_state *saved)
+{
+    *t = (struct inode_table){.saved = saved};
+    inode_add(t, INODE_ROOT, INODE_DIRECTORY, INODE_ROOT, "")->n_refs = 1;
+}
+
+void inode_table_deinit(struct inode_table *t)
+{
+    struct inode *i, *next;
+    HASH_ITER(hh, t->by_number, i, next)
+    {
+        inode_delete(t, i);
+    }
+}
+
+static struct inode *find_or_add(
+    struct inode_table *t, uint64_t number, enum inode_kind kind, uint64_t id, const char *path)
+{
+    struct inode *i = inode_get(t, number);
+    if (i == NULL)
+        i = inode_add(t, number, kind, id, path);
+    inode_ref(i);
+    return i;
+}
+
+void inode_set_draft(struct inode_table *t, struct inode *i)
+{
+    if (i->is_draft)
+        return;
+    i->is_draft = true;
+    directory_add(t, i);
+    inode_changed(i);
+}
+
+void inode_entered(struct inode_table *t, struct inode *i, uint64_t directory_id)
+{
+    const struct inode *known = inode_directory_at(t, i->path);
+    /* From level 4 on, the id tells whether this is the directory that the lease became. */
+    bool is_other =
+        (directory_id & WIRE_LEASE_DIRECTORY) != 0 && directory_id != inode_directory_id(i);
+    if (is_other || i->kind != INODE_HOLD || !i->is_draft || i->ended || i->unlinked ||
+        (known != NULL && known->kind == INODE_DIRECTORY && known->id == directory_id))
+        return;
+    i->kind = INODE_DIRECTORY;
+    i->id = directory_id;
+    i->n_links = 1;
+    i->is_draft = false;
+    if (!i->by_path)
+        directory_add(t, i);
+    inode_changed(i);
+}
+
+struct inode *inode_directory(struct inode_table *t, uint64_t directory_id, const char *path)
+{
+    uint64_t number = inode_directory_number(directory_id);
+    struct inode *i = (directory_id & WIRE_LEASE_DIRECTORY) != 0
+                          ? inode_get(t, inode_hold_number(directory_id & ~WIRE_LEASE_DIRECTORY))
+                          : NULL;
+    if (i == NULL)
+        i = inode_directory_at(t, path);
+    if (i != NULL)
+        inode_entered(t, i, directory_id);
+    if (i != NULL && i->kind == INODE_DIRECTORY && i->id == directory_id) {
+        inode_ref(i);
+        return i;
+    }
+    return find_or_add(t, number, INODE_DIRECTORY, directory_id, path);
+}
+
+struct inode *inode_hold(struct inode_table *t, uint64_t token, const char *path)
+{
+    return find_or_add(t, inode_hold_number(token), INODE_HOLD, token, path);
+}
+
+struct inode *inode_free_lock_at(const struct inode_table *t, const char *path)
+{
+    struct inode *i;
+    HASH_FIND(hh_path, t->free_by_path, path, strlen(path), i);
+    return i;
+}
+
+struct inode *inode_new_free(struct inode_table *t, struct inode *directory, const char *path)
+{
+    uint64_t id = ++t->n_free_made;
+    struct inode *i = inode_add(t, INODE_FREE_BIT | id, INODE_FREE, id, path);
+    inode_ref(i);
+    inode_found(t, i, directory, path);
+    return i;
+}
+
+struct inode *inode_free_lock(struct inode_table *t, const char *path)
+{
+    struct inode *i = inode_free_lock_at(t, path);
+    if (i == NULL)
+        return inode_new_free(t, NULL, path);
+    inode_ref(i);
+    return i;
+}
+
+struct inode *inode_name(struct inode_table *t, struct inode *directory, const char *path)
+{
+    struct inode *i = inode_free_lock_at(t, path);
+    if (i == NULL || i->file_id != 0 ||
+        inode_directory_id(i->parent) != inode_directory_id(directory))
+        return inode_new_free(t, directory, path);
+    inode_ref(i);
+    return i;
+}
+
+static void set_path(struct inode_table *t, struct inode *i, const char *path)
+{
+    bool is_directory = i->kind == INODE_DIRECTORY || i->is_draft;
+    char *old = i->path; /* `path` may lie in it. */
+    if (i->by_path && is_directory) {
+        assert(t->directory_by_path != NULL);
+        HASH_DELETE(hh_path, t->directory_by_path, i);
+    } else if (i->by_path) {
+        assert(t->free_by_path != NULL);
+        HASH_DELETE(hh_path, t->free_by_path, i);
+    }
+    i->by_path = false;
+    i->path = xstrdup(path);
+    if (is_directory)
+        directory_add(t, i);
+    else if (i->kind == INODE_FREE)
+        free_add(t, i);
+    inode_changed(i);
+    free(old);
+}
+
+static bool is_below(const struct inode *i, const struct inode *directory)
+{
+    while (i != NULL && i != directory)
+        i = i->parent;
+    return i != NULL;
+}
+
+void inode_moved(struct inode_table *t, struct inode *i, const char *path)
+{
+    if (strcmp(i->path, path) == 0)
+        return;
+    char *to = xstrdup(path);
+    size_t size = strlen(i->path);
+    for (struct inode *below = i->type == S_IFDIR ? t->by_number : NULL; below != NULL;
+         below = below->hh.next) {
+        if (strncmp(below->path, i->path, size) != 0 || below->path[size] != '/' ||
+            !is_below(below, i))
+            continue;
+        char *moved = xasprintf("%s%s", to, below->path + size);
+        set_path(t, below, moved);
+        free(moved);
+    }
+    set_path(t, i, to);
+    free(to);
+}
+
+void inode_found(struct inode_table *t, struct inode *i, struct inode *directory, const char *path)
+{
+    struct inode *old = i->parent;
+    inode_moved(t, i, path);
+    if (!i->by_path && (i->kind != INODE_HOLD || i->is_draft))
+        set_path(t, i, path); /* Another inode had the path in between. */
+    else if (!i->by_path)
+        vacate(t, path);
+    /* Outdated parents must not form a cycle. */
+    if (directory == NULL || directory == old || is_below(directory, i))
+        return;
+    inode_ref(directory);
+    i->parent = directory;
+    inode_changed(i);
+    if (old != NULL)
+        inode_unref(t, old);
+}
+
+int inode_child(struct inode_table *t,
+                uint64_t parent,
+                const char *name,
+                struct inode **ret_directory,
+                char **ret_path)
+{
+    struct inode *directory = inode_get(t, parent);
+    if (directory == NULL)
+        return -ESTALE;
+    if (directory->type != S_IFDIR)
+        return -EPERM;
+    int r = path_join(directory->path, name, ret_path);
+    if (r == 0 && ret_directory != NULL)
+        *ret_directory = directory;
+    return r;
+}
+
+void inode_ref(struct inode *i)
+{
+    i->n_refs++;
+}
+
+void inode_unref(struct inode_table *t, struct inode *i)
+{
+    i->n_refs--;
+    inode_drop_unused(t, i);
+}
+
+void inode_changed(struct inode *i)
+{
+    saved_changed(i->table->saved, &i->saved);
+}
+
+void inode_looked_up(struct inode *i)
+{
+    i->n_lookups++;
+    inode_changed(i);
+}
+
+void inode_entries_changed(struct inode_table *t, uint64_t number)
+{
+    struct inode *i = inode_get(t, number);
+    uint64_t now = clock_wall_ns(clock_system());
+    if (i == NULL || i->time_ns >= now)
+        return;
+    i->time_ns = i->changed_ns = now;
+    inode_changed(i);
+}
+
+void inode_forget(struct inode_table *t, uint64_t number, uint64_t n_lookups)
+{
+    struct inode *i = inode_get(t, number);
+    if (i == NULL)
+        return;
+    i->n_lookups -= n_lookups < i->n_lookups ? n_lookups : i->n_lookups;
+    inode_changed(i);
+    inode_drop_unused(t, i);
+}

@@ -1,0 +1,144 @@
+/* The records of inodes. */
+#include "fs/core/fs.h"
+#include "fs/core/inode.h"
+#include "raftstore/wire/pack.h"
+
+#include "saved.pb-c.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+static void pack(const struct saved *s, struct buf *out)
+{
+    const struct inode *i = (const struct inode *)s; /* Its first member. */
+    Saved__Inode m = SAVED__INODE__INIT;
+    m.number = i->number;
+    m.kind = i->kind;
+    m.id = i->id;
+    m.path = pack_binary(bytes_str(i->path));
+    m.parent = i->parent != NULL ? i->parent->number : 0;
+    m.lookups = i->n_lookups;
+    m.by_path = i->by_path;
+    m.type = i->type;
+    m.perm = i->perm;
+    m.uid = i->uid;
+    m.gid = i->gid;
+    m.time_ns = i->time_ns;
+    m.changed_ns = i->changed_ns;
+    m.file = i->file != i->number ? i->file : 0;
+    m.links = i->n_links;
+    m.file_id = i->file_id;
+    m.state = i->state;
+    m.size = (uint64_t)i->size;
+    m.ended = i->ended;
+    m.unlinked = i->unlinked;
+    m.draft = i->is_draft;
+    m.leased = i->is_leased;
+    m.narrow = !i->is_wide;
+    pack_add(out, &m.base);
+}
+
+const struct saved_type inode_saved_type = {.kind = SAVED_INODE, .pack = pack};
+
+/* ---- In another daemon ---- */
+
+/* Inodes may come before the directories that they were found in. */
+struct found {
+    struct inode *inode;
+    uint64_t parent;
+};
+
+struct restoring {
+    struct inode_table *table;
+    struct found *found; /* Owned. */
+    size_t n;
+    size_t n_alloc;
+};
+
+static void set(struct inode *i, const Saved__Inode *m)
+{
+    i->type = m->type;
+    i->perm = m->perm;
+    i->uid = m->uid;
+    i->gid = m->gid;
+    i->time_ns = m->time_ns;
+    i->changed_ns = m->changed_ns;
+    i->file = m->file != 0 ? m->file : m->number;
+    i->n_links = (nlink_t)m->links; /* It was one. */
+    i->file_id = m->file_id;
+    i->state = m->state;
+    i->size = (off_t)m->size;
+    i->ended = m->ended;
+    i->unlinked = m->unlinked;
+    i->is_draft = m->draft;
+    i->is_leased = m->leased;
+    i->is_wide = !m->narrow;
+    i->n_lookups = m->lookups;
+}
+
+static void add_found(struct restoring *r, struct inode *i, uint64_t parent)
+{
+    if (r->n == r->n_alloc) {
+        r->n_alloc = r->n_alloc > 0 ? 2 * r->n_alloc : 64;
+        r->found = xrealloc(r->found, r->n_alloc * sizeof r->found[0]);
+    }
+    r->found[r->n++] = (struct found){i, parent};
+}
+
+static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
+{
+    struct restoring *r = arg;
+    const Saved__Inode *m = (const Saved__Inode *)message;
+    struct inode *i = inode_get(r->table, m->number);
+    if (m->kind > INODE_FREE || (m->path.len > 0 && memchr(m->path.data, 0, m->path.len) != NULL) ||
+        (i != NULL && (m->number != INODE_ROOT || i->saved.place != 0)))
+        return false;
+    if (i != NULL) { /* The root is there from the beginning. */
+        set(i, m);
+        i->saved.place = place;
+        inode_changed(i);
+        return true;
+    }
+    i = xcalloc(1, sizeof *i);
+    i->number = m->number;
+    i->kind = (enum inode_kind)m->kind;
+    i->id = m->id;
+    i->path = pack_text(m->path);
+    set(i, m);
+    inode_insert(r->table, i, m->by_path);
+    saved_begin(r->table->saved, &i->saved, &inode_saved_type, place);
+    add_found(r, i, m->parent);
+    return true;
+}
+
+int inodes_restore(struct fs *fs)
+{
+    struct restoring r = {.table = &fs->inodes};
+    saved_restore(&fs->saved, SAVED_INODE, &saved__inode__descriptor, take, &r);
+    for (size_t k = 0; k < r.n; k++) {
+        struct inode *parent = inode_get(r.table, r.found[k].parent);
+        r.found[k].inode->parent = parent;
+        if (parent != NULL)
+            inode_ref(parent);
+    }
+    free(r.found);
+    return inode_get(r.table, INODE_ROOT)->saved.place != 0 ? 0 : -EBADMSG;
+}
+
+void inodes_restored(struct fs *fs)
+{
+    struct inode *i = fs->inodes.by_number, *next;
+    inode_ref(i);
+    for (; i != NULL; i = next) {
+        /* Programs compare the number of an open file with the one that they saw before. */
+        const struct inode *lease = inode_get(&fs->inodes, inode_hold_number(i->file_id));
+        if (i->is_wide && i->n_open == 0 && (lease == NULL || lease->n_open == 0)) {
+            i->is_wide = false;
+            inode_changed(i);
+        }
+        next = i->hh.next;
+        if (next != NULL)
+            inode_ref(next); /* The directory that goes with this one may be it. */
+        inode_unref(&fs->inodes, i);
+    }
+}

@@ -1,0 +1,142 @@
+#include "fs/core/mount_record.h"
+
+#include "fs/core/fs.h"
+#include "raftstore/base/clock.h"
+#include "raftstore/base/version.h"
+#include "raftstore/wire/pack.h"
+
+#include "saved.pb-c.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define AHEAD 4096u
+
+static void pack(const struct saved *s, struct buf *out)
+{
+    const struct mount_life *life = (const struct mount_life *)s; /* Its first member. */
+    Saved__Mount m = SAVED__MOUNT__INIT;
+    m.version = (char *)(uintptr_t)version_text();
+    m.began_boot_ns = life->began_boot_ns;
+    m.restarts = life->n_restarts;
+    m.init = pack_binary(bytes_of(life->init.data, life->init.size));
+    m.nonce = life->fs->namer.nonce;
+    m.lockers = life->counters[LIFE_LOCKERS].ahead;
+    m.free_locks = life->counters[LIFE_FREE_LOCKS].ahead;
+    m.had_session = life->fs->had_session;
+    m.socket_key = (char *)(uintptr_t)life->socket_key;
+    m.notifiers = (uint32_t *)(uintptr_t)life->notifiers;
+    while (m.n_notifiers < LIFE_NOTIFIERS && life->notifiers[m.n_notifiers] != 0)
+        m.n_notifiers++;
+    pack_add(out, &m.base);
+}
+
+static const struct saved_type type = {.kind = SAVED_MOUNT, .pack = pack};
+
+void mount_life_begin(struct fs *fs)
+{
+    fs->life = (struct mount_life){
+        .fs = fs, .began_boot_ns = clock_boot_ns(clock_system()), .pid = getppid()};
+    fs->life.counters[LIFE_LOCKERS].now = &fs->n_lockers_made;
+    fs->life.counters[LIFE_FREE_LOCKS].now = &fs->inodes.n_free_made;
+    saved_begin(&fs->saved, &fs->life.saved, &type, 0);
+}
+
+void mount_life_deinit(struct fs *fs)
+{
+    buf_deinit(&fs->life.init);
+}
+
+void mount_life_check(struct fs *fs)
+{
+    for (int i = 0; i < LIFE_COUNTERS; i++) {
+        uint64_t now = *fs->life.counters[i].now;
+        if (now < fs->life.counters[i].ahead)
+            continue;
+        fs->life.counters[i].ahead = now + AHEAD;
+        saved_changed(&fs->saved, &fs->life.saved);
+    }
+}
+
+void mount_life_set_notifier(struct fs *fs, pid_t thread_id)
+{
+    uint32_t *list = fs->life.notifiers;
+    if (list[0] == (uint32_t)thread_id)
+        return;
+    memmove(list + 1, list, (LIFE_NOTIFIERS - 1) * sizeof list[0]);
+    list[0] = (uint32_t)thread_id;
+    saved_changed(&fs->saved, &fs->life.saved);
+}
+
+/* Another process may have its number by now. */
+static bool is_killed(pid_t thread_id)
+{
+    char path[32], text[4096];
+    (void)snprintf(path, sizeof path, "/proc/%d/status", (int)thread_id);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t n = fd >= 0 ? read(fd, text, sizeof text - 1) : -1;
+    if (fd >= 0)
+        (void)close(fd);
+    text[n > 0 ? n : 0] = '\0';
+    const char *pending = strstr(text, "\nSigPnd:");
+    return pending != NULL &&
+           (strtoull(pending + strlen("\nSigPnd:"), NULL, 16) >> (SIGKILL - 1) & 1) != 0;
+}
+
+bool mount_life_had_notifier(const struct fs *fs, pid_t thread_id)
+{
+    for (size_t i = 0; i < LIFE_NOTIFIERS && fs->life.notifiers[i] != 0; i++)
+        if (fs->life.notifiers[i] == (uint32_t)thread_id)
+            return is_killed(thread_id);
+    return false;
+}
+
+void mount_life_set_init(struct fs *fs, struct bytes message)
+{
+    fs->life.init.size = 0;
+    buf_add(&fs->life.init, message.data, message.size);
+    saved_changed(&fs->saved, &fs->life.saved);
+}
+
+static void set(struct fs *fs, uint64_t place, const Saved__Mount *m)
+{
+    struct mount_life *life = &fs->life;
+    life->began_boot_ns = m->began_boot_ns;
+    life->n_restarts = m->restarts + 1;
+    buf_add(&life->init, m->init.data, m->init.len);
+    fs->namer.nonce = m->nonce;
+    fs->n_lockers_made = m->lockers;
+    fs->inodes.n_free_made = m->free_locks;
+    fs->had_session = m->had_session;
+    (void)snprintf(life->socket_key, sizeof life->socket_key, "%s", m->socket_key);
+    for (size_t i = 0; i < m->n_notifiers && i < LIFE_NOTIFIERS; i++)
+        life->notifiers[i] = m->notifiers[i];
+    life->saved.place = place;
+    saved_changed(&fs->saved, &life->saved);
+}
+
+int mount_life_restore(struct fs *fs)
+{
+    struct arena arena;
+    struct record r = {0};
+    const Saved__Mount *found = NULL;
+    bool good = true;
+    arena_init(&arena);
+    while (good && records_next(fs->saved.records, r.place, &r)) {
+        if (r.kind != SAVED_MOUNT)
+            continue;
+        const Saved__Mount *m =
+            (const Saved__Mount *)pack_parse(&arena, &saved__mount__descriptor, r.content);
+        good = m != NULL && m->init.len > 0 && found == NULL;
+        if (good)
+            set(fs, r.place, m);
+        found = m;
+    }
+    arena_deinit(&arena);
+    return good && found != NULL ? 0 : -EBADMSG;
+}

@@ -1,0 +1,86 @@
+#include "fs/core/report_snapshot.h"
+
+#include "fs/core/cached_size.h"
+#include "fs/core/fs.h"
+
+void snapshot_attach(struct snapshot *s, struct snapshot **reader, struct bytes text)
+{
+    s->text.size = 0;
+    buf_add(&s->text, text.data, text.size);
+    if (text.size > s->cached_size_max)
+        s->cached_size_max = text.size;
+    if (*reader == NULL) /* A restarted daemon can receive an OPEN that it has restored already. */
+        s->n_readers++;
+    *reader = s;
+}
+
+void snapshot_detach(struct snapshot **reader)
+{
+    struct snapshot *s = *reader;
+    *reader = NULL;
+    if (s != NULL && --s->n_readers == 0)
+        buf_deinit(&s->text);
+}
+
+struct bytes snapshot_text(const struct snapshot *s)
+{
+    return s != NULL ? bytes_of(s->text.data, s->text.size) : bytes_str("");
+}
+
+/* Make the kernel discard the attributes of all responses that are in flight.  The negative offset
+ * leaves the page cache alone: waiting for a page that is being read would deadlock the daemon. */
+static void invalidate_attributes(const struct fs *fs, uint64_t node)
+{
+    (void)fuse_lowlevel_notify_inval_inode(fs->session, node, -1, 0);
+}
+
+void snapshot_publish(const struct snapshot *s,
+                      const struct fs *fs,
+                      uint64_t node,
+                      void (*done)(void *arg),
+                      void *arg)
+{
+    if (s->n_readers == 1) /* Responses in flight have size 0. */
+        invalidate_attributes(fs, node);
+    cached_size_raise(fs, node, snapshot_text(s), done, arg);
+}
+
+bool snapshot_serves(const struct fuse_file_info *fi)
+{
+    return fi->lock_owner == 0; /* The kernel sends the lock owner only with direct I/O. */
+}
+
+/* A size other than 0 belongs to a small file whose lock is free, and takes precedence. */
+static bool is_in_use(const struct snapshot *s, const struct stat *st)
+{
+    return s->n_readers > 0 && st->st_size == 0;
+}
+
+void snapshot_on_lookup(struct snapshot *s, struct fuse_entry_param *entry)
+{
+    s->mode = entry->attr.st_mode;
+    s->uid = entry->attr.st_uid;
+    s->gid = entry->attr.st_gid;
+    if (s->n_readers == 0)
+        s->cached_size_max = 0;
+    if (!is_in_use(s, &entry->attr))
+        return;
+    entry->attr.st_size = (off_t)s->text.size;
+    entry->attr_timeout = 0;
+}
+
+bool snapshot_on_getattr(const struct snapshot *s,
+                         const struct fs *fs,
+                         uint64_t node,
+                         struct stat *st)
+{
+    if (!is_in_use(s, st) || st->st_nlink == 0)
+        return false;
+    /* The kernel must apply new permissions, and a size that has decreased. */
+    bool same_permissions = st->st_mode == s->mode && st->st_uid == s->uid && st->st_gid == s->gid;
+    if (!same_permissions || s->text.size < s->cached_size_max)
+        st->st_size = (off_t)s->text.size;
+    else
+        invalidate_attributes(fs, node);
+    return true;
+}

@@ -1,0 +1,98 @@
+#include "fs/core/target.h"
+
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <stdlib.h>
+#include <sys/stat.h>
+
+/* No directory has this id.  It lets a command name a file whose directory is unknown. */
+#define NO_DIRECTORY WIRE_LEASE_DIRECTORY
+
+#define LEVEL_FILES 2u /* raftstore/wire/level.h: the first that has the commands. */
+
+bool fs_has_identity(const struct fs *fs)
+{
+    return client_level(fs->client) >= WIRE_LEVEL_IDENTITY;
+}
+
+bool fs_may_have_identity(const struct fs *fs)
+{
+    return fs_has_identity(fs) || !fs->had_session;
+}
+
+struct target target_of_name(const struct inode *directory, const char *path)
+{
+    return (struct target){.path = path, .parent_id = inode_directory_id(directory)};
+}
+
+struct target target_of_inode(const struct inode *inode)
+{
+    if (inode->type == S_IFDIR)
+        return (struct target){inode->path, inode_directory_id(inode), 0, true};
+    return (struct target){inode->path, inode_directory_id(inode->parent), inode->file_id, false};
+}
+
+struct target target_copy(const struct target *target)
+{
+    struct target copy = *target;
+    copy.path = xstrdup(target->path);
+    return copy;
+}
+
+void target_free(struct target *copy)
+{
+    free((void *)(uintptr_t)copy->path);
+    copy->path = NULL;
+}
+
+/* The target as this cluster understands it. */
+static struct target on_wire(const struct fs *fs, const struct target *target)
+{
+    struct target t = *target;
+    if (!fs_has_identity(fs))
+        return (struct target){.path = t.path};
+    if (t.is_directory)
+        t.path = "";
+    if (t.parent_id == 0 && t.file_id != 0)
+        t.parent_id = NO_DIRECTORY;
+    return t;
+}
+
+void target_command(const struct fs *fs,
+                    const struct target *target,
+                    Hf__Command *command,
+                    ProtobufCBinaryData *path)
+{
+    struct target t = on_wire(fs, target);
+    *path = pack_binary(bytes_str(t.path));
+    command->paths = path;
+    command->n_paths = 1;
+    command->parent_id = t.parent_id;
+    command->file_id = t.file_id;
+}
+
+void target_query(const struct fs *fs, const struct target *target, Hf__Query *query)
+{
+    struct target t = on_wire(fs, target);
+    query->path = pack_binary(bytes_str(t.path));
+    query->parent_id = t.parent_id;
+    query->file_id = t.file_id;
+}
+
+struct lease *target_lease(struct fs *fs, const struct target *target)
+{
+    struct lease *h = leases_find_live(&fs->leases, target->path);
+    if (h == NULL || target->file_id == 0)
+        return h;
+    const struct inode *i = inode_get(&fs->inodes, inode_hold_number(h->token));
+    bool is_on_file = i != NULL && i->file_id == target->file_id && i->is_leased;
+    return h->file_id == target->file_id || is_on_file ? h : NULL;
+}
+
+/* Before the first session that is not known: a new cluster is at its level when it opens one.  What an old
+ * one is asked for then is refused; later that must not be, as a lock would never be given back. */
+bool fs_has_files(const struct fs *fs)
+{
+    return client_level(fs->client) >= LEVEL_FILES || !fs->had_session;
+}

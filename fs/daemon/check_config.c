@@ -1,0 +1,81 @@
+#include "fs/daemon/check_config.h"
+
+#include "fs/daemon/daemon.h"
+#include "fs/sys/host.h"
+#include "raftstore/base/option_check.h"
+#include "raftstore/base/option_table.h"
+#include "raftstore/telemetry/otlp.h"
+#include "raftstore/tls/tls_check.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+/* Name the line of a value that is the file's. */
+static void go_to(const struct config_file *config, const char *name, const char *value)
+{
+    option_set_place(NULL, 0);
+    for (unsigned i = 0; i < config->n_lines && value != NULL; i++) {
+        const struct config_line *line = &config->lines[i];
+        if (line->value != NULL && strcmp(line->name, name) == 0 && strcmp(line->value, value) == 0)
+            option_set_place(config->path, line->number);
+    }
+}
+
+static void check_tls(const struct options *o)
+{
+    char *sentence = NULL;
+    struct tls_context *tls = tls_check_directory("tls", o->tls);
+    if (tls != NULL)
+        option_check_result(
+            "tls", daemon_check_host(o->tls, tls_context_identity(tls), o->host, &sentence),
+            &sentence);
+    tls_context_unref(tls);
+}
+
+static void check_directory(const char *dir)
+{
+    char *path = host_mount_point(dir);
+    if (path == NULL)
+        (void)option_refuse("%s: no such mount point: %s", dir, strerror(errno));
+    free(path);
+}
+
+static void check_telemetry(const struct options *o, const struct config_file *config)
+{
+    const struct otlp_config otlp = {
+        .url = o->otlp,
+        .headers_file = o->otlp_headers,
+        .ratio = o->trace_ratio,
+        .service = "holdfast-mount",
+    };
+    if (o->http.host[0] != '\0')
+        option_check_listen("http", &o->http, o->http_insecure ? NULL : "http_insecure");
+    go_to(config, "otlp_headers", o->otlp_headers);
+    otlp_check_headers("otlp_headers", o->otlp_headers);
+    go_to(config, "otlp", o->otlp);
+    otlp_check("otlp", &otlp);
+}
+
+void check_mount(const struct options *o, const char *sentences, const struct config_file *config)
+{
+    char *copy = xstrdup(sentences != NULL ? sentences : ""), *rest = copy, *line;
+    struct stat st;
+    option_check_begin();
+    while (sentences != NULL && (line = strsep(&rest, "\n")) != NULL)
+        (void)option_refuse("%s", line);
+    free(copy);
+    go_to(config, "source", o->source);
+    if (o->source != NULL && !o->is_local)
+        option_check_reach_all("source", o->source);
+    go_to(config, "tls", o->tls);
+    if (o->tls != NULL)
+        check_tls(o);
+    go_to(config, "log", o->log);
+    if (o->log != NULL && stat(o->log, &st) == 0) /* Else it is made, with its directory. */
+        option_check_append("log", o->log);
+    option_set_place(NULL, 0);
+    if (o->dir != NULL && !o->make_dir)
+        check_directory(o->dir);
+    check_telemetry(o, config);
+}

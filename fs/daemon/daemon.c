@@ -1,0 +1,812 @@
+#include "fs/daemon/daemon.h"
+
+#include "fs/control/control.h"
+#include "fs/core/errno_table.h"
+#include "fs/core/fs.h"
+#include "fs/daemon/fuse_session.h"
+#include "fs/daemon/heartbeat.h"
+#include "fs/loss/lock_lost.h"
+#include "fs/ops/root_getattr.h"
+#include "fs/proxy/proxy.h"
+#include "fs/recovery/restore.h"
+#include "fs/state/record_compat.h"
+#include "fs/supervisor/daemon_link.h"
+#include "fs/sys/host.h"
+#include "fs/sys/mount_point.h"
+#include "fs/sys/signals.h"
+#include "fs/view/attr.h"
+#include "raftstore/base/clock.h"
+#include "raftstore/base/log.h"
+#include "raftstore/base/notify.h"
+#include "raftstore/base/url.h"
+#include "raftstore/base/version.h"
+#include "raftstore/client/outage.h"
+#include "raftstore/client/resume.h"
+#include "raftstore/node/node.h"
+#include "raftstore/telemetry/endpoint.h"
+#include "raftstore/telemetry/observe.h"
+#include "raftstore/telemetry/otlp.h"
+#include "raftstore/telemetry/process.h"
+#include "raftstore/tls/renewal.h"
+#include "raftstore/wire/codes.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define BUSY_RETRY_MS   100
+#define BUSY_RETRIES    50    /* A killed daemon may take a moment to let go of its data. */
+#define AWAY_MS         2000u /* With `bg` the mount waits no longer for the cluster. */
+#define WAITING_MS      100
+#define CRASHES_CAREFUL 2u
+#define CLOSE_GRACE_MS  1000 /* To end the session at the cluster. */
+#define CLOSE_LATE_MS   5000 /* An end that takes longer is a mistake of ours: say what is open. */
+
+struct daemon {
+    const struct daemon_config *config;
+    uv_loop_t loop;
+    char cluster[400]; /* Addresses for the client and the CLI. */
+    char host[256];
+    struct node *node; /* SOURCE local. */
+    struct client *client;
+    struct tls_context *tls; /* NULL: in the clear. */
+    struct fs fs;
+    struct relay *relay; /* NULL: not mounted yet, or no socket. */
+    struct channel channel;
+    struct endpoint *endpoint; /* NULL: none. */
+    struct otlp *otlp;         /* NULL: none. */
+    struct spans *spans;       /* Likewise. */
+    struct signals signals;
+    struct heartbeat heartbeat;
+    struct client_outage outage;
+    struct buf warnings; /* For who waits for the mount: sentences, with "; " between. */
+    uv_timer_t retry;    /* To start the store again. */
+    uv_timer_t look;     /* Whether the certificate was renewed.  Does not keep the loop going. */
+    struct renewal renewal;
+    uv_timer_t late; /* Runs while we end; does not keep the loop going. */
+    unsigned n_retries;
+    char unready[CLIENT_REASON_BYTES + 32]; /* What on_unready() returned last. */
+    bool ready;                             /* The keeper was told. */
+    bool had_session;
+    bool stopping; /* stop() was called. */
+    int status;
+};
+
+static void daemon_stop(struct daemon *d);
+
+static void tell(struct daemon *d, bool mounted, const char *sentence)
+{
+    if (d->ready)
+        return;
+    d->ready = true;
+    keeper_link_ready(d->config->inherited->link, mounted, sentence);
+}
+
+/* Did another daemon make the mount? */
+static bool is_heir(const struct daemon *d)
+{
+    return d->config->inherited->fuse_fd >= 0;
+}
+
+static void warn(struct daemon *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* The mount works, but who makes it should know. */
+static void warn(struct daemon *d, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    char *sentence = xvasprintf(format, args);
+    va_end(args);
+    LOG_WARN("mounting all the same", "why=%s", log_quote(bytes_str(sentence)));
+    buf_printf(&d->warnings, "%s%s", d->warnings.size > 0 ? "; " : "", sentence);
+    free(sentence);
+}
+
+static void fail(struct daemon *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+static void fail(struct daemon *d, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    char *sentence = xvasprintf(format, args);
+    va_end(args);
+    LOG_ERROR("mount failed", "reason=%s", log_quote(bytes_str(sentence)));
+    if (is_heir(d) && !d->channel.mounted) /* The keeper tries again, as long as it may. */
+        exit(DAEMON_EXIT_MOUNT);
+    tell(d, false, sentence);
+    free(sentence);
+    d->status = DAEMON_EXIT_MOUNT;
+    daemon_stop(d);
+}
+
+/* ---- The end ---- */
+
+static void on_node_stopped(void *arg)
+{
+    struct daemon *d = arg;
+    d->node = NULL;
+}
+
+static void on_client_closed(void *arg)
+{
+    struct daemon *d = arg;
+    d->client = NULL;
+    if (d->node != NULL)
+        node_stop(d->node, on_node_stopped, d);
+}
+
+static void log_open_handle(uv_handle_t *handle, void *arg)
+{
+    const struct daemon *d = arg;
+    if (handle != (const uv_handle_t *)&d->late)
+        LOG_ERROR("still open", "handle=%s active=%d closing=%d",
+                  uv_handle_type_name(uv_handle_get_type(handle)), uv_is_active(handle),
+                  uv_is_closing(handle));
+}
+
+static void on_late(uv_timer_t *timer)
+{
+    struct daemon *d = timer->data;
+    LOG_ERROR("the end takes long", "client=%d node=%d requests=%d", d->client != NULL,
+              d->node != NULL, (int)d->loop.active_reqs.count);
+    uv_walk(&d->loop, log_open_handle, d);
+}
+
+static void daemon_stop(struct daemon *d)
+{
+    if (d->stopping)
+        return;
+    d->stopping = true;
+    (void)uv_timer_start(&d->late, on_late, CLOSE_LATE_MS, 0); /* Never fails. */
+    keeper_link_over(d->config->inherited->link);
+    heartbeat_close(&d->heartbeat);
+    if (is_heir(d) && !d->channel.mounted) /* It had not come to the mount yet. */
+        channel_unmount(d->config->inherited->fuse_fd, d->config->dir);
+    channel_close(&d->channel);
+    signals_close(&d->signals);
+    uv_close((uv_handle_t *)&d->retry, NULL);
+    uv_close((uv_handle_t *)&d->look, NULL);
+    renewal_deinit(&d->renewal);
+    client_outage_close(&d->outage);
+    fs_close(&d->fs);
+    if (d->endpoint != NULL)
+        endpoint_close(d->endpoint, NULL, NULL);
+    d->endpoint = NULL;
+    relay_close(d->relay);
+    grace_finish(&d->fs);
+    if (d->client != NULL)
+        client_close(d->client, CLOSE_GRACE_MS, on_client_closed, d);
+    else
+        on_client_closed(d);
+}
+
+int daemon_check_host(const char *tls,
+                      const struct identity *own,
+                      const char *asked,
+                      char **ret_message)
+{
+    if (asked == NULL || own->kind != IDENTITY_MOUNT || asked[0] == ':' ||
+        identity_speaks_for(own, bytes_str(asked)))
+        return 0;
+    *ret_message = xasprintf("%s/tls.crt is that of mount/%s; it can't speak for host=%s", tls,
+                             own->name, asked);
+    return -EINVAL;
+}
+
+/* The cluster would refuse a mount that is not the one which its certificate names. */
+static int check_tls(const struct daemon *d, const struct tls_context *tls, char **ret_message)
+{
+    const struct identity *own = tls_context_identity(tls);
+    const char *asked = d->config->options->host;
+    const struct identity *before = d->tls != NULL ? tls_context_identity(d->tls) : NULL;
+    if (before != NULL && (before->kind != own->kind || strcmp(before->name, own->name) != 0)) {
+        *ret_message = xasprintf("%s/tls.crt is that of %s/%s now; this mount began as %s/%s",
+                                 d->config->tls, identity_kind_name(own->kind), own->name,
+                                 identity_kind_name(before->kind), before->name);
+        return -EINVAL;
+    }
+    if (daemon_check_host(d->config->tls, own, asked, ret_message) < 0)
+        return -EINVAL;
+    return tls_context_check_time(tls, (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S),
+                                  ret_message);
+}
+
+/* Load the certificates.  Return: 0, or negative errno with a sentence. */
+static int load_tls(struct daemon *d, char **ret_message)
+{
+    struct tls_context *tls = NULL;
+    *ret_message = NULL;
+    if (d->config->tls == NULL)
+        return 0;
+    d->renewal.dir = d->config->tls;
+    renewal_begin(&d->renewal);
+    int r = tls_context_load(d->config->tls, &tls, ret_message);
+    if (r == 0)
+        r = check_tls(d, tls, ret_message);
+    if (r < 0) {
+        tls_context_unref(tls);
+        return r;
+    }
+    tls_context_unref(d->tls);
+    d->tls = tls;
+    renewal_end(&d->renewal);
+    return 0;
+}
+
+static void reload(struct daemon *d)
+{
+    char *sentence = NULL;
+    if (d->config->tls == NULL) {
+        LOG_INFO("nothing to reload: this mount has no certificates", "%s", "");
+        return;
+    }
+    if (load_tls(d, &sentence) < 0) {
+        LOG_ERROR("certificates not reloaded, the old ones stay", "why=%s",
+                  log_quote(bytes_str(sentence)));
+    } else if (d->client != NULL) {
+        client_set_tls(d->client, d->tls);
+        relay_set_tls(d->relay, d->tls);
+        LOG_INFO("certificates reloaded", "expires=%lld", (long long)tls_context_expires_s(d->tls));
+    }
+    free(sentence);
+}
+
+static void on_renewed(void *arg)
+{
+    reload(arg);
+}
+
+static void on_look(uv_timer_t *timer)
+{
+    struct daemon *d = timer->data;
+    renewal_look(&d->renewal, &d->loop);
+}
+
+static void on_signal(void *arg, int number)
+{
+    struct daemon *d = arg;
+    /* Of a terminal it is the end, and of a service a reload. */
+    if (number == SIGHUP && (d->config->tls != NULL || notify_is_wanted())) {
+        reload(d);
+        return;
+    }
+    LOG_INFO("unmounting", "signal=%d", number);
+    daemon_stop(d);
+}
+
+static void on_unmounted(void *arg)
+{
+    LOG_INFO("unmounted", "%s", "");
+    daemon_stop(arg);
+}
+
+/* Something is about to be dealt with: but not if the keeper was stopped. */
+static void on_wake(void *arg)
+{
+    struct daemon *d = arg;
+    if (keeper_link_follow(d->config->inherited->link, uv_now(&d->loop)))
+        uv_update_time(&d->loop);
+}
+
+/* ---- The beginning: store, client, root, mount, INIT ---- */
+
+static void on_relay_session(void *arg)
+{
+    struct daemon *d = arg;
+    heartbeat_send(&d->heartbeat);
+}
+
+static void on_mount_usable(void *arg)
+{
+    struct daemon *d = arg;
+    const struct relay_config relay = {.listen_fd = d->config->inherited->socket_fd,
+                                       .path = d->config->inherited->socket_path,
+                                       .host = d->host,
+                                       .tls = d->tls,
+                                       .on_session = on_relay_session,
+                                       .arg = d};
+    if (relay.listen_fd >= 0)
+        d->relay = relay_open(&d->fs, &relay);
+    heartbeat_start(&d->heartbeat, d->config->inherited->link, &d->fs, d->relay);
+    d->channel.heartbeat = &d->heartbeat;
+    if (is_heir(d))
+        LOG_INFO("the mount goes on", "dir=%s restarts=%u", log_quote(bytes_str(d->config->dir)),
+                 d->fs.life.n_restarts);
+    else
+        LOG_INFO("mounted", "source=%s dir=%s", log_quote(bytes_str(d->config->options->source)),
+                 log_quote(bytes_str(d->config->dir)));
+    if (d->warnings.size > 0)
+        buf_add(&d->warnings, "", 1);
+    tell(d, true, (const char *)d->warnings.data);
+}
+
+static void daemon_mount(struct daemon *d)
+{
+    char *sentence = NULL;
+    (void)uv_timer_stop(&d->retry); /* Never fails. */
+    d->fs.dir = d->config->dir;
+    d->fs.on_wake = on_wake;
+    d->fs.on_init = on_mount_usable;
+    d->fs.arg = d;
+    if (channel_open(&d->channel, &d->fs, d->config->dir, on_unmounted, d, &sentence) == 0) {
+        keeper_link_mounted(d->config->inherited->link, d->channel.fd);
+        return;
+    }
+    fail(d, "%s: %s", d->config->dir, sentence);
+    free(sentence);
+}
+
+static uint64_t patience_ms(const struct options *o)
+{
+    return o->background && o->timeout_ms > AWAY_MS ? AWAY_MS : o->timeout_ms;
+}
+
+/* A node that can't be reached may come back.  One that refuses us will go on doing so. */
+static void on_no_answer(struct daemon *d, int status)
+{
+    const struct options *o = d->config->options;
+    char why[CLIENT_REASON_BYTES];
+    client_reason(d->client, why, sizeof why);
+    if (!o->background || status != -ETIMEDOUT || client_info(d->client).refused) {
+        fail(d, "no answer from the cluster at %s within %llu ms (%s)", d->cluster,
+             (unsigned long long)patience_ms(o), why);
+        return;
+    }
+    warn(d,
+         "no answer from the cluster at %s yet (%s): %s is mounted, and locks there fail with "
+         "ETIMEDOUT until it "
+         "answers",
+         d->cluster, why, d->config->dir);
+    root_assume(&d->fs);
+    daemon_mount(d);
+}
+
+/* Who waits for the mount need not wait for what can't come. */
+static void on_waiting(uv_timer_t *timer)
+{
+    struct daemon *d = timer->data;
+    char why[CLIENT_REASON_BYTES];
+    if (!client_info(d->client).refused_by_all)
+        return;
+    client_reason(d->client, why, sizeof why);
+    fail(d, "the cluster at %s refuses this mount: %s", d->cluster, why);
+}
+
+static void on_root(void *arg, const struct client_reply *reply)
+{
+    struct daemon *d = arg;
+    if (d->stopping)
+        return;
+    if (reply->status == -EACCES) {
+        fail(d, "the cluster at %s refuses this mount: %s", d->cluster, reply->text);
+        return;
+    }
+    if (reply->status != 0 || reply->query->n_nodes == 0) {
+        on_no_answer(d, reply->status);
+        return;
+    }
+    attr_update_directory(inode_get(&d->fs.inodes, INODE_ROOT), reply->query->nodes[0], 0);
+    daemon_mount(d);
+}
+
+static void on_session(void *arg, enum client_session_event event)
+{
+    static const char *const names[] = {
+        [CLIENT_SESSION_OPENED] = "opened",   [CLIENT_SESSION_JEOPARDY] = "in jeopardy",
+        [CLIENT_SESSION_SAFE] = "safe again", [CLIENT_SESSION_LOST] = "lost",
+        [CLIENT_SESSION_RESUMED] = "resumed", [CLIENT_SESSION_ENDED] = "ended",
+    };
+    struct daemon *d = arg;
+    struct client_info info = {0};
+    if (d->client != NULL)
+        info = client_info(d->client);
+    if (event == CLIENT_SESSION_OPENED && d->had_session && !d->stopping)
+        fs_on_gap(&d->fs); /* News of the old session's leases went to that one. */
+    d->had_session = true;
+    if (event == CLIENT_SESSION_OPENED || event == CLIENT_SESSION_RESUMED)
+        heartbeat_send(&d->heartbeat);
+    if (!d->stopping)
+        fs_on_session(&d->fs, event);
+    bool bad = event == CLIENT_SESSION_LOST || event == CLIENT_SESSION_ENDED;
+    log_line(bad ? LOG_LEVEL_WARN : LOG_LEVEL_INFO, "session", "event=\"%s\" id=%llu", names[event],
+             (unsigned long long)info.session_id);
+}
+
+static void on_event(void *arg, const Hf__Event *event)
+{
+    struct daemon *d = arg;
+    fs_on_event(&d->fs, event);
+}
+
+static void on_gap(void *arg)
+{
+    struct daemon *d = arg;
+    if (d->stopping)
+        return;
+    fs_on_gap(&d->fs);
+    path_events_on_gap(&d->fs.path_events);
+}
+
+static void on_watch(void *arg, uint64_t version, uint64_t index)
+{
+    struct daemon *d = arg;
+    path_events_on_watch(&d->fs.path_events, version, index);
+}
+
+static char *no_addresses(const char *source)
+{
+    return xasprintf("'%s' is not a list of HOST:PORT%s", source,
+                     source[0] == '/' ? "; for a store on this machine say local, or local:" : "");
+}
+
+/* What can't surely be gone on with ends: the keeper lets go of the mount. */
+static void refuse(struct daemon *d, int error)
+{
+    LOG_ERROR("the mount's state can't be gone on with", "error=\"%s\"", strerror(-error));
+    keeper_link_over(d->config->inherited->link);
+    exit(DAEMON_EXIT_MOUNT);
+}
+
+/* Go on where the other daemon was (client/resume.h has the order). */
+static void adopt(struct daemon *d)
+{
+    d->fs.dir = d->config->dir;
+    d->fs.on_wake = on_wake;
+    d->fs.on_init = on_mount_usable;
+    d->fs.arg = d;
+    d->fs.root_stale = true;
+    d->had_session = true;
+    int r = saved_judge(d->fs.saved.records); /* systemd may have started an older program. */
+    if (r == 0)
+        r = fs_restore(&d->fs);
+    if (r < 0)
+        refuse(d, r);
+    const struct inheritance *i = d->config->inherited;
+    r = channel_adopt(&d->channel, &d->fs, i->fuse_fd, i->n_crashes >= CRASHES_CAREFUL, i->killed,
+                      on_unmounted, d);
+    if (r < 0)
+        refuse(d, r);
+}
+
+/* Something is about to be written to a node. */
+static void on_write(void *arg)
+{
+    struct daemon *d = arg;
+    on_wake(d);
+    if (d->channel.inflight != NULL)
+        channel_settle(&d->channel);
+    else
+        fs_save(&d->fs);
+}
+
+static void start_client(struct daemon *d)
+{
+    const struct options *o = d->config->options;
+    char agent[VERSION_AGENT_BYTES];
+    struct client_config config = {
+        .loop = &d->loop,
+        .addresses = d->cluster,
+        .agent = version_agent("mount.holdfast", agent),
+        .host = d->host,
+        .tls = d->tls,
+        .spans = d->spans,
+        .session_ttl_ms = o->session_ttl_ms,
+        .grace_ms = o->grace_ms,
+        .events_session = true,
+        .on_session = on_session,
+        .on_event = on_event,
+        .on_gap = on_gap,
+        .on_watch = on_watch,
+        .records = d->config->inherited->records,
+        .on_write = on_write,
+        .on_wake = on_wake,
+        .arg = d,
+    };
+    Hf__Query query = HF__QUERY__INIT;
+    int r = client_new(&config, &d->client);
+    if (r < 0) {
+        d->client = NULL;
+        if (is_heir(d))
+            refuse(d, r);
+        char *sentence = no_addresses(o->source);
+        fail(d, "%s", sentence);
+        free(sentence);
+        return;
+    }
+    fs_set_client(&d->fs, d->client);
+    if (d->node == NULL) /* One within this process fails in other ways. */
+        client_outage_open(&d->outage, &d->loop, d->client);
+    if (is_heir(d)) {
+        adopt(d);
+        return;
+    }
+    query.what = HF__QUERY__WHAT__SHOW;
+    query.brief = true;
+    if (d->node == NULL)
+        (void)uv_timer_start(&d->retry, on_waiting, WAITING_MS, WAITING_MS); /* Never fails. */
+    r = client_query(d->client, &query, patience_ms(o), false, on_root, d);
+    if (r < 0)
+        fail(d, "the cluster can't be asked: %s", strerror(-r));
+}
+
+static void on_node_failed(void *arg, const char *sentence)
+{
+    struct daemon *d = arg;
+    LOG_ERROR("the store has failed", "reason=%s", log_quote(bytes_str(sentence)));
+    d->fs.failed = true;
+    tell(d, false, sentence);
+    lock_lost_close(&d->fs);
+    keeper_link_over(d->config->inherited->link);
+    grace_finish(&d->fs);
+    exit(d->channel.mounted ? DAEMON_EXIT_FAILED : DAEMON_EXIT_MOUNT);
+}
+
+static void start_node(struct daemon *d);
+
+static void on_retry(uv_timer_t *timer)
+{
+    start_node(timer->data);
+}
+
+/* The store in this process: one voter, reached through a socket in its data directory. */
+static void start_node(struct daemon *d)
+{
+    struct node_config config = {
+        .loop = &d->loop,
+        .id = 1,
+        .data = d->config->data,
+        .n_members = 1,
+        .level_wait_ms = NODE_LEVEL_WAIT_MS, /* Who upgrades one machine may go back, too. */
+        .spans = d->spans,
+        .on_failed = on_node_failed,
+        .arg = d,
+    };
+    struct node_member *self = &config.members[0];
+    char *sentence = NULL;
+    self->id = 1;
+    self->raft.is_unix = true; /* Without a path: there are no other nodes. */
+    if (address_parse(d->cluster, &self->client) < 0 || strchr(d->cluster, ',') != NULL) {
+        fail(d, "the data directory's path is too long or has a comma: %s", d->config->data);
+        return;
+    }
+    int r = node_start(&config, &d->node, &sentence);
+    if (r == -EBUSY && d->n_retries++ < BUSY_RETRIES) {
+        free(sentence);
+        (void)uv_timer_start(&d->retry, on_retry, BUSY_RETRY_MS, 0); /* Never fails. */
+        return;
+    }
+    if (r < 0) {
+        d->node = NULL;
+        fail(d, "the store did not start: %s", sentence != NULL ? sentence : strerror(-r));
+        free(sentence);
+        return;
+    }
+    start_client(d);
+}
+
+/* ---- Metrics and health over HTTP ---- */
+
+static void on_metrics(void *arg, struct buf *out)
+{
+    struct daemon *d = arg;
+    if (d->client != NULL)
+        control_metrics(&d->fs, out);
+    struct certificate_end own = {"cluster", d->tls != NULL ? tls_context_expires_s(d->tls) : 0};
+    certificates_write(&own, 1, out);
+    observe_metrics(out, "mount", NULL, d->spans);
+    if (d->node != NULL)
+        node_metrics(d->node, out);
+}
+
+static const char *on_unready(void *arg)
+{
+    struct daemon *d = arg;
+    if (d->stopping)
+        return "this mount ends";
+    if (!d->ready || d->client == NULL)
+        return "not mounted yet";
+    if (d->node != NULL && node_unready(d->node) != NULL)
+        return node_unready(d->node);
+    if (!client_in_touch(d->client)) {
+        char why[CLIENT_REASON_BYTES];
+        client_reason(d->client, why, sizeof why);
+        (void)snprintf(d->unready, sizeof d->unready, "no leader answers (%s)", why);
+        return d->unready;
+    }
+    return NULL;
+}
+
+static int open_endpoint(struct daemon *d, char **ret_message)
+{
+    const struct options *o = d->config->options;
+    struct endpoint_config config = {
+        .loop = &d->loop,
+        .address = o->http,
+        .insecure = o->http_insecure,
+        .remedy = "http_insecure",
+        .data = d->config->data,
+        .component = "mount",
+        .metrics = on_metrics,
+        .unready = on_unready,
+        .arg = d,
+    };
+    if (config.address.host[0] == '\0')
+        return 0;
+    int r = endpoint_open(&config, &d->endpoint, ret_message);
+    if (r == 0)
+        LOG_INFO("metrics and health", "http=%s", endpoint_address(d->endpoint));
+    return r;
+}
+
+/* What the mount says that it is called, in locks too. */
+static void choose_host(struct daemon *d)
+{
+    const char *asked = d->config->options->host;
+    const struct identity *own = d->tls != NULL ? tls_context_identity(d->tls) : NULL;
+    bool is_named = own != NULL && own->kind == IDENTITY_MOUNT;
+    if (is_named && (asked == NULL || asked[0] == ':'))
+        (void)snprintf(d->host, sizeof d->host, "%s%s", own->name, asked != NULL ? asked : "");
+    else if (asked != NULL)
+        (void)snprintf(d->host, sizeof d->host, "%s", asked + (asked[0] == ':'));
+    else if (gethostname(d->host, sizeof d->host - 1) < 0)
+        (void)snprintf(d->host, sizeof d->host, "localhost");
+    d->host[WIRE_HOST_BYTES_MAX] = '\0';
+}
+
+static int start(struct daemon *d)
+{
+    const struct options *o = d->config->options;
+    int r = uv_loop_init(&d->loop);
+    if (r < 0)
+        return r;
+    (void)uv_timer_init(&d->loop, &d->retry); /* Never fails. */
+    d->retry.data = d;
+    (void)uv_timer_init(&d->loop, &d->look);
+    uv_unref((uv_handle_t *)&d->look);
+    d->look.data = d;
+    d->renewal.on_renewed = on_renewed;
+    d->renewal.arg = d;
+    if (d->tls != NULL)
+        (void)uv_timer_start(&d->look, on_look, RENEWAL_LOOK_MS, RENEWAL_LOOK_MS);
+    (void)uv_timer_init(&d->loop, &d->late);
+    uv_unref((uv_handle_t *)&d->late);
+    d->late.data = d;
+    r = signals_open(&d->signals, &d->loop, on_signal, d);
+    if (r < 0)
+        return r;
+    choose_host(d);
+    fs_init(&d->fs, &d->loop, o, d->cluster, d->config->dir, d->host,
+            d->config->inherited->records);
+    return 0;
+}
+
+static int open_spans(struct daemon *d, char **ret_message)
+{
+    const struct options *o = d->config->options;
+    char *why = NULL;
+    struct otlp_config config = {
+        .url = o->otlp,
+        .headers_file = o->otlp_headers,
+        .ratio = o->trace_ratio,
+        .service = "mount.holdfast",
+        .instance = d->config->dir,
+    };
+    int r = otlp_start(&config, &d->otlp, &d->spans, &why);
+    if (r < 0) {
+        char *url = o->otlp != NULL ? url_without_secrets(o->otlp) : xstrdup("");
+        *ret_message = xasprintf("otlp=%s: %s", url, why);
+        free(url);
+        free(why);
+    }
+    return r;
+}
+
+static void begin(struct daemon *d)
+{
+    char *sentence = NULL;
+    if (open_spans(d, &sentence) < 0 || open_endpoint(d, &sentence) < 0) {
+        if (is_heir(d)) /* Its locks are worth more. */
+            LOG_ERROR("the mount goes on without", "why=%s", log_quote(bytes_str(sentence)));
+        else
+            fail(d, "%s", sentence);
+        free(sentence);
+        if (!is_heir(d))
+            return;
+    }
+    host_raise_limits();
+    if (is_heir(d)) {
+        if (d->config->data == NULL)
+            start_client(d);
+        else
+            start_node(d);
+        return;
+    }
+    unsigned n_hidden = 0;
+    int r = host_clear_dead_mount(d->config->dir), guarded = 0;
+    if (r == 0)
+        guarded = mount_point_prepare(d->config->dir, d->config->options->guard, &n_hidden);
+    if (n_hidden > 0 && guarded == 0)
+        warn(d,
+             "%s is not empty: the mount hides %u files, and who locks them while nothing is "
+             "mounted locks nobody "
+             "out",
+             d->config->dir, n_hidden);
+    host_check_request_timeout();
+    host_check_pid_name_space(d->config->options->unseen_by_uid);
+    if (r == -EBUSY)
+        fail(d, "%s has a Holdfast mount already", d->config->dir);
+    else if (r < 0)
+        fail(d, "%s has a dead Holdfast mount that can't be unmounted", d->config->dir);
+    else if (guarded == -ENOTEMPTY)
+        fail(d,
+             "%s has files of its own, and who locks them locks nobody out: with guard_required it "
+             "must be empty",
+             d->config->dir);
+    else if (guarded < 0)
+        fail(d, "%s can't be made immutable, as guard_required wants it: %s", d->config->dir,
+             strerror(-guarded));
+    else if (d->config->data == NULL)
+        start_client(d);
+    else if ((r = host_make_directory(d->config->data)) < 0)
+        fail(d, "can't make the data directory %s: %s", d->config->data, strerror(-r));
+    else
+        start_node(d);
+}
+
+static bool are_addresses(const char *source)
+{
+    char *list = xstrdup(source), *rest = list, *word;
+    struct address a = {0};
+    bool valid = true;
+    while (valid && (word = strsep(&rest, ",")) != NULL)
+        valid = address_parse(word, &a) == 0 && (a.is_unix || a.port != 0);
+    free(list);
+    return valid;
+}
+
+int daemon_check(const struct daemon_config *config, char **ret_message)
+{
+    struct daemon d = {.config = config};
+    int r = load_tls(&d, ret_message);
+    tls_context_unref(d.tls);
+    if (r == 0 && config->data == NULL && !are_addresses(config->options->source)) {
+        *ret_message = no_addresses(config->options->source);
+        r = -EINVAL;
+    }
+    return r;
+}
+
+int daemon_run(const struct daemon_config *config)
+{
+    struct daemon d = {.config = config};
+    if (config->data != NULL)
+        (void)snprintf(d.cluster, sizeof d.cluster, "unix:%s/client.sock", config->data);
+    else
+        (void)snprintf(d.cluster, sizeof d.cluster, "%s", config->options->source);
+    char *sentence;
+    if (load_tls(&d, &sentence) < 0) {
+        tell(&d, false, sentence);
+        free(sentence);
+        return DAEMON_EXIT_MOUNT;
+    }
+    if (start(&d) < 0) {
+        tls_context_unref(d.tls);
+        tell(&d, false, "the event loop did not start");
+        return DAEMON_EXIT_MOUNT;
+    }
+    begin(&d);
+    (void)uv_run(&d.loop, UV_RUN_DEFAULT); /* Ends when daemon_stop() has closed everything. */
+    uv_close((uv_handle_t *)&d.late, NULL);
+    (void)uv_run(&d.loop, UV_RUN_DEFAULT);
+    channel_deinit(&d.channel);
+    relay_free(d.relay);
+    fs_deinit(&d.fs);
+    otlp_stop(d.otlp);
+    buf_deinit(&d.warnings);
+    tls_context_unref(d.tls);
+    if (uv_loop_close(&d.loop) < 0)
+        LOG_WARN("the loop had handles left", "%s", "");
+    return d.status;
+}

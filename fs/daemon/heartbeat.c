@@ -1,0 +1,68 @@
+#include "fs/daemon/heartbeat.h"
+
+#include "fs/supervisor/lost_signal.h"
+#include "fs/supervisor/watchdog.h"
+#include "raftstore/base/clock.h"
+
+static uint64_t earlier(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t lease_deadline_boot_ns(const struct fs *fs)
+{
+    return client_leases_first_deadline_boot_ns(fs->client, !holders_expect_signal(fs->options));
+}
+
+static uint64_t next_deadline_boot_ns(const struct heartbeat *h, uint64_t now_boot_ns)
+{
+    struct client_info info = client_info(h->fs->client);
+    uint64_t deadline = earlier(lease_deadline_boot_ns(h->fs), grace_next_kill_boot_ns(h->fs));
+    if (info.session_id != 0 && !info.session_lost)
+        deadline = earlier(deadline, info.session_deadline_boot_ns);
+    /* A client sends a keepalive when a third of its TTL has passed. */
+    uint64_t ttl_ms = h->relay != NULL ? relay_shortest_ttl_ms(h->relay) : 0;
+    if (ttl_ms != 0)
+        deadline = earlier(deadline, now_boot_ns + ttl_ms * 2 / 3 * NS_PER_MS);
+    return deadline;
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    heartbeat_send(timer->data);
+}
+
+void heartbeat_send(struct heartbeat *h)
+{
+    if (h->link == NULL)
+        return;
+    uint64_t now_boot_ns = clock_boot_ns(clock_system());
+    h->deadline_boot_ns = next_deadline_boot_ns(h, now_boot_ns);
+    uint64_t timeout_ms = watchdog_timeout_ms(h->deadline_boot_ns, now_boot_ns);
+    keeper_link_heartbeat(h->link, timeout_ms, h->deadline_boot_ns);
+    (void)uv_timer_start(&h->timer, on_timer, timeout_ms / WATCHDOG_CHECKS, 0); /* Never fails. */
+}
+
+void heartbeat_start(struct heartbeat *h,
+                     struct keeper_link *link,
+                     const struct fs *fs,
+                     const struct relay *relay)
+{
+    *h = (struct heartbeat){.link = link, .fs = fs, .relay = relay};
+    (void)uv_timer_init(fs->loop, &h->timer); /* Never fails. */
+    h->timer.data = h;
+    heartbeat_send(h);
+}
+
+void heartbeat_check_leases(struct heartbeat *h)
+{
+    if (h->link != NULL && lease_deadline_boot_ns(h->fs) < h->deadline_boot_ns)
+        heartbeat_send(h);
+}
+
+void heartbeat_close(struct heartbeat *h)
+{
+    if (h->link != NULL)
+        uv_close((uv_handle_t *)&h->timer, NULL);
+    h->link = NULL;
+}

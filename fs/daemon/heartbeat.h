@@ -1,0 +1,41 @@
+/* The daemon's heartbeats to its supervisor (fs/supervisor/watchdog.h).
+ *
+ * A timer of the event loop sends them, so they stop when the loop does.  Each one carries the
+ * earliest deadline that depends on this daemon:
+ *
+ * - the deadline of the mount's session, which covers flock and fcntl locks;
+ * - the deadline of each lease that the mount renews, and with `lost=` of every lease;
+ * - the earliest time at which the session of a client of the socket can expire. */
+#ifndef HOLDFAST_FS_DAEMON_HEARTBEAT_H
+#define HOLDFAST_FS_DAEMON_HEARTBEAT_H
+
+#include "fs/core/fs.h"
+#include "fs/proxy/proxy.h"
+#include "fs/supervisor/daemon_link.h"
+
+struct heartbeat {
+    uv_timer_t timer;
+    struct keeper_link *link; /* NULL: not started, or closed. */
+    const struct fs *fs;
+    const struct relay *relay; /* NULL: none. */
+    uint64_t deadline_boot_ns; /* In the last heartbeat. */
+};
+
+/* Send the first heartbeat.  `h` must stay in place until it is closed and the loop has run. */
+void heartbeat_start(struct heartbeat *h,
+                     struct keeper_link *link,
+                     const struct fs *fs,
+                     const struct relay *relay);
+
+/* The remaining functions do nothing on a zeroed or closed heartbeat. */
+
+/* Send a heartbeat now, because a session was opened or resumed. */
+void heartbeat_send(struct heartbeat *h);
+
+/* Send a heartbeat if a lease expires before the deadline in the last one.  Cheap enough to call
+ * before each response to the kernel, so that the supervisor learns of a lease before its holder. */
+void heartbeat_check_leases(struct heartbeat *h);
+
+void heartbeat_close(struct heartbeat *h);
+
+#endif

@@ -1,0 +1,202 @@
+#include "fs/core/fs.h"
+
+#include "fs/control/control.h"
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/pending_commands.h"
+#include "fs/core/request_progress.h"
+#include "fs/file/dir_handle.h"
+#include "fs/file/handle.h"
+#include "fs/flock/lease_rename.h"
+#include "fs/flock/request.h"
+#include "fs/loss/freeze.h"
+#include "fs/loss/lock_lost.h"
+#include "fs/loss/revalidate.h"
+#include "fs/ops/rate_limit.h"
+#include "fs/watch/inotify.h"
+#include "fs/watch/poller.h"
+#include "raftstore/base/buf.h"
+#include "raftstore/base/clock.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define EXIT_AT_ONCE_NS (2 * NS_PER_S)
+
+/* The process that a hold was kept for has ended. */
+static void on_keeper_gone(void *arg, struct lease *h)
+{
+    struct fs *fs = arg;
+    LOG_INFO("kept hold released: its process has ended", "path=%s token=%" PRIu64,
+             log_quote(bytes_str(h->at->path)), h->token);
+    if (h->is_published && !h->holder_killed) {
+        cluster_leave(fs, h->at->path, h->token);
+        return;
+    }
+    if (fs->options->files && !h->holder_killed && h->made_boot_ns != 0 &&
+        clock_boot_ns(clock_system()) - h->made_boot_ns < EXIT_AT_ONCE_NS)
+        LOG_WARN_LIMITED("lock released because its creator exited at once; to keep names until "
+                         "they are removed, mount with -o files,persist",
+                         "path=%s", log_quote(bytes_str(h->at->path)));
+    cluster_release(fs, h->at->path, h->token);
+}
+
+static void on_lease_lost(void *arg, struct lease *h)
+{
+    lease_lost(arg, h);
+    poll_wake_lease(arg, h);
+    struct inode *inode = inode_get(&((struct fs *)arg)->inodes, inode_hold_number(h->token));
+    if (inode != NULL) /* When the cluster says so too, its watchers are told. */
+        watchers_known(arg, inode);
+}
+
+void fs_init(struct fs *fs,
+             uv_loop_t *loop,
+             const struct options *options,
+             const char *cluster,
+             const char *dir,
+             const char *host,
+             struct records *records)
+{
+    *fs = (struct fs){.loop = loop, .options = options, .cluster = cluster};
+    saved_init(&fs->saved, records);
+    LIST_INIT(&fs->frozen);
+    fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake};
+    fs->grace.on_session_end = lock_lost_grace_ended;
+    signal_queue_init(&fs->signals, loop);
+    fs->processes = process_table_new();
+    fs->control = control_new(fs);
+    inode_table_init(&fs->inodes, &fs->saved);
+    owner_namer_init(&fs->namer, host);
+    path_events_init(&fs->path_events, loop);
+    fs->rechecks = lock_rechecks_new(fs, lock_lost);
+    fs->watchers = watchers_new(fs);
+    fs->notifier = notifier_new(loop, dir, watchers_on_done, fs);
+    mount_life_begin(fs);
+    leases_init(&fs->leases, loop, &fs->saved, fs->processes, on_keeper_gone, fs);
+    fs->leases.on_lost = on_lease_lost;
+    fs->leases.keep_all = options->keep;
+    fs->leases.unseen_by_uid = options->unseen_by_uid;
+}
+
+void fs_set_client(struct fs *fs, struct client *client)
+{
+    fs->client = client;
+    fs->leases.client = client;
+    fs->path_events.client = client;
+}
+
+static void handle_free_all(struct fs *fs)
+{
+    struct handle *h, *next;
+    LIST_FOREACH_SAFE(h, &fs->handles, link, next)
+    {
+        handle_ref(h);
+        lockers_forget(h); /* These refer to other handles. */
+        next = LIST_NEXT(h, link);
+        handle_unref(fs, h);
+    }
+    while ((h = LIST_FIRST(&fs->handles)) != NULL)
+        handle_unref(fs, h); /* Requests are all answered: the last reference is the kernel's. */
+}
+
+void fs_deinit(struct fs *fs)
+{
+    handle_free_all(fs);
+    user_rate_free(fs->rate);
+    frozen_free(fs);
+    grace_free(fs);
+    dir_handle_free_all(fs);
+    inherited_end(fs);
+    half_done_free(fs);
+    free(fs->rechecks);
+    watchers_free(fs->watchers);
+    notifier_free(fs->notifier);
+    path_events_deinit(&fs->path_events);
+    leases_deinit(&fs->leases);
+    inode_table_deinit(&fs->inodes);
+    process_table_free(fs->processes);
+    control_free(fs->control);
+    fuse_stats_deinit(&fs->stats);
+    mount_life_deinit(fs);
+    saved_deinit(&fs->saved);
+}
+
+static void on_own_event(struct fs *fs, const Hf__Event *event)
+{
+    if (fs->inherited != NULL)
+        return; /* Perhaps it tells what an old request has done that is not dealt with yet: fs_restored(). */
+    struct lease *h = leases_find(&fs->leases, event->token);
+    if (h == NULL) {
+        lock_lost_on_event(fs, event);
+        return;
+    }
+    /* A request of the kernel wants that, and its answer says it as well.  Until then another daemon in our place would
+     * be asked for the same, and must find what it is asked about. */
+    if ((event->type == WIRE_EFFECT_ENDED && event->code == WIRE_CODE_RELEASED && h->for_request) ||
+        (event->type == WIRE_EFFECT_RENAMED && h->moves_to != NULL &&
+         bytes_equal(pack_bytes(event->path2), bytes_str(h->moves_to))))
+        return;
+    if (event->type == WIRE_EFFECT_ENDED) {
+        /* Something was made in the directory that it stood for: that is no loss. */
+        bool entered = h->is_draft && event->code == WIRE_CODE_RELEASED;
+        h->left = h->left || event->left;
+        bool lost = h->state == LEASE_LIVE && !entered &&
+                    !event->left; /* Also by a release: it was not ours. */
+        if (lost)
+            LOG_INFO("hold lost", "path=%s token=%" PRIu64 " reason=%s",
+                     log_quote(bytes_str(h->at->path)), h->token, wire_code_name(event->code));
+        leases_ended(h, lost);
+    } else if (event->type == WIRE_EFFECT_RENEWED) {
+        /* By somebody who knows the token; our own renewals tell nothing new. */
+        leases_renewed(h, event->stamp_ns, event->ttl_ms,
+                       client_deadline_boot_ns(fs->client, event->deadline_ns));
+    } else if (event->type == WIRE_EFFECT_RENAMED) {
+        lease_renamed(fs, event->token, pack_bytes(event->path2), event->index, true);
+    }
+}
+
+void fs_on_event(struct fs *fs, const Hf__Event *event)
+{
+    if (event->type == WIRE_EFFECT_WANTED && event->code == WIRE_CODE_CONFLICT) {
+        locking_on_inquiry(fs, event);
+        return;
+    }
+    watchers_on_own_event(fs, event);
+    on_own_event(fs, event);
+    path_events_on_event(&fs->path_events, event);
+}
+
+void fs_on_session(struct fs *fs, enum client_session_event event)
+{
+    if (event == CLIENT_SESSION_OPENED && !fs->had_session) {
+        fs->had_session = true;
+        saved_changed(&fs->saved, &fs->life.saved);
+    }
+    control_session(fs, event);
+    lock_lost_session(fs, event);
+    poll_wake_session(fs);
+    /* Leases outlive their session; but perhaps that was not there any more because the cluster was
+     * restored from a backup, or founded anew. */
+    if (event == CLIENT_SESSION_OPENED)
+        fs_on_gap(fs);
+}
+
+void fs_close(struct fs *fs)
+{
+    fs->closed = true;
+    lock_lost_close(fs);
+    control_close(fs->control);
+    watchers_close(fs->watchers);
+    notifier_close(fs->notifier);
+    path_events_close(&fs->path_events);
+    lock_rechecks_close(fs->rechecks);
+    poll_close(fs);
+    user_rate_close(fs->rate);
+    locking_close(fs);
+    leases_close(&fs->leases);
+    signal_queue_close(&fs->signals);
+}

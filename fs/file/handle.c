@@ -1,0 +1,75 @@
+#include "fs/file/handle.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+struct handle *handle_new(struct fs *fs, uint64_t number, struct inode *inode, struct lease *l)
+{
+    struct handle *h = handle_find(fs, number);
+    if (h != NULL)
+        return h;
+    h = xcalloc(1, sizeof *h);
+    h->number = number;
+    h->n_refs = 1;
+    h->fs = fs;
+    LIST_INIT(&h->lockers);
+    h->inode = inode;
+    inode_ref(inode);
+    inode->n_open++;
+    h->lease = l;
+    if (l != NULL) {
+        lease_ref(l);
+        lease_file_opened(l);
+    }
+    LIST_INSERT_HEAD(&fs->handles, h, link);
+    HASH_ADD(hh, fs->handles_by_number, number, sizeof h->number, h);
+    saved_begin(&fs->saved, &h->saved, &handle_saved_type, 0);
+    return h;
+}
+
+struct handle *handle_find(const struct fs *fs, uint64_t number)
+{
+    struct handle *h;
+    HASH_FIND(hh, fs->handles_by_number, &number, sizeof number, h);
+    return h;
+}
+
+struct handle *handle_of(fuse_req_t req, const struct fuse_file_info *fi)
+{
+    struct handle *h = handle_find(fuse_req_userdata(req), fi->fh);
+    if (h == NULL)
+        (void)fuse_reply_err(req, ESTALE); /* Fails only when the mount is gone. */
+    return h;
+}
+
+void handle_ref(struct handle *h)
+{
+    h->n_refs++;
+}
+
+void handle_unref(struct fs *fs, struct handle *h)
+{
+    if (--h->n_refs > 0)
+        return;
+    if (h->poller != NULL)
+        h->free_poller(h);
+    if (!h->closed)
+        handle_closed(h);
+    LIST_REMOVE(h, link);
+    HASH_DELETE(hh, fs->handles_by_number, h);
+    inode_unref(&fs->inodes, h->inode);
+    if (h->lease != NULL) {
+        lease_file_closed(h->lease);
+        lease_unref(h->lease);
+    }
+    buf_deinit(&h->report);
+    free(h);
+}
+
+void handle_closed(struct handle *h)
+{
+    h->closed = true;
+    snapshot_detach(&h->snapshot);
+    h->inode->n_open--;
+    saved_end(&h->fs->saved, &h->saved);
+}

@@ -1,0 +1,67 @@
+/* The records of open files. */
+#include "fs/file/handle.h"
+#include "raftstore/wire/pack.h"
+
+#include "saved.pb-c.h"
+
+static void pack(const struct saved *s, struct buf *out)
+{
+    const struct handle *h = (const struct handle *)s; /* Its first member. */
+    Saved__Handle m = SAVED__HANDLE__INIT;
+    m.number = h->number;
+    m.inode = h->inode->number;
+    m.lease = h->lease != NULL ? h->lease->token : 0;
+    m.makes = h->is_new || h->is_making; /* Who is asked for the same again makes it. */
+    m.was_locked = h->was_locked;
+    m.lost = h->lost;
+    m.of_file = h->is_of_file;
+    m.seen = h->seen;
+    m.seen_index = h->seen_index;
+    m.report = pack_binary(bytes_of(h->report.data, h->report.size));
+    m.has_report = h->has_report;
+    m.poll = h->poll_number;
+    m.has_news = h->has_news;
+    m.news_index = h->news_index;
+    m.wanted = h->wanted;
+    m.reading = h->reading;
+    m.snapshot = pack_binary(snapshot_text(h->snapshot));
+    pack_add(out, &m.base);
+}
+
+const struct saved_type handle_saved_type = {.kind = SAVED_HANDLE, .pack = pack};
+
+/* Without its inode it would be of nothing: what comes through it answers ESTALE. */
+static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
+{
+    struct fs *fs = arg;
+    const Saved__Handle *m = (const Saved__Handle *)message;
+    struct inode *inode = inode_get(&fs->inodes, m->inode);
+    struct lease *lease = m->lease != 0 ? leases_find(&fs->leases, m->lease) : NULL;
+    if (inode == NULL || m->number == 0 || handle_find(fs, m->number) != NULL)
+        return false;
+    struct handle *h = handle_new(fs, m->number, inode, lease);
+    h->saved.place = place;
+    h->is_new = m->makes;
+    h->was_locked = m->was_locked;
+    h->is_of_file = m->of_file;
+    h->lost =
+        m->lost || (m->lease != 0 && lease == NULL); /* It can't be told what became of that. */
+    h->seen = m->seen;
+    h->seen_index = m->seen_index;
+    buf_add(&h->report, m->report.data, m->report.len);
+    h->has_report = m->has_report;
+    h->poll_number = m->poll;
+    h->has_news = m->has_news;
+    h->news_index = m->news_index;
+    h->wanted = m->wanted;
+    h->reading = (enum poll_reading)m->reading;
+    if (m->snapshot.len > 0)
+        snapshot_attach(&inode->snapshot, &h->snapshot, pack_bytes(m->snapshot));
+    return true;
+}
+
+int handles_restore(struct fs *fs)
+{
+    saved_restore(&fs->saved, SAVED_HANDLE, &saved__handle__descriptor, take, fs);
+    return 0;
+}

@@ -1,0 +1,57 @@
+#include "fs/file/permission.h"
+
+#include "fs/core/fuse_request.h"
+#include "fs/core/user_access.h"
+
+#include <stdlib.h>
+
+/* Read the caller's supplementary groups from /proc.  Return: false if that fails. */
+static bool read_groups(fuse_req_t req, struct relay_user *user)
+{
+    int n = fuse_req_getgroups(req, 0, NULL);
+    if (n <= 0)
+        return n == 0;
+    user->groups = xcalloc((size_t)n, sizeof user->groups[0]);
+    int n_now = fuse_req_getgroups(req, n, user->groups);
+    user->n_groups = n_now <= 0 ? 0 : (size_t)(n_now < n ? n_now : n);
+    return n_now >= 0;
+}
+
+bool permission_by_mode(fuse_req_t req, const struct inode *inode, unsigned access)
+{
+    const struct fuse_ctx *caller = fuse_req_ctx(req);
+    struct relay_user user = {.uid = caller->uid, .gid = caller->gid};
+    if (caller->uid == 0)
+        return true;
+    bool has_groups = read_groups(req, &user);
+    bool may = relay_user_may(&user, inode->uid, inode->gid, inode->perm, access);
+    if (!has_groups) { /* The caller may be in a group to which the mode denies this access. */
+        user.gid = inode->gid;
+        may = may && relay_user_may(&user, inode->uid, inode->gid, inode->perm, access);
+    }
+    free(user.groups);
+    return may;
+}
+
+bool permission_for_lease(fuse_req_t req, const struct lease *lease)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct lineage caller;
+    struct process_id process = process_of_thread(fs->processes, (uint32_t)fuse_req_ctx(req)->pid);
+    (void)process_lineage(fs->processes, process, &caller); /* Unknown: n = 0. */
+    return leases_authorised(&fs->leases, lease, fuse_req_ctx(req)->uid, &caller);
+}
+
+bool permission_to_remove_in(fuse_req_t req, const struct inode *directory)
+{
+    const struct inode *d = directory;
+    while (d != NULL && (d->kind != INODE_HOLD || d->is_draft || d->ended))
+        d = d->parent;
+    if (d == NULL)
+        return true;
+    const struct lease *lease = leases_find(&fuse_request_fs(req)->leases, d->id);
+    /* A lease of this host that the daemon does not know was taken through an earlier mount. */
+    if (lease == NULL)
+        return d->is_local && d->uid == fuse_req_ctx(req)->uid;
+    return lease->state == LEASE_ENDED || permission_for_lease(req, lease);
+}

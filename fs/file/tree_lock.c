@@ -1,0 +1,49 @@
+#include "fs/file/tree_lock.h"
+
+#include "fs/core/path.h"
+#include "fs/core/user_access.h"
+#include "fs/file/permission.h"
+#include "raftstore/base/buf.h"
+#include "raftstore/base/lock_name.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define LEVEL_TREES 3u /* raftstore/wire/level.h: the first that has them. */
+
+/* As with fs_has_files(), before the first session nobody knows. */
+static bool has_trees(const struct fs *fs)
+{
+    return client_level(fs->client) >= LEVEL_TREES || !fs->had_session;
+}
+
+bool tree_lock_is_at(const char *path)
+{
+    return strchr(path, '/') != NULL && lock_name_is_tree(bytes_str(path));
+}
+
+int tree_lock_child(struct fs *fs,
+                    fuse_ino_t parent,
+                    const char *name,
+                    struct inode **ret_directory,
+                    char **ret_path)
+{
+    struct inode *directory = inode_get(&fs->inodes, parent);
+    if (strcmp(name, LOCK_COMPONENT_RESERVED) != 0 || parent == INODE_ROOT || directory == NULL ||
+        directory->type != S_IFDIR || !has_trees(fs))
+        return inode_child(&fs->inodes, parent, name, ret_directory, ret_path);
+    int r = path_join_any(directory->path, name, ret_path);
+    if (r == 0 && ret_directory != NULL)
+        *ret_directory = directory;
+    return r == -EPERM ? -ENAMETOOLONG : r; /* It is reserved only where it can't be a lock. */
+}
+
+int tree_lock_refusal(fuse_req_t req, const struct inode *directory)
+{
+    uid_t uid = fuse_req_ctx(req)->uid;
+    if (uid == 0 || directory == NULL)
+        return uid == 0 ? 0 : EACCES;
+    if ((directory->perm & S_ISVTX) != 0 && uid != directory->uid)
+        return EPERM;
+    return permission_by_mode(req, directory, RELAY_WRITE) ? 0 : EACCES;
+}

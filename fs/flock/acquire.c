@@ -1,0 +1,460 @@
+/* The steps of a request for a lock: see request.h. */
+
+#include "fs/core/errno_table.h"
+#include "fs/core/quota_log.h"
+#include "fs/core/target.h"
+#include "fs/file/tree_lock.h"
+#include "fs/flock/lock_owner.h"
+#include "fs/flock/related_lock.h"
+#include "fs/flock/request_internal.h"
+#include "raftstore/client/session_retry.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+
+static void on_answer(void *arg, const struct client_result *result);
+
+/* ---- Asking ---- */
+
+/* A program that makes a file with O_EXCL and locks it then has two things: the file, which stays, and
+ * the lock, which takes the place of the lease.  So it never stands in its own way, and its lock lasts
+ * as long as it is locked. */
+static void take_lease(struct lock_request *r, Hf__Command *command)
+{
+    struct fs *fs = lock_request_fs(r);
+    struct lineage caller;
+    struct lease *lease = handle_lease(r->handle);
+    if (lease == NULL) {
+        struct target target = target_of_inode(r->handle->inode);
+        lease = target_lease(fs, &target);
+        if (lease == NULL || lease->is_open || /* Who has it in hand means to hold it. */
+            !process_lineage(fs->processes, r->process, &caller) ||
+            !leases_authorised(&fs->leases, lease, r->request.caller.uid, &caller))
+            return;
+    }
+    /* The holder may have renamed another file over the one that it has open. */
+    bool is_other = r->handle->inode->file_id != 0 && r->handle->inode->file_id != lease->file_id;
+    if (!fs_has_files(fs) || is_other || lease->n_adopters > 0 || !lease_is_live(lease))
+        return;
+    lease_ref(lease);
+    r->lease = lease;
+    leases_leaving(lease);
+    command->token = lease->token;
+    command->flags |= WIRE_F_LEAVE;
+}
+
+/* The answer to that: it has given way, or is what it was. */
+static void settle_lease(struct lock_request *r, bool granted, bool unknown)
+{
+    struct lease *lease = r->lease;
+    if (lease == NULL)
+        return;
+    r->lease = NULL;
+    if (r->orphan)
+        locker_changed(r->locker);
+    if (granted || unknown)
+        leases_ended(lease, unknown);
+    else
+        leases_not_released(lease);
+    struct inode *i = inode_get(&lock_request_fs(r)->inodes, inode_hold_number(lease->token));
+    if (granted && i != NULL && tree_lock_is_at(i->path)) {
+        /* No file stays: what stat(2) shows from now on is the lock, which has another number. */
+        (void)fuse_lowlevel_notify_inval_inode(lock_request_fs(r)->session, i->number, -1, 0);
+    } else if (granted && i != NULL) {
+        bind_inode_to_file(lock_request_fs(r), i, lease->file_id);
+        i->is_leased = false;
+        inode_changed(i);
+    }
+    lease_unref(lease);
+}
+
+/* Who would sit waiting, for the search for deadlocks: the thread that calls.  Neither the process
+ * nor the open file is one: their owner may have a lock by one thread while it waits by another,
+ * which is no circle, as the first can still unlock.  flock takes no part (nor on Linux). */
+uint64_t lock_request_agent(const struct lock_request *r)
+{
+    uint32_t thread = (uint32_t)r->request.caller.pid;
+    if (r->want.kind == LOCKER_FLOCK)
+        return 0;
+    if (thread == 0) /* Outside our pid name space. */
+        return r->locker->kernel_owner;
+    return r->process.start << 32 | thread; /* The numbers of threads come again. */
+}
+
+bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command *command)
+{
+    if (r->orphan || r->step == STEP_YIELD || step == STEP_YIELD)
+        locker_changed(r->locker);
+    r->step = step;
+    int error = lock_command_send(lock_request_fs(r), command, on_answer, r, &r->command);
+    if (error != 0) {
+        settle_lease(r, false, false);
+        lock_request_finish(r, error);
+        return false;
+    }
+    r->sent = true;
+    return true;
+}
+
+void lock_request_ask(struct lock_request *r, enum step step)
+{
+    struct locker *l = r->locker;
+    Hf__Command command;
+    ProtobufCBinaryData path;
+    bool releases = step == STEP_YIELD || step == STEP_UNLOCK;
+    lock_command_fill(&command, &path, l, releases ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE,
+                      r->want.start, r->want.end);
+    if (!releases) {
+        command.mode = (uint32_t)r->want.mode;
+        command.wait_ms = step == STEP_ASK && r->want.sleep ? UINT64_MAX : 0;
+        command.agent = lock_request_agent(r);
+        command.pid = r->want.pid;
+        command.uid = r->request.caller.uid;
+        command.gid = r->request.caller.gid;
+        command.perm = r->handle->inode->perm & 0777u;
+        r->by_name = command.parent_id != 0 && command.file_id == 0;
+        take_lease(r, &command);
+        bool may_overtake =
+            command.wait_ms != 0 && client_level(lock_request_fs(r)->client) >= WIRE_LEVEL_FAIRNESS;
+        if (command.token == 0 && !may_overtake)
+            command.token = lock_beside(lock_request_fs(r), l->path, command.uid, r->process);
+    }
+    if (lock_request_send(r, step, &command) && !releases) /* While the commit is under way. */
+        locker_set_process(l, r->request.caller.uid, r->process);
+}
+
+struct lock_request *lock_request_new(struct fs *fs)
+{
+    struct lock_request *r = xcalloc(1, sizeof *r);
+    LIST_INSERT_HEAD(&fs->lock_requests, r, in_fs);
+    return r;
+}
+
+void lock_request_join(struct lock_request *r, struct locker *l)
+{
+    r->locker = l;
+    locker_ref(l);
+    TAILQ_INSERT_TAIL(&l->requests, r, link);
+}
+
+/* Is what it wants covered by what it leans on, or can lean on, or by a hold of its own that must
+ * stay? */
+static bool is_covered(struct lock_request *r, bool alone)
+{
+    struct locker *l = r->locker;
+    if (l->leans != NULL || l->leaner != NULL)
+        return true;
+    if (!alone || l->ranges.n > 0 || r->want.mode == RANGE_NONE)
+        return false;
+    struct locker *on = locker_support(r->handle, l->kind, r->process);
+    if (on == NULL || on->leaner != NULL || !TAILQ_EMPTY(&on->requests) ||
+        !client_session_live(lock_request_fs(r)->client))
+        return false;
+    locker_lean(l, on);
+    locker_set_process(l, r->request.caller.uid, r->process);
+    return true;
+}
+
+/* Neither here nor, perhaps, at the cluster. */
+static bool has_nothing(const struct locker *l)
+{
+    return l->ranges.n == 0 && l->adopted == NULL && l->leans == NULL && l->leaner == NULL &&
+           l->handle != NULL && !locking_is_asking(l);
+}
+
+void lock_request_begin(struct lock_request *r)
+{
+    struct locker *l = r->locker;
+    const struct lock_want *want = &r->want;
+    uint64_t end;
+    enum range_mode mode = byte_ranges_piece(&l->ranges, want->start, want->end, &end);
+    bool alone = TAILQ_FIRST(&l->requests) == r && TAILQ_NEXT(r, link) == NULL;
+    if (has_nothing(l) &&
+        !lock_request_was_begun(r)) /* Its file may have got another name since it had. */
+        locker_go_to(l, r->handle);
+    /* An unlock that ended in line: it counts as done, so the cluster must be told, also if the
+     * session is in doubt: it may go on. */
+    bool late = !fuse_request_waiting(&r->request);
+    if (late) {
+        r->orphan = true;
+        l->n_orphans++;
+        locker_changed(l);
+    }
+    if (!late && (r->handle->lost || !locker_check(l))) {
+        lock_request_finish(r, ESTALE);
+    } else if (l->adopted != NULL) {
+        locker_set(l, want->start, want->end, want->mode);
+        lock_request_finish(r, 0);
+    } else if (alone && !late && mode == want->mode && end == want->end &&
+               !lock_request_was_begun(r)) {
+        lock_request_finish(r, 0); /* It is so already. */
+    } else if (is_covered(r, alone)) {
+        locker_set(l, want->start, want->end, want->mode);
+        if (l->leans != NULL && l->ranges.n == 0)
+            locking_unlean(l);
+        lock_request_finish(r, 0);
+    } else if (want->mode == RANGE_NONE) {
+        lock_request_ask(r, STEP_UNLOCK);
+    } else if (want->kind == LOCKER_FLOCK && mode == RANGE_SHARED && want->mode != mode) {
+        lock_request_ask(r, STEP_TRY);
+    } else {
+        lock_request_ask(r, STEP_ASK);
+    }
+}
+
+void lock_request_granted(struct lock_request *r)
+{
+    struct locker *l = r->locker;
+    if (lock_request_fs(r)->closed) {
+        lock_request_finish(r, EIO); /* It goes with the session. */
+    } else if (r->orphan && r->in_place) {
+        r->step = STEP_KEPT;
+        locker_changed(l);
+    } else if (r->orphan) {
+        lock_request_undo(r);
+    } else if (l->lost) {
+        /* The range may overlap a hold that must last until the grace period ends. */
+        if (!locker_holds(l) || !grace_session_pending(lock_request_fs(r)))
+            locking_send_release(l, r->want.start, r->want.end);
+        lock_request_finish(r, ESTALE);
+    } else if (!client_session_live(lock_request_fs(r)->client)) {
+        r->step = STEP_SESSION;
+    } else {
+        locker_set(l, r->want.start, r->want.end, r->want.mode);
+        lock_request_finish(r, 0);
+    }
+}
+
+static void on_undone(void *arg, const struct client_result *result)
+{
+    struct lock_request *r = arg;
+    (void)result; /* Whatever it is, there is nothing better to do. */
+    if (--r->n_undo == 0)
+        lock_request_finish(r, 0);
+}
+
+void lock_request_undo(struct lock_request *r)
+{
+    struct locker *l = r->locker;
+    uint64_t at = r->want.start, end;
+    r->step = STEP_UNDO;
+    r->in_place = false; /* Who asks for the same again must not take this for a grant. */
+    locker_changed(l);
+    r->n_undo = 1;
+    for (;; at = end + 1) {
+        enum range_mode mode = byte_ranges_piece(&l->ranges, at, r->want.end, &end);
+        Hf__Command command;
+        ProtobufCBinaryData path;
+        lock_command_fill(&command, &path, l,
+                          mode == RANGE_NONE ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE, at, end);
+        command.mode = (uint32_t)mode;
+        if (mode != r->want.mode && mode != RANGE_EXCLUSIVE &&
+            lock_command_give_back(lock_request_fs(r), &command, on_undone, r) == 0)
+            r->n_undo++;
+        if (end == r->want.end)
+            break;
+    }
+    if (--r->n_undo == 0)
+        lock_request_finish(r, 0);
+}
+
+/* ---- Answers ---- */
+
+/* Refused because somebody holds it. */
+static void request_conflict(struct lock_request *r)
+{
+    struct lock_file *f = r->locker->file;
+    if (r->orphan) {
+        lock_request_finish(r, 0);
+    } else if (!LIST_EMPTY(&f->releases) && !r->retried) {
+        /* A close that came first may be answered last, and must not be in the way. */
+        r->retried = true;
+        r->step = STEP_RETRY;
+        r->retry_file = f;
+        TAILQ_INSERT_TAIL(&f->retry, r, retry_link);
+    } else {
+        lock_request_finish(r, EAGAIN);
+    }
+}
+
+static void answer_try(struct lock_request *r, uint32_t code)
+{
+    if (code != WIRE_CODE_CONFLICT && code != WIRE_CODE_DELAYED) {
+        lock_request_finish(r, errno_of_code(ERRNO_LOCK, code));
+    } else if (r->orphan) {
+        lock_request_finish(r, 0);
+    } else { /* Linux drops the old lock before it looks for a new one: flock(2). */
+        locker_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
+        lock_request_ask(r, STEP_YIELD);
+    }
+}
+
+static void answer_yield(struct lock_request *r)
+{
+    if (r->orphan)
+        lock_request_finish(r, 0);
+    else if (!r->want.sleep)
+        lock_request_finish(r, EAGAIN);
+    else
+        lock_request_ask(r, STEP_ASK);
+}
+
+/* The session ended, and all that hung on it. */
+static void answer_no_session(struct lock_request *r)
+{
+    if (r->step == STEP_UNLOCK) /* So that this is not lost with the rest. */
+        locker_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
+    if (r->orphan)
+        lock_request_finish(r, 0);
+    else if (r->step == STEP_UNLOCK)
+        lock_request_finish(r, r->locker->lost ? ESTALE : 0);
+    else if (r->locker->lost || r->step == STEP_TRY)
+        lock_request_finish(r, ESTALE);
+    else if (r->step == STEP_YIELD)
+        answer_yield(r);
+    else
+        lock_request_ask(r, STEP_ASK);
+}
+
+/* The kernel caches a file's size and times briefly, and an earlier holder may have changed them
+ * since.  Drop them before the lock call returns, or a seek to the end lands on that holder's data.
+ * A name without a file has no such attributes, so locking it needs no system call here. */
+static void invalidate_attributes(const struct lock_request *r)
+{
+    const struct inode *i = r->handle->inode;
+    if ((i->kind != INODE_FREE || i->file_id != 0) && !lock_request_fs(r)->closed)
+        (void)fuse_lowlevel_notify_inval_inode(lock_request_fs(r)->session, i->number, -1, 0);
+}
+
+/* Below level 4 the cluster locks a path.  That is the lock of the open file only if the file has
+ * no other name, which cannot change while the lock is held. */
+static void on_file_checked(void *arg, const struct client_reply *reply)
+{
+    struct lock_request *r = arg;
+    const Hf__Node *node =
+        reply->status == 0 && reply->query->n_nodes > 0 ? reply->query->nodes[0] : NULL;
+    bool is_elsewhere =
+        node != NULL && (!bytes_equal(pack_bytes(node->path), bytes_str(r->locker->path)) ||
+                         (node->file != NULL && node->file->n_links > 1));
+    r->sent = false;
+    if (r->restart) {
+        locking_send_release(r->locker, r->want.start, r->want.end);
+        lock_request_start_anew(r);
+        return;
+    }
+    if (reply->status == 0 && !is_elsewhere) {
+        lock_request_granted(r);
+        return;
+    }
+    fuse_request_reply_errno(&r->request, is_elsewhere ? ESTALE : errno_of_status(reply->status));
+    r->locker->n_orphans += !r->orphan;
+    r->orphan = true;
+    lock_request_undo(r);
+}
+
+static void check_file(struct lock_request *r)
+{
+    struct fs *fs = lock_request_fs(r);
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = HF__QUERY__WHAT__TOKEN;
+    query.token = r->handle->inode->file_id;
+    query.brief = true;
+    r->sent = true;
+    int error =
+        client_query(fs->client, &query, fs->options->timeout_ms, false, on_file_checked, r);
+    if (error < 0)
+        on_file_checked(r, &(struct client_reply){.status = error});
+}
+
+/* A waiter for a name moves with the file that has the name.  If other descriptors of the same inode
+ * have locked the vacated name since, binding the inode would make them holders of a file that they
+ * have not locked.  The same file in a second grant is at the name, because their holds keep another
+ * session from renaming it. */
+static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
+{
+    const struct locker *other;
+    if (!r->by_name || !r->want.sleep || r->handle->inode->file_id != 0 || file_id == 0 ||
+        file_id == r->doubted_file_id || r->locker->ranges.n > 0)
+        return false;
+    LIST_FOREACH(other, &r->locker->file->lockers, in_file)
+    {
+        if (locker_holds(other))
+            return true;
+    }
+    return false;
+}
+
+static void answer_granted(struct lock_request *r, const Hf__Result *result)
+{
+    struct fs *fs = lock_request_fs(r);
+    struct locker *l = r->locker;
+    struct inode *inode = r->handle->inode;
+    /* The inode was bound while the request was on its way, and the file has left the name. */
+    bool has_left = r->by_name && inode->file_id != 0 && result->file_id != inode->file_id &&
+                    !r->orphan && l->ranges.n == 0 &&
+                    (l->is_of_file || strcmp(l->path, inode->path) != 0);
+    bool is_doubted = may_have_moved(r, result->file_id);
+    if (is_doubted && r->orphan) {
+        lock_request_undo(r);
+        return;
+    }
+    if (has_left || is_doubted) {
+        r->doubted_file_id = result->file_id;
+        locking_send_release(l, 0, RANGE_END);
+        locker_rename(l);
+        lock_request_ask(r, STEP_ASK);
+        return;
+    }
+    bind_inode_to_file(fs, inode, result->file_id);
+    inode->granted_index = result->index;
+    if (inode->is_leased) {
+        inode->is_leased = false;
+        inode_changed(inode);
+    }
+    l->token = result->token;
+    locker_changed(l);
+    invalidate_attributes(r);
+    if (inode->file_id != 0 && !fs_has_identity(fs) && !fs->closed)
+        check_file(r);
+    else
+        lock_request_granted(r);
+}
+
+static void on_answer(void *arg, const struct client_result *result)
+{
+    struct lock_request *r = arg;
+    uint32_t code = result->status == 0 ? result->result->code : WIRE_CODE_INVALID;
+    bool locks = r->step == STEP_TRY || r->step == STEP_ASK;
+    quota_log(lock_request_fs(r), result);
+    r->sent = false;
+    /* A lease gives way only to a lock of its own file. */
+    bool has_left = code == WIRE_CODE_OK && r->lease != NULL &&
+                    (result->result->file_id == 0 || result->result->file_id == r->lease->file_id);
+    settle_lease(r, has_left, result->status != 0);
+    if (locks && code == WIRE_CODE_OK)
+        locker_granted_on(r->locker, result->result->file_id);
+    if (r->restart) {
+        if (locks && code == WIRE_CODE_OK)
+            locking_send_release(r->locker, r->want.start, r->want.end);
+        lock_request_start_anew(r);
+    } else if (result->status != 0) {
+        lock_request_finish(r, errno_of_status(result->status));
+    } else if (client_is_session_loss(code)) {
+        answer_no_session(r);
+    } else if (locks && code == WIRE_CODE_OK) {
+        answer_granted(r, result->result);
+    } else if (r->step == STEP_TRY) {
+        answer_try(r, code);
+    } else if (r->step == STEP_YIELD) {
+        answer_yield(r);
+    } else if (r->step == STEP_UNLOCK) {
+        bool gone = code == WIRE_CODE_NOT_HELD || code == WIRE_CODE_NOT_OWNER;
+        locker_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
+        lock_request_finish(r, gone ? 0 : errno_of_code(ERRNO_LOCK, code));
+    } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_DELAYED) {
+        request_conflict(r);
+    } else {
+        lock_request_finish(r, errno_of_code(ERRNO_LOCK, code));
+    }
+}

@@ -1,0 +1,273 @@
+/* The end of a request for a lock; time-outs and interrupts: the kernel has its answer then, and
+ * the cluster's is still to come.  See request.c for the events. */
+#include "fs/flock/request_internal.h"
+
+#include "fs/flock/tree_deadlock.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define TREE_CHECK_MS 1000u /* The first interval; each one is twice as long as the last. */
+
+/* ---- The end of a request ---- */
+
+static void on_timer_closed(uv_handle_t *timer)
+{
+    free(timer->data);
+}
+
+static void request_free(struct lock_request *r)
+{
+    struct locker *l = r->locker;
+    struct fs *fs = lock_request_fs(r);
+    if (lock_request_outlives(r))
+        locker_changed(l);
+    TAILQ_REMOVE(&l->requests, r, link);
+    LIST_REMOVE(r, in_fs);
+    if (r->step == STEP_RETRY)
+        TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
+    handle_unref(fs, r->handle);
+    locker_unref(l);
+    if (r->has_timer)
+        uv_close((uv_handle_t *)&r->timer, on_timer_closed);
+    else
+        free(r);
+}
+
+bool locking_is_asking(const struct locker *l)
+{
+    const struct lock_request *r;
+    TAILQ_FOREACH(r, &l->requests, link)
+    {
+        if (r->step != STEP_LINE)
+            return true;
+    }
+    return false;
+}
+
+bool locking_may_begin(const struct locker *l)
+{
+    return l->n_orphans == 0 && (!l->file->is_moving || locking_is_asking(l));
+}
+
+void locking_run_line(struct locker *l)
+{
+    struct lock_request *r, *next;
+    if (l->visited)
+        return;
+    locker_ref(l);
+    l->visited = true;
+    TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
+    {
+        if (!locking_may_begin(l))
+            break;
+        if (r->step == STEP_LINE)
+            lock_request_begin(r);
+    }
+    l->visited = false;
+    locker_unref(l);
+}
+
+void lock_request_finish(struct lock_request *r, int error)
+{
+    struct locker *l = r->locker;
+    bool was_orphan = r->orphan;
+    struct fs *fs = lock_request_fs(r);
+    fs->told_locker = error == 0 && r->want.mode != RANGE_NONE ? l->number : 0;
+    fuse_request_reply_errno(&r->request, error);
+    fs->told_locker = 0;
+    locker_ref(l);
+    request_free(r);
+    if (was_orphan)
+        l->n_orphans--;
+    if (was_orphan && l->n_orphans == 0)
+        locking_run_line(l);
+    locker_unref(l);
+}
+
+/* ---- Time-outs and interrupts ---- */
+
+static void on_timer(uv_timer_t *timer);
+
+void lock_request_set_timer(struct lock_request *r, uint64_t ms)
+{
+    if (!r->has_timer) {
+        (void)uv_timer_init(lock_request_fs(r)->loop, &r->timer); /* Never fails. */
+        r->timer.data = r;
+        r->has_timer = true;
+    }
+    (void)uv_timer_start(&r->timer, on_timer, ms, 0);
+}
+
+static void stop_timer(struct lock_request *r)
+{
+    if (r->has_timer)
+        (void)uv_timer_stop(&r->timer);
+}
+
+/* What the program gave up is given up, told or not: that is never canceled. */
+static bool gives_back(const struct lock_request *r)
+{
+    return r->step == STEP_UNLOCK || r->step == STEP_YIELD || r->step == STEP_UNDO;
+}
+
+void lock_request_cancel_orphan(struct lock_request *r)
+{
+    if (r->in_place) {
+        stop_timer(r);
+        locker_changed(r->locker);
+    }
+    r->in_place = false;
+    if (r->step == STEP_KEPT)
+        lock_request_undo(r);
+    else if (r->sent && !gives_back(r))
+        client_cancel(lock_request_fs(r)->client, r->command);
+}
+
+/* What was asked to become less counts as less, done or not. */
+static void give_up(struct lock_request *r)
+{
+    const struct byte_ranges *held = &r->locker->ranges;
+    uint64_t at = r->want.start, end;
+    for (;;) {
+        enum range_mode mode = byte_ranges_piece(held, at, r->want.end, &end);
+        if (mode > r->want.mode)
+            locker_set(r->locker, at, end, r->want.mode);
+        if (end == r->want.end)
+            return;
+        at = end + 1;
+    }
+}
+
+/* The kernel has its answer; the cluster's is still to come.
+ *
+ * Return: false: there is nothing to cancel, and the request may be gone. */
+static bool become_orphan(struct lock_request *r)
+{
+    if (r->step == STEP_LINE && r->want.mode == RANGE_NONE) {
+        give_up(r); /* And in its turn the cluster is told. */
+        locker_changed(r->locker);
+        return false;
+    }
+    if (r->step != STEP_SESSION && !r->sent) {
+        lock_request_finish(r, 0);
+        return false;
+    }
+    if (r->restart)
+        return false; /* lock_request_start_anew() sees that nobody waits. */
+    r->orphan = true;
+    r->locker->n_orphans++;
+    locker_changed(r->locker);
+    if (r->lease != NULL)
+        leases_for_request(r->lease, false);
+    if (r->step == STEP_SESSION) {
+        lock_request_undo(r);
+        return false;
+    }
+    if (r->step == STEP_UNLOCK || r->step == STEP_ASK)
+        give_up(r);
+    return true;
+}
+
+static void fail_early(struct lock_request *r, int error)
+{
+    stop_timer(r);
+    fuse_request_reply_errno(&r->request, error);
+    if (become_orphan(r))
+        lock_request_cancel_orphan(r);
+}
+
+static void on_tree_deadlock(struct fs *fs, uint64_t unique)
+{
+    struct lock_request *r;
+    LIST_FOREACH(r, &fs->lock_requests, in_fs)
+    {
+        if (fuse_request_waiting(&r->request) && r->request.unique == unique) {
+            fail_early(r, EDEADLK);
+            return;
+        }
+    }
+}
+
+void lock_request_watch_tree(struct lock_request *r)
+{
+    const char *path = r->locker->path;
+    /* The root of a mount has no tree lock. */
+    if (strchr(path, '/') == NULL)
+        return;
+    r->check_after_ms = TREE_CHECK_MS;
+    lock_request_set_timer(r, r->check_after_ms);
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct lock_request *r = timer->data;
+    if (r->orphan) {
+        lock_request_cancel_orphan(r);
+    } else if (r->check_after_ms == 0) {
+        fail_early(r, ETIMEDOUT);
+    } else if (fuse_request_waiting(&r->request)) {
+        r->check_after_ms *= 2;
+        lock_request_set_timer(r, r->check_after_ms);
+        tree_deadlock_check(&r->request, r->locker->path, r->want.mode == RANGE_EXCLUSIVE,
+                            on_tree_deadlock);
+    }
+}
+
+void lock_request_interrupted(struct fuse_request *request)
+{
+    struct lock_request *r = (struct lock_request *)request;
+    bool waits = r->want.sleep && r->step == STEP_ASK;
+    if (!become_orphan(r))
+        return;
+    if (waits) {
+        r->in_place = true;
+        lock_request_set_timer(r, LOCKING_PLACE_MS);
+    } else {
+        lock_request_cancel_orphan(r);
+    }
+}
+
+struct lock_request *
+lock_request_find_place(struct locker *l, const struct lock_want *want, pid_t thread)
+{
+    struct lock_request *r;
+    TAILQ_FOREACH(r, &l->requests, link)
+    {
+        if (r->in_place && r->want.mode == want->mode && r->want.start == want->start &&
+            r->want.end == want->end && want->sleep && r->request.caller.pid == thread)
+            return r;
+    }
+    return NULL;
+}
+
+bool locking_has_place(const struct handle *h,
+                       uint64_t owner,
+                       const struct lock_want *want,
+                       pid_t thread)
+{
+    struct locker *l = locker_find(h, want->kind, owner);
+    return l != NULL && lock_request_find_place(l, want, thread) != NULL;
+}
+
+void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *h)
+{
+    struct locker *l = r->locker;
+    stop_timer(r);
+    r->in_place = r->orphan = false;
+    l->n_orphans--;
+    locker_changed(l);
+    if (r->lease != NULL)
+        leases_for_request(r->lease, true);
+    handle_ref(h);
+    handle_unref(h->fs, r->handle);
+    r->handle = h;
+    fuse_request_init(&r->request, req, lock_request_interrupted);
+    r->process = fuse_request_process(&r->request);
+    lock_request_watch_tree(r);
+    locker_set_process(l, r->request.caller.uid, r->process);
+    /* Perhaps that was broken since, which nobody was told as nobody held it yet.  What is there still is granted once
+     * more. */
+    if (r->step == STEP_KEPT)
+        lock_request_ask(r, STEP_ASK);
+}

@@ -1,0 +1,123 @@
+/* The mount's record of the flock and fcntl locks on one file, or on one name without a file. */
+#include "fs/core/path.h"
+#include "fs/file/handle.h"
+#include "fs/flock/lock_owner.h"
+#include "raftstore/base/lock_name.h"
+#include "raftstore/wire/codes.h"
+
+#include <stdlib.h>
+
+#define KEY_BYTES (LOCK_COMPONENT_BYTES_MAX + 2 * sizeof(uint64_t))
+
+/* Return: the size of the key. */
+static size_t key_of(const struct target *target, char *key)
+{
+    uint64_t ids[2] = {target->file_id, target->file_id != 0 ? 0 : target->parent_id};
+    const char *name = target->file_id != 0 ? "" : path_name(target->path);
+    size_t size = strnlen(name, LOCK_COMPONENT_BYTES_MAX);
+    memcpy(key, ids, sizeof ids);
+    memcpy(key + sizeof ids, name, size);
+    return sizeof ids + size;
+}
+
+struct lock_file *lock_file_find(const struct fs *fs, const struct target *target)
+{
+    struct lock_file *f = NULL;
+    char key[KEY_BYTES];
+    if (fs->lock_files == NULL)
+        return NULL;
+    size_t size = key_of(target, key);
+    HASH_FIND(hh, fs->lock_files, key, size, f);
+    return f;
+}
+
+struct lock_file *lock_file_at(const struct fs *fs, const char *path)
+{
+    const struct inode *i = inode_free_lock_at(&fs->inodes, path);
+    if (i == NULL)
+        return NULL;
+    struct target target = target_of_inode(i);
+    return lock_file_find(fs, &target);
+}
+
+/* Return: NULL if the kernel does not know the directory. */
+static struct inode *directory_inode(struct fs *fs, uint64_t id)
+{
+    struct inode *lease =
+        (id & WIRE_LEASE_DIRECTORY) != 0
+            ? inode_get(&fs->inodes, inode_hold_number(id & ~WIRE_LEASE_DIRECTORY))
+            : NULL;
+    return lease != NULL ? lease : inode_get(&fs->inodes, inode_directory_number(id));
+}
+
+struct lock_file *lock_file_get(struct fs *fs, const struct target *target)
+{
+    struct lock_file *f = lock_file_find(fs, target);
+    char key[KEY_BYTES];
+    if (f != NULL)
+        return f;
+    size_t size = key_of(target, key);
+    f = xcalloc(1, sizeof *f);
+    f->key = xmemdup(key, size);
+    f->path = xstrdup(target->path);
+    f->file_id = target->file_id;
+    f->fs = fs;
+    struct inode *directory = f->file_id == 0 ? directory_inode(fs, target->parent_id) : NULL;
+    if (f->file_id == 0)
+        f->inode = directory != NULL ? inode_name(&fs->inodes, directory, f->path)
+                                     : inode_free_lock(&fs->inodes, f->path);
+    LIST_INIT(&f->lockers);
+    LIST_INIT(&f->fcntl);
+    LIST_INIT(&f->releases);
+    TAILQ_INIT(&f->retry);
+    HASH_ADD_KEYPTR(hh, fs->lock_files, f->key, size, f);
+    return f;
+}
+
+void lock_file_ref(struct lock_file *f)
+{
+    f->n_refs++;
+}
+
+void lock_file_unref(struct lock_file *f)
+{
+    if (--f->n_refs > 0)
+        return;
+    HASH_DEL(f->fs->lock_files, f);
+    if (f->inode != NULL)
+        inode_unref(&f->fs->inodes, f->inode);
+    free(f->key);
+    free(f->path);
+    free(f);
+}
+
+bool lock_file_may_move(const struct lock_file *f)
+{
+    const struct locker *l;
+    if (f == NULL || (f->file_id != 0 && fs_has_identity(f->fs)))
+        return true;
+    LIST_FOREACH(l, &f->lockers, in_file)
+    {
+        bool is_asking = !TAILQ_EMPTY(&l->requests);
+        /* A request by name may reach the cluster after the rename. */
+        if (fs_has_identity(f->fs) ? locker_holds(l) && is_asking : locker_holds(l) || is_asking)
+            return false;
+    }
+    return true;
+}
+
+bool lockers_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id)
+{
+    const struct locker *l;
+    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+        if (f->file_id == 0 || f->file_id == file_id)
+            continue;
+        LIST_FOREACH(l, &f->lockers, in_file)
+        {
+            if (!l->is_of_file && (locker_holds(l) || !TAILQ_EMPTY(&l->requests)) &&
+                strcmp(l->path, path) == 0 && strcmp(l->handle->inode->path, path) == 0)
+                return true;
+        }
+    }
+    return false;
+}

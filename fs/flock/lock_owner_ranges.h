@@ -1,0 +1,56 @@
+/* Changes a locker's byte ranges and keeps their saved records (fs/state/record.h) up to date.
+ *
+ * A few ranges are saved in the locker's own record, which is rewritten on every change.  Above
+ * LOCKER_RANGES_INLINE_MAX each range has a SAVED_RANGE record instead, so that the cost of a
+ * change does not grow with the number of ranges.  Version 0.2.0 saved all ranges inline. */
+#ifndef HOLDFAST_FS_FLOCK_LOCK_OWNER_RANGES_H
+#define HOLDFAST_FS_FLOCK_LOCK_OWNER_RANGES_H
+
+#include "fs/flock/lock_owner.h"
+
+#include "saved_locks.pb-c.h"
+
+#ifdef SAVED_CHECKED
+#define LOCKER_RANGES_INLINE_MAX 1u /* The simulator's processes hold only a few ranges. */
+#else
+#define LOCKER_RANGES_INLINE_MAX 32u
+#endif
+
+/* Prepare the empty set of a new locker. */
+void locker_ranges_init(struct locker *l);
+
+/* Set the mode of the bytes start..end.  The caller marks the locker's own record as changed. */
+void locker_ranges_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode);
+
+/* Memory that a Saved__Locker refers to after locker_ranges_fill(). */
+struct inline_ranges {
+    Saved__Range ranges[LOCKER_RANGES_INLINE_MAX];
+    Saved__Range *list[LOCKER_RANGES_INLINE_MAX];
+};
+
+void locker_ranges_fill(const struct locker *l, struct inline_ranges *memory, Saved__Locker *out);
+
+/* The SAVED_RANGE records of the previous daemon, sorted by locker and offset. */
+struct range_records {
+    struct range_record *list; /* Owned. */
+    size_t n;
+};
+
+/* Return: 0; -EBADMSG if a record is corrupt.  In either case the caller frees `ret->list`. */
+int range_records_load(struct fs *fs, struct range_records *ret);
+
+/* Restore the ranges of a locker, which already has its number.
+ *
+ * Return: 0; -EBADMSG if ranges are missing, overlap or are invalid. */
+int locker_ranges_restore(struct locker *l, const Saved__Locker *m, struct range_records *all);
+
+static inline Saved__Range saved_range(uint64_t start, uint64_t end, enum range_mode mode)
+{
+    Saved__Range out = SAVED__RANGE__INIT;
+    out.start = start;
+    out.end_inverted = UINT64_MAX - end;
+    out.mode = (uint32_t)mode;
+    return out;
+}
+
+#endif

@@ -1,0 +1,49 @@
+#include "fs/flock/lock_owner_record.h"
+
+#include "fs/flock/lock_owner_ranges.h"
+#include "fs/flock/request.h"
+#include "fs/state/record_fields.h"
+#include "raftstore/wire/pack.h"
+
+#include <stdlib.h>
+
+static void pack(const struct saved *s, struct buf *out)
+{
+    const struct locker *l = (const struct locker *)s;
+    struct inline_ranges ranges;
+    Saved__Locker m = SAVED__LOCKER__INIT;
+    Saved__Process process = saved_process(l->process);
+    struct saved_heirs heirs;
+    struct saved_orphans *orphans = locking_orphans_pack(l);
+    m.number = l->number;
+    m.kind = (uint32_t)l->kind;
+    m.path = pack_binary(bytes_str(l->path));
+    m.parent_id = l->parent_id;
+    m.file_id = l->file->file_id;
+    m.granted_file_id = l->granted_file_id;
+    m.kernel_owner = l->kernel_owner;
+    m.handle = l->handle != NULL ? l->handle->number : 0;
+    m.latest = l->latest != NULL ? l->latest->number : 0;
+    m.text = pack_binary(bytes_str(l->text));
+    locker_ranges_fill(l, &ranges, &m);
+    m.token = l->token;
+    m.adopted = l->adopted != NULL ? l->adopted->token : 0;
+    m.leans = l->leans != NULL ? l->leans->number : 0;
+    m.of_file = l->is_of_file;
+    m.lost = l->lost;
+    m.told = l->told;
+    m.uid = l->uid;
+    m.process = &process;
+    saved_heirs_fill(&heirs, l->heirs, l->n_heirs);
+    m.heir_pids = heirs.pids;
+    m.heir_starts = heirs.starts;
+    m.n_heir_pids = m.n_heir_starts = l->n_heirs;
+    if (orphans != NULL) {
+        m.orphans = orphans->list;
+        m.n_orphans = orphans->n;
+    }
+    pack_add(out, &m.base);
+    locking_orphans_free(orphans);
+}
+
+const struct saved_type locker_saved_type = {.kind = SAVED_LOCKER, .pack = pack};

@@ -1,0 +1,88 @@
+#include "fs/flock/related_lock.h"
+
+#include "fs/flock/lock_owner.h"
+#include "fs/lease/lease_table.h"
+#include "raftstore/base/lock_name.h"
+
+#include <string.h>
+
+#define LOOKS_MAX 256u /* Locks of each sort that are looked at, the newest first. */
+
+struct search {
+    struct fs *fs;
+    const char *path;
+    uid_t uid;
+    struct process_id process;
+    struct lineage caller; /* Read when it is needed. */
+    bool is_read;
+    size_t common; /* Bytes of the directory that the best one is in as well. */
+    uint64_t token;
+};
+
+static size_t common_with(const struct search *s, const char *path)
+{
+    return lock_name_common(bytes_str(path), bytes_str(s->path));
+}
+
+static const struct lineage *caller_of(struct search *s)
+{
+    if (!s->is_read)
+        (void)process_lineage(s->fs->processes, s->process, &s->caller); /* Else it is empty. */
+    s->is_read = true;
+    return &s->caller;
+}
+
+static void found(struct search *s, const char *path, uint64_t token)
+{
+    s->common = common_with(s, path);
+    s->token = token;
+}
+
+/* Can it be the caller's?  That takes no system call, as the whole answer does. */
+static bool is_related(struct search *s, const struct process_id *heirs, unsigned n_heirs)
+{
+    const struct lineage *caller = caller_of(s);
+    unsigned i = 0;
+    while (i < n_heirs && !lineage_contains(caller, heirs[i]))
+        i++;
+    return i < n_heirs;
+}
+
+static void search_lockers(struct search *s)
+{
+    const struct lock_file *f = s->fs->lock_files;
+    f = f != NULL ? ELMT_FROM_HH(f->hh.tbl, f->hh.tbl->tail) : NULL;
+    for (unsigned n = 0; f != NULL && n < LOOKS_MAX; f = f->hh.prev, n++) {
+        const struct locker *l = LIST_FIRST(&f->lockers);
+        if (strcmp(f->path, s->path) == 0) /* Many may want this one, and it has no part in that. */
+            continue;
+        for (; l != NULL && n < LOOKS_MAX && common_with(s, f->path) > s->common; n++) {
+            if (locker_holds(l) && l->token != 0 && is_related(s, l->heirs, l->n_heirs) &&
+                locker_authorised(l, s->uid, caller_of(s)))
+                found(s, f->path, l->token);
+            l = LIST_NEXT(l, in_file);
+        }
+    }
+}
+
+static void search_leases(struct search *s)
+{
+    struct lease_table *t = &s->fs->leases;
+    const struct lease *l = t->by_token;
+    l = l != NULL ? ELMT_FROM_HH(l->hh.tbl, l->hh.tbl->tail) : NULL;
+    for (unsigned n = 0; l != NULL && n < LOOKS_MAX; l = l->hh.prev, n++) {
+        if (l->state == LEASE_LIVE && common_with(s, l->at->path) > s->common &&
+            is_related(s, l->heirs, l->n_heirs) && leases_authorised(t, l, s->uid, caller_of(s)))
+            found(s, l->at->path, l->token);
+    }
+}
+
+uint64_t lock_beside(struct fs *fs, const char *path, uid_t uid, struct process_id process)
+{
+    struct search s = {.fs = fs, .path = path, .uid = uid, .process = process};
+    if (strchr(path, '/') == NULL) /* The mount's root has no such lock. */
+        return 0;
+    search_lockers(&s);
+    search_leases(&s);
+    return s.token;
+}

@@ -1,0 +1,249 @@
+/* What is given back: releases that nobody waits for, and at the close of a file. */
+#include "fs/flock/request_internal.h"
+
+#include "fs/core/errno_table.h"
+#include "fs/core/pending_commands.h"
+#include "fs/core/target.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+static void retry_all(struct lock_file *f)
+{
+    struct lock_request *r;
+    while (LIST_EMPTY(&f->releases) && (r = TAILQ_FIRST(&f->retry)) != NULL) {
+        TAILQ_REMOVE(&f->retry, r, retry_link);
+        lock_request_ask(r, STEP_ASK);
+    }
+}
+
+static void on_released(void *arg, const struct client_result *result)
+{
+    struct lock_release *release = arg;
+    struct lock_file *f = release->file;
+    if (result->status != 0 && result->status != -ECANCELED)
+        LOG_WARN("release not confirmed", "path=%s status=%d", log_quote(bytes_str(f->path)),
+                 result->status);
+    LIST_REMOVE(release, link);
+    if (release->text != NULL)
+        HASH_DELETE(hh, f->fs->releases_by_text, release);
+    free(release->text);
+    free(release);
+    retry_all(f);
+    lock_file_unref(f);
+}
+
+void lock_command_fill(Hf__Command *command,
+                       ProtobufCBinaryData *path,
+                       const struct locker *l,
+                       uint32_t op,
+                       uint64_t start,
+                       uint64_t end)
+{
+    hf__command__init(command);
+    const struct fs *fs = l->file->fs;
+    struct target target = locker_target(l);
+    target_command(fs, &target, command, path);
+    command->op = op;
+    /* Programs on a default mount rely on the name, so there a removed file is not locked. */
+    if (command->file_id != 0)
+        command->flags = !l->is_of_file ? WIRE_F_OR_NAME : fs->options->files ? WIRE_F_REMOVED : 0;
+    command->owner = pack_binary(bytes_str(l->text));
+    command->kind = l->kind == LOCKER_FLOCK ? WIRE_KIND_FLOCK : WIRE_KIND_POSIX;
+    command->start = start;
+    command->end_inverted = UINT64_MAX - end;
+}
+
+int lock_command_send(
+    struct fs *fs, const Hf__Command *command, client_result_cb cb, void *arg, uint64_t *ret_handle)
+{
+    if (fs->failed || fs->closed)
+        return EIO;
+    struct inherited_command *old = inherited_lock(fs, command);
+    if (old != NULL && inherited_claim(fs, old, CLIENT_NO_TIMEOUT, cb, arg) == 0) {
+        *ret_handle = old->handle;
+        return 0;
+    }
+    int r = client_command(fs->client, command, CLIENT_NO_TIMEOUT, cb, arg, ret_handle);
+    return r < 0 ? errno_of_status(r) : 0;
+}
+
+int lock_command_give_back(struct fs *fs,
+                           const Hf__Command *command,
+                           client_result_cb cb,
+                           void *arg)
+{
+    if (fs->failed || fs->closed)
+        return EIO;
+    struct inherited_command *old = inherited_lock(fs, command);
+    if (old != NULL && inherited_claim(fs, old, CLIENT_NO_TIMEOUT, cb, arg) == 0)
+        return 0;
+    int r = client_upkeep(fs->client, command, CLIENT_NO_TIMEOUT, cb, arg, NULL);
+    return r < 0 ? errno_of_status(r) : 0;
+}
+
+static void release_add(struct lock_release *release, struct lock_file *f)
+{
+    release->file = f;
+    if (release->text != NULL)
+        HASH_ADD_KEYPTR(hh, f->fs->releases_by_text, release->text, strlen(release->text), release);
+    LIST_INSERT_HEAD(&f->releases, release, link);
+    lock_file_ref(f);
+}
+
+void locking_send_release(const struct locker *l, uint64_t start, uint64_t end)
+{
+    Hf__Command command;
+    ProtobufCBinaryData path;
+    struct lock_file *f = l->file;
+    struct lock_release *release = xcalloc(1, sizeof *release);
+    lock_command_fill(&command, &path, l, WIRE_OP_RELEASE, start, end);
+
+    int error = lock_command_give_back(f->fs, &command, on_released, release);
+    if (error != 0) {
+        free(release);
+        LOG_WARN("release not sent", "path=%s error=%d", log_quote(bytes_str(f->path)), error);
+        return; /* It goes with the session. */
+    }
+
+    release->text = start == 0 && end == RANGE_END ? xstrdup(l->text) : NULL;
+    release_add(release, f);
+}
+
+void locking_release_again(struct fs *fs, const char *path, const Hf__Command *command)
+{
+    struct lock_release *release = xcalloc(1, sizeof *release);
+    bool is_whole = command->start == 0 && command->end_inverted == 0;
+    if (lock_command_give_back(fs, command, on_released, release) != 0) {
+        free(release); /* It goes with the session. */
+        return;
+    }
+
+    if (is_whole) {
+        release->text = xcalloc(1, command->owner.len + 1);
+        memcpy(release->text, command->owner.data, command->owner.len);
+    }
+    release_add(release, lock_file_get(fs, &(struct target){path, command->parent_id,
+                                                            command->file_id, false}));
+}
+
+bool locking_unlocks(const struct locker *l)
+{
+    const struct lock_request *r;
+    TAILQ_FOREACH(r, &l->requests, link)
+    {
+        if (r->step == STEP_UNLOCK)
+            return true;
+    }
+    return false;
+}
+
+/* ---- Lockers that lean ---- */
+
+/* Nobody leans on it any more: the cluster is told how little it holds meanwhile. */
+static void reconcile(struct locker *l)
+{
+    if (byte_ranges_all(&l->ranges))
+        return;
+    if (l->ranges.n == 0) {
+        locking_send_release(l, 0, RANGE_END);
+        locker_rename(l);
+        return;
+    }
+    struct lock_request *r = lock_request_new(l->file->fs);
+    r->request.fs = l->file->fs;
+    r->handle = l->handle;
+    handle_ref(r->handle);
+    r->want = (struct lock_want){.kind = l->kind, .mode = RANGE_EXCLUSIVE, .end = RANGE_END};
+    r->orphan = true;
+    l->n_orphans++;
+    lock_request_join(r, l);
+    lock_request_undo(r);
+}
+
+void locking_unlean(struct locker *l)
+{
+    struct locker *on = l->leans;
+    locker_ref(on);
+    locker_unlean(l);
+    reconcile(on);
+    locker_unref(on);
+}
+
+void locking_stand_alone(struct locker *l)
+{
+    struct locker *leaner = l->leaner;
+    if (leaner == NULL)
+        return;
+    locker_set(leaner, 0, RANGE_END, RANGE_NONE);
+    locker_unlean(leaner);
+}
+
+/* ---- Close ---- */
+
+static void drop(struct locker *l)
+{
+    struct lock_request *r, *next;
+    bool any = l->adopted == NULL && (l->ranges.n > 0 || !TAILQ_EMPTY(&l->requests));
+    locker_ref(l);
+    locker_detach(l);
+    if (l->ranges.n > 0)
+        locker_set(l, 0, RANGE_END, RANGE_NONE);
+    if (l->leans != NULL)
+        locking_unlean(l);
+    else if (any && l->leaner == NULL) /* Else it goes with that one. */
+        locking_send_release(l, 0, RANGE_END);
+    TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
+    {
+        if (!r->orphan && !r->sent) {
+            lock_request_start_anew(r);
+        } else if (!r->orphan) {
+            r->restart = true;
+            client_cancel(lock_request_fs(r)->client, r->command);
+        }
+    }
+    TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
+    {
+        if (r->orphan)
+            lock_request_cancel_orphan(r);
+    }
+    locker_unref(l);
+}
+
+void locking_flush(const struct handle *h, uint64_t owner)
+{
+    struct locker *l = locker_find(h, LOCKER_FCNTL, owner);
+    if (l != NULL)
+        drop(l);
+}
+
+void locking_release_handle(struct handle *h)
+{
+    struct locker *l, *next;
+    h->closed = true;
+    LIST_FOREACH_SAFE(l, &h->lockers, in_handle, next)
+    {
+        (void)locker_move(l); /* If it can't be, it goes below. */
+    }
+    while ((l = LIST_FIRST(&h->lockers)) != NULL)
+        drop(l);
+}
+
+void locking_release(struct locker *l)
+{
+    locker_set(l, 0, RANGE_END, RANGE_NONE);
+    if (l->leans != NULL) {
+        locking_unlean(l);
+        return;
+    }
+    locking_stand_alone(l);
+    if (!TAILQ_EMPTY(&l->requests)) {
+        drop(l); /* What is under way must not be met by the release. */
+        return;
+    }
+    locking_send_release(l, 0, RANGE_END);
+    locker_rename(l);
+}

@@ -1,0 +1,188 @@
+/* Requests for locks that another daemon must hear of: see request_internal.h.
+ *
+ * The kernel asks it again for whatever it waits for, and the command that was given for that is found by its
+ * likeness (fs/core/pending_commands.h).  So only the others have a record, with that of their locker. */
+#include "fs/flock/request_internal.h"
+
+#include "fs/core/pending_commands.h"
+#include "fs/core/target.h"
+#include "fs/flock/lock_owner_ranges.h"
+#include "fs/state/record_fields.h"
+#include "raftstore/wire/codes.h"
+
+#include <stdlib.h>
+
+/* How it goes on; numbers of records, for ever. */
+enum saved_step {
+    SAVED_STEP_ASKS = 1,  /* The cluster may grant it yet. */
+    SAVED_STEP_GIVES = 2, /* The range is given back. */
+    SAVED_STEP_UNDOES = 3,
+    SAVED_STEP_KEPT = 4,
+};
+
+/* ---- Writing ---- */
+
+bool lock_request_outlives(const struct lock_request *r)
+{
+    return r->orphan || r->step == STEP_YIELD ||
+           (r->want.mode == RANGE_NONE && !fuse_request_waiting(&r->request));
+}
+
+static enum saved_step saved_step(const struct lock_request *r)
+{
+    switch (r->step) {
+    case STEP_TRY:
+    case STEP_ASK:
+        return SAVED_STEP_ASKS;
+    case STEP_KEPT:
+        return SAVED_STEP_KEPT;
+    case STEP_LINE:
+    case STEP_YIELD:
+    case STEP_UNLOCK:
+        return SAVED_STEP_GIVES;
+    default:
+        return SAVED_STEP_UNDOES;
+    }
+}
+
+static void fill(const struct lock_request *r, Saved__Orphan *m, Saved__Range *want)
+{
+    *want = saved_range(r->want.start, r->want.end, r->want.mode);
+    *m = (Saved__Orphan)SAVED__ORPHAN__INIT;
+    m->step = (uint32_t)saved_step(r);
+    m->want = want;
+    m->sleeps = r->want.sleep && r->step != STEP_TRY;
+    m->in_place = r->in_place;
+    m->thread = (uint32_t)r->request.caller.pid;
+    m->lease = r->lease != NULL ? r->lease->token : 0;
+}
+
+/* What is asked for by who has closed its file is the client's to undo. */
+struct saved_orphans *locking_orphans_pack(const struct locker *l)
+{
+    const struct lock_request *r;
+    size_t n = 0;
+    TAILQ_FOREACH(r, &l->requests, link)
+    n += lock_request_outlives(r);
+    if (n == 0 || l->handle == NULL)
+        return NULL;
+    struct saved_orphans *out = xcalloc(1, sizeof *out + n * sizeof out->all[0]);
+    out->list = xcalloc(n, sizeof out->list[0]);
+    TAILQ_FOREACH(r, &l->requests, link)
+    {
+        if (!lock_request_outlives(r))
+            continue;
+        fill(r, &out->all[out->n].orphan, &out->all[out->n].want);
+        out->list[out->n] = &out->all[out->n].orphan;
+        out->n++;
+    }
+    return out;
+}
+
+void locking_orphans_free(struct saved_orphans *o)
+{
+    if (o != NULL)
+        free(o->list);
+    free(o);
+}
+
+/* ---- Reading ---- */
+
+bool lock_request_was_begun(const struct lock_request *r)
+{
+    struct fs *fs = lock_request_fs(r);
+    bool unlocks = r->want.mode == RANGE_NONE;
+    Hf__Command command;
+    ProtobufCBinaryData path;
+    if (fs->inherited == NULL)
+        return false;
+    lock_command_fill(&command, &path, r->locker, unlocks ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE,
+                      r->want.start, r->want.end);
+    if (!unlocks) {
+        command.mode = (uint32_t)r->want.mode;
+        command.agent = lock_request_agent(r);
+    }
+    if (inherited_lock(fs, &command) != NULL)
+        return true;
+    command.wait_ms = r->want.sleep ? UINT64_MAX : 0;
+    return inherited_lock(fs, &command) != NULL;
+}
+
+/* The command that it was waiting for: the client has it, or it was never given a number. */
+static void ask_again(struct lock_request *r)
+{
+    Hf__Command command;
+    ProtobufCBinaryData path;
+    lock_command_fill(&command, &path, r->locker, WIRE_OP_ACQUIRE, r->want.start, r->want.end);
+    command.mode = (uint32_t)r->want.mode;
+    command.wait_ms = r->want.sleep ? UINT64_MAX : 0;
+    command.agent = lock_request_agent(r);
+    if (inherited_lock(lock_request_fs(r), &command) == NULL) {
+        if (r->lease != NULL) {
+            leases_ended(r->lease, true);
+            lease_unref(r->lease);
+        }
+        r->lease = NULL;
+        lock_request_undo(r);
+        return;
+    }
+    if (!lock_request_send(r, STEP_ASK, &command))
+        return;
+    if (r->in_place)
+        lock_request_set_timer(r, LOCKING_PLACE_MS);
+    else
+        lock_request_cancel_orphan(r);
+}
+
+/* A lock of a name may have moved with a rename whose result the last daemon did not see.  The owner
+ * is unique, so a release by the new name finds this lock or nothing. */
+static void release_renamed(const struct lock_request *r)
+{
+    struct fs *fs = lock_request_fs(r);
+    const struct inherited_command *renamed =
+        inherited_at(fs, WIRE_OP_RENAME, r->locker->path, NULL);
+    Hf__Command command;
+    ProtobufCBinaryData path;
+    if (renamed == NULL || renamed->command->n_paths < 2 || r->locker->file->file_id != 0)
+        return;
+    lock_command_fill(&command, &path, r->locker, WIRE_OP_RELEASE, r->want.start, r->want.end);
+    path = renamed->command->paths[1];
+    command.parent_id = renamed->command->parent2_id;
+    (void)lock_command_give_back(fs, &command, NULL, NULL); /* It ends with the session anyway. */
+}
+
+void locking_orphan_restore(struct locker *l, const Saved__Orphan *m)
+{
+    struct fs *fs = l->file->fs;
+    struct lock_request *r = lock_request_new(fs);
+    r->request.fs = fs;
+    r->request.caller = (struct fuse_ctx){.uid = l->uid, .pid = (pid_t)m->thread};
+    r->handle = l->handle;
+    handle_ref(r->handle);
+    r->process = l->process;
+    r->want = (struct lock_want){.kind = l->kind, .sleep = m->sleeps, .end = RANGE_END};
+    if (m->want != NULL) {
+        r->want.mode = (enum range_mode)m->want->mode;
+        r->want.start = m->want->start;
+        r->want.end = UINT64_MAX - m->want->end_inverted;
+    }
+    r->orphan = true;
+    r->in_place = m->in_place;
+    l->n_orphans++;
+    lock_request_join(r, l);
+    r->lease = m->lease != 0 ? leases_find(&fs->leases, m->lease) : NULL;
+    if (r->lease != NULL)
+        lease_ref(r->lease);
+    if (m->step == SAVED_STEP_GIVES) {
+        r->want.mode = RANGE_NONE;
+        release_renamed(r);
+        lock_request_ask(r, STEP_UNLOCK);
+    } else if (m->step == SAVED_STEP_ASKS) {
+        ask_again(r);
+    } else if (m->step == SAVED_STEP_KEPT && r->in_place) {
+        r->step = STEP_KEPT;
+        lock_request_set_timer(r, LOCKING_PLACE_MS);
+    } else {
+        lock_request_undo(r);
+    }
+}

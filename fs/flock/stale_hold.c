@@ -1,0 +1,40 @@
+#include "fs/flock/stale_hold.h"
+
+#include "fs/core/target.h"
+#include "fs/flock/lock_owner.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <inttypes.h>
+
+static void on_released(void *arg, const struct client_result *result)
+{
+    (void)arg;
+    (void)result; /* It goes with the session at the latest. */
+}
+
+static void release(struct fs *fs, const Hf__Node *node, const Hf__Hold *h)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    ProtobufCBinaryData path = node->path;
+    LOG_INFO("a lock that nobody has is released", "path=%s token=%" PRIu64,
+             log_quote(pack_bytes(node->path)), h->token);
+    command.op = WIRE_OP_RELEASE;
+    command.paths = &path;
+    command.n_paths = 1;
+    command.token = h->token;
+    command.flags = WIRE_F_ANYWHERE; /* It may be renamed just now. */
+    (void)client_upkeep(fs->client, &command, CLIENT_NO_TIMEOUT, on_released, NULL, NULL);
+}
+
+void lock_leftover_judge(struct fs *fs, const Hf__QueryReply *reply)
+{
+    for (size_t i = 0; i < reply->n_nodes && !fs->closed; i++) {
+        const Hf__Node *node = reply->nodes[i];
+        const Hf__Hold *h = node->n_holds > 0 ? node->holds[0] : NULL;
+        if (h != NULL && h->session_bound && owner_is_of(&fs->namer, pack_bytes(h->owner)) &&
+            locker_with_text(fs, pack_bytes(h->owner)) == NULL)
+            release(fs, node, h);
+    }
+}

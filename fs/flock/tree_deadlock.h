@@ -1,0 +1,19 @@
+/* Detect a process that waits for a lock inside a tree that it has locked itself.
+ *
+ * Each open file is a separate lock owner, so the cluster cannot see this deadlock.  Once a request
+ * has waited for a while, the mount asks the cluster which hold blocks it.  The caller counts as
+ * the holder of a tree lock if it acquired the lock, inherited its descriptor, or runs under the
+ * `holdfast run` that holds it.  Other descendants of the holder may wait legitimately. */
+#ifndef HOLDFAST_FS_FLOCK_TREE_DEADLOCK_H
+#define HOLDFAST_FS_FLOCK_TREE_DEADLOCK_H
+
+#include "fs/core/fuse_request.h"
+
+/* Start a check for the waiting `request`, which wants the lock at `path`.  If the caller holds the
+ * tree, `on_deadlock` is later called with the request's number; the request may be gone by then. */
+void tree_deadlock_check(const struct fuse_request *request,
+                         const char *path,
+                         bool exclusive,
+                         void (*on_deadlock)(struct fs *fs, uint64_t unique));
+
+#endif

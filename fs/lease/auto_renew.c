@@ -1,0 +1,279 @@
+#include "fs/lease/auto_renew.h"
+
+#include "fs/state/record_fields.h"
+#include "raftstore/base/buf.h"
+#include "raftstore/base/log.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Who gets a lease of the option `keep` when the process ends that it hangs on. */
+struct succession {
+    struct process_job job; /* Of the process that it hangs on, or hung on last; or of the daemon
+                               that had its file after that. */
+    enum process_end end;   /* How the last process ended. */
+    unsigned n;             /* Size of `heirs`. */
+    unsigned next;          /* The next in line. */
+    struct heir {
+        struct process_id id;
+        struct process_watch *watch; /* With a reference; NULL: exited before the restore. */
+        struct process_job job;      /* As it was when the lease was made. */
+    } heirs[];                       /* Who acquired, then its ancestors, nearest first. */
+};
+
+static void succession_free(struct succession *s)
+{
+    for (unsigned i = 0; s != NULL && i < s->n; i++)
+        process_watch_unref(s->heirs[i].watch);
+    free(s);
+}
+
+/* ---- Processes ---- */
+
+/* Return: with a reference; NULL if the process has exited. */
+static struct process_watch *watch(const struct lease *h, struct process_id id)
+{
+    return process_watch_get(&h->table->watches, id, h->uid);
+}
+
+/* Detach the lease from the process that it is kept for. */
+static void leave(struct lease *h)
+{
+    struct process_watch *w = h->keeper;
+    if (w == NULL)
+        return;
+    h->keeper = NULL;
+    lease_changed(h);
+    TAILQ_REMOVE(&w->leases, h, in_keeper);
+    process_watch_unref(w);
+}
+
+/* Keep the lease for a process.  Return: false if `w` is NULL or the process has exited. */
+static bool hang_on(struct lease *h, struct process_watch *w)
+{
+    if (w == NULL || process_watch_has_exited(w))
+        return false;
+    process_watch_ref(w);
+    leave(h);
+    TAILQ_INSERT_TAIL(&w->leases, h, in_keeper);
+    h->keeper = w;
+    lease_changed(h);
+    return true;
+}
+
+static bool hang_on_id(struct lease *h, struct process_id id)
+{
+    struct process_watch *w = watch(h, id);
+    bool is_running = hang_on(h, w);
+    process_watch_unref(w);
+    return is_running;
+}
+
+/* ---- What becomes of a lease ---- */
+
+/* There is nobody to keep it for. */
+static void give_up(struct lease *h)
+{
+    h->holder_killed = h->succession != NULL && h->succession->end == PROCESS_KILLED;
+    lease_unkeep(h);
+    client_lease_keep(h->deadline, false);
+    h->table->on_keeper_gone(h->table->arg, h);
+}
+
+/* The process that it hung on has ended, and its file is closed.  The next in line may have ended as
+ * well, perhaps at the same moment: then it is as if that one had inherited before. */
+static void pass_on(struct lease *h)
+{
+    struct succession *s = h->succession;
+    while (s->next < s->n) {
+        const struct heir *heir = &s->heirs[s->next++];
+        if (!process_inherits(heir->job, s->job, s->end))
+            break;
+        s->job = heir->job;
+        if (hang_on(h, heir->watch))
+            return;
+        s->end = heir->watch != NULL ? process_watch_end(heir->watch) : process_end_of(heir->id);
+    }
+    give_up(h);
+}
+
+void lease_keeper_exited(struct process_watch *w)
+{
+    enum process_end end = process_watch_end(w);
+    struct lease *h;
+    while ((h = TAILQ_FIRST(&w->leases)) != NULL) {
+        leave(h);
+        if (h->succession != NULL)
+            h->succession->end = end;
+        if (h->succession == NULL)
+            give_up(h);
+        else if (!h->is_open)
+            pass_on(h);
+    }
+}
+
+/* ---- For others ---- */
+
+static int refuse(uid_t uid, uint32_t pid, int error)
+{
+    if (error == -EDQUOT)
+        LOG_WARN_LIMITED("lease refused: the user has exhausted its share of the descriptors that "
+                         "watch lease holders; raise the mount's descriptor limit (LimitNOFILE=)",
+                         "uid=%u pid=%u limit=%u", uid, pid, process_descriptor_limit());
+    else
+        LOG_WARN_LIMITED("lease refused: cannot inspect the calling process; check the mount's "
+                         "descriptor and memory limits and its access to /proc",
+                         "uid=%u pid=%u error=\"%s\"", uid, pid, strerror(-error));
+    return -ENOSPC;
+}
+
+int leases_admit(struct lease_table *t, uid_t uid, uint32_t tid, struct lineage *ret_lineage)
+{
+    int r = process_identify(t->processes, tid, ret_lineage);
+    if (r == -EACCES && !t->keep_all)
+        return 0; /* The option `unseen` applies to a hidden caller. */
+    if (r == 0 && t->keep_all)
+        r = process_watches_admit(&t->watches, uid, ret_lineage->ids, ret_lineage->n_heirs);
+    return r < 0 ? refuse(uid, tid, r) : 0;
+}
+
+int leases_keep(struct lease *h, struct process_id process)
+{
+    bool is_kept = lease_is_kept(h);
+    int r = process_watches_admit(&h->table->watches, h->uid, &process, 1);
+    if (r < 0)
+        return refuse(h->uid, process.pid, r);
+    if (!hang_on_id(h, process))
+        return -ESRCH;
+    succession_free(h->succession);
+    h->succession = NULL;
+    lease_changed(h);
+    if (!is_kept)
+        client_lease_keep(h->deadline, true);
+    return 0;
+}
+
+void lease_keep_made(struct lease *h)
+{
+    struct succession *s = xcalloc(1, sizeof *s + h->n_heirs * sizeof s->heirs[0]);
+    h->succession = s;
+    for (unsigned i = 0; i < h->n_heirs; i++) {
+        struct process_watch *w = watch(h, h->heirs[i]);
+        if (w != NULL)
+            s->heirs[s->n++] = (struct heir){h->heirs[i], w, process_job_of(h->heirs[i])};
+    }
+    /* Who acquired waits for the answer, so it lives.  But of a link to a lease it is who acquired
+     * that one, and may have ended. */
+    while (s->next < s->n) {
+        const struct heir *heir = &s->heirs[s->next++];
+        s->job = heir->job;
+        if (hang_on(h, heir->watch))
+            return;
+    }
+    lease_unkeep(h);
+}
+
+bool lease_is_kept(const struct lease *h)
+{
+    return h->keeper != NULL || h->succession != NULL;
+}
+
+void lease_unkeep(struct lease *h)
+{
+    leave(h);
+    succession_free(h->succession);
+    h->succession = NULL;
+    lease_changed(h);
+}
+
+void lease_file_opened(struct lease *h)
+{
+    h->is_open = true;
+}
+
+void lease_file_closing(struct lease *h, uint32_t tid)
+{
+    struct succession *s = h->succession;
+    if (s == NULL || (h->keeper != NULL && !process_watch_has_exited(h->keeper)))
+        return;
+    struct process_id process = process_of_thread(h->table->processes, tid);
+    struct process_job job = process_job_of(process);
+    if (process.pid != 0 && job.session != s->heirs[0].job.session)
+        s->job = job;
+    lease_changed(h);
+}
+
+void lease_file_closed(struct lease *h)
+{
+    h->is_open = false;
+    if (h->succession != NULL && h->keeper == NULL)
+        pass_on(h);
+}
+
+/* ---- For another daemon ---- */
+
+void lease_keeper_fill(const struct lease *h, struct lease_keeper_record *r, Saved__Lease *out)
+{
+    const struct succession *s = h->succession;
+    if (h->keeper != NULL) {
+        r->keeper = saved_process(h->keeper->id);
+        out->keeper = &r->keeper;
+    }
+    if (s == NULL)
+        return;
+    out->has_succession = true;
+    out->job_group = s->job.group;
+    out->job_session = s->job.session;
+    out->end = (uint32_t)s->end;
+    out->next = s->next;
+    for (unsigned i = 0; i < s->n; i++) {
+        r->processes[i] = saved_process(s->heirs[i].id);
+        r->heirs[i] = (Saved__Heir)SAVED__HEIR__INIT;
+        r->heirs[i].process = &r->processes[i];
+        r->heirs[i].group = s->heirs[i].job.group;
+        r->heirs[i].session = s->heirs[i].job.session;
+        r->list[i] = &r->heirs[i];
+    }
+    out->heirs = r->list;
+    out->n_heirs = s->n;
+}
+
+static struct succession *succession_restore(const struct lease *h, const Saved__Lease *record)
+{
+    unsigned n = record->n_heirs < LINEAGE_MAX ? (unsigned)record->n_heirs : LINEAGE_MAX;
+    struct succession *s = xcalloc(1, sizeof *s + n * sizeof s->heirs[0]);
+    s->job = (struct process_job){record->job_group, record->job_session};
+    s->end = record->end <= PROCESS_KILLED ? (enum process_end)record->end : PROCESS_KILLED;
+    s->n = n;
+    s->next = record->next < n ? record->next : n;
+    for (unsigned i = 0; i < n; i++) {
+        const Saved__Heir *heir = record->heirs[i];
+        struct process_id id = saved_process_id(heir->process);
+        s->heirs[i] = (struct heir){id, watch(h, id), {heir->group, heir->session}};
+    }
+    return s;
+}
+
+void lease_keeper_restore(struct lease *h, const Saved__Lease *record)
+{
+    struct process_id id = saved_process_id(record->keeper);
+    h->keeper_ended = id.pid != 0 && !hang_on_id(h, id);
+    if (record->has_succession)
+        h->succession = succession_restore(h, record);
+    if (h->keeper_ended && h->succession != NULL)
+        h->succession->end = process_end_of(id);
+    client_lease_keep(h->deadline, lease_is_kept(h));
+}
+
+void lease_keeper_restored(struct lease *h)
+{
+    bool ended = h->keeper_ended;
+    h->keeper_ended = false;
+    if (h->keeper != NULL)
+        return;
+    if (h->succession != NULL && !h->is_open)
+        pass_on(h);
+    else if (h->succession == NULL && ended)
+        give_up(h);
+}

@@ -1,0 +1,51 @@
+#include "fs/lease/lease_record.h"
+
+#include "fs/lease/auto_renew.h"
+#include "fs/state/record_fields.h"
+#include "raftstore/client/lease.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+static void pack_deadline(const struct lease *h, Saved__Lease *m)
+{
+    if (h->deadline == NULL)
+        return;
+    struct client_lease_state state = client_lease_state(h->deadline);
+    m->ttl_ms = state.ttl_ms;
+    m->until_boot_ns = state.until_boot_ns;
+    m->stamp_ns = state.stamp_ns;
+    m->cap_boot_ns = state.cap_boot_ns;
+    m->n_clusters = state.n_clusters;
+}
+
+static void pack(const struct saved *s, struct buf *out)
+{
+    const struct lease *h = (const struct lease *)s;
+    Saved__Lease m = SAVED__LEASE__INIT;
+    struct saved_heirs heirs;
+    struct lease_keeper_record keeper;
+    m.token = h->token;
+    m.path = pack_binary(bytes_str(h->at->path));
+    m.state = h->for_request ? LEASE_LIVE : (uint32_t)h->state;
+    m.left = h->left && !h->for_request;
+    m.lost = h->lost;
+    m.is_draft = h->is_draft;
+    m.file_id = h->file_id != h->token ? h->file_id : 0;
+    m.is_published = h->is_published;
+    m.is_private = h->is_private;
+    m.grace_ms = h->grace_ms;
+    m.uid = h->uid;
+    m.moved_index = h->moved_index;
+    saved_heirs_fill(&heirs, h->heirs, h->n_heirs);
+    m.heir_pids = heirs.pids;
+    m.heir_starts = heirs.starts;
+    m.n_heir_pids = m.n_heir_starts = h->n_heirs;
+    pack_deadline(h, &m);
+    lease_keeper_fill(h, &keeper, &m);
+    pack_add(out, &m.base);
+}
+
+const struct saved_type lease_saved_type = {.kind = SAVED_LEASE, .pack = pack};

@@ -1,0 +1,418 @@
+#include "fs/lease/lease_table.h"
+
+#include "fs/lease/auto_renew.h"
+#include "fs/lease/lease_record.h"
+#include "raftstore/base/buf.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/codes.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+void leases_init(struct lease_table *t,
+                 uv_loop_t *loop,
+                 struct saved_state *saved,
+                 struct process_table *processes,
+                 void (*on_keeper_gone)(void *arg, struct lease *h),
+                 void *arg)
+{
+    *t = (struct lease_table){
+        .saved = saved,
+        .processes = processes,
+        .on_keeper_gone = on_keeper_gone,
+        .arg = arg,
+    };
+    TAILQ_INIT(&t->ended);
+    process_watches_init(&t->watches, loop, processes, lease_keeper_exited);
+}
+
+void lease_changed(struct lease *h)
+{
+    saved_changed(h->table->saved, &h->saved);
+}
+
+static struct lease_path *path_get(struct lease_table *t, const char *path)
+{
+    struct lease_path *at;
+    HASH_FIND_STR(t->by_path, path, at);
+    if (at == NULL) {
+        at = xcalloc(1, sizeof *at);
+        at->path = xstrdup(path);
+        TAILQ_INIT(&at->leases);
+        HASH_ADD_KEYPTR(hh, t->by_path, at->path, strlen(at->path), at);
+    }
+    return at;
+}
+
+/* Out of its path's list, which goes with the last one. */
+static void path_leave(struct lease *h)
+{
+    struct lease_path *at = h->at;
+    TAILQ_REMOVE(&at->leases, h, in_path);
+    h->at = NULL;
+    if (!TAILQ_EMPTY(&at->leases))
+        return;
+    HASH_DEL(h->table->by_path, at);
+    free(at->path);
+    free(at);
+}
+
+static void hold_free(struct lease *h)
+{
+    struct lease_table *t = h->table;
+    lease_unkeep(h);
+    saved_end(t->saved, &h->saved);
+    client_lease_free(h->deadline);
+    HASH_DEL(t->by_token, h);
+    path_leave(h);
+    if (h->remembered) {
+        TAILQ_REMOVE(&t->ended, h, in_ended);
+        t->n_ended--;
+    }
+    free(h->moves_to);
+    free(h->heirs);
+    free(h);
+}
+
+void leases_close(struct lease_table *t)
+{
+    struct lease *h, *next;
+    t->closed = true;
+    HASH_ITER(hh, t->by_token, h, next)
+    {
+        leases_ended(h, false);
+    }
+}
+
+void leases_deinit(struct lease_table *t)
+{
+    struct lease *h, *next;
+    HASH_ITER(hh, t->by_token, h, next)
+    {
+        hold_free(h);
+    }
+}
+
+/* Forget the oldest ended leases beyond the bound. */
+static void forget_ended(struct lease_table *t)
+{
+    while (t->n_ended > LEASES_ENDED_MAX)
+        hold_free(TAILQ_FIRST(&t->ended));
+}
+
+/* An ended hold that nobody refers to: remembered if it was lost, else gone. */
+static void hold_retire(struct lease *h)
+{
+    struct lease_table *t = h->table;
+    if (!h->lost) {
+        hold_free(h);
+        return;
+    }
+    h->remembered = true;
+    TAILQ_INSERT_TAIL(&t->ended, h, in_ended);
+    t->n_ended++;
+    forget_ended(t);
+}
+
+static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
+{
+    struct lease *h = arg;
+    (void)lease;
+    LOG_INFO("hold lost", "path=%s token=%" PRIu64 " reason=%s kept=%d",
+             log_quote(bytes_str(h->at->path)), h->token, wire_code_name(reason), lease_is_kept(h));
+    leases_ended(h, h->state == LEASE_LIVE);
+}
+
+static void on_change(void *arg)
+{
+    lease_changed(arg);
+}
+
+/* With a reference for the caller. */
+static struct lease *lease_new(struct lease_table *t, const char *path, uint64_t token)
+{
+    struct lease *h = xcalloc(1, sizeof *h);
+    h->token = h->file_id = token;
+    h->table = t;
+    h->at = path_get(t, path);
+    h->n_refs = 1;
+    HASH_ADD(hh, t->by_token, token, sizeof h->token, h);
+    TAILQ_INSERT_TAIL(&h->at->leases, h, in_path);
+    saved_begin(t->saved, &h->saved, &lease_saved_type, 0);
+    return h;
+}
+
+struct lease *leases_add(struct lease_table *t,
+                         const char *path,
+                         uint64_t token,
+                         uid_t uid,
+                         const struct lineage *lineage,
+                         uint64_t ttl_ms,
+                         uint64_t deadline_boot_ns)
+{
+    struct lease *h = leases_find(t, token);
+    if (h != NULL) { /* The daemon before this one got so far with the same request. */
+        lease_ref(h);
+        return h;
+    }
+    h = lease_new(t, path, token);
+    h->uid = uid;
+    h->made_boot_ns = clock_boot_ns(clock_system());
+    h->n_heirs = lineage->n_heirs;
+    if (h->n_heirs > 0)
+        h->heirs = xmemdup(lineage->ids, h->n_heirs * sizeof h->heirs[0]);
+    if (t->closed) {
+        h->state = LEASE_ENDED;
+        return h;
+    }
+    t->n_live++;
+    if (t->keep_all)
+        lease_keep_made(h);
+    h->deadline = client_lease_new(t->client, bytes_str(path), token, ttl_ms, deadline_boot_ns,
+                                   lease_is_kept(h), on_lost, h);
+    client_lease_on_change(h->deadline, on_change);
+    return h;
+}
+
+struct lease *leases_add_again(struct lease_table *t,
+                               const char *path,
+                               uint64_t token,
+                               enum lease_state state,
+                               const struct client_lease_state *deadline)
+{
+    if (leases_find(t, token) != NULL)
+        return NULL;
+    struct lease *h = lease_new(t, path, token);
+    h->state = state;
+    t->n_live += state == LEASE_LIVE;
+    if (deadline == NULL)
+        return h;
+    h->deadline = client_lease_new(t->client, bytes_str(path), token, deadline->ttl_ms,
+                                   deadline->until_boot_ns, false, on_lost, h);
+    client_lease_resume(h->deadline, deadline);
+    client_lease_on_change(h->deadline, on_change);
+    return h;
+}
+
+/* One that is not known to have ended, and was granted before `newest`. */
+static struct lease *earlier(const struct lease *newest)
+{
+    struct lease *h;
+    TAILQ_FOREACH(h, &newest->at->leases, in_path)
+    {
+        if (h->state != LEASE_ENDED && h->token < newest->token)
+            return h;
+    }
+    return NULL;
+}
+
+void leases_end_earlier(const struct lease *newest)
+{
+    struct lease *h;
+    while ((h = earlier(newest)) != NULL) {
+        if (h->state == LEASE_LIVE)
+            LOG_INFO("hold lost", "path=%s token=%" PRIu64 " reason=granted-anew",
+                     log_quote(bytes_str(h->at->path)), h->token);
+        leases_ended(h, h->state == LEASE_LIVE);
+    }
+}
+
+struct lease *leases_find(const struct lease_table *t, uint64_t token)
+{
+    struct lease *h;
+    HASH_FIND(hh, t->by_token, &token, sizeof token, h);
+    return h;
+}
+
+bool lease_is_live(struct lease *h)
+{
+    if (h->state != LEASE_LIVE)
+        return false;
+    if (clock_boot_ns(clock_system()) < client_lease_deadline_boot_ns(h->deadline))
+        return true;
+    lease_ref(h);
+    client_lease_ended(h->deadline, WIRE_CODE_EXPIRED);
+    lease_unref(h);
+    return false;
+}
+
+static struct lease *newest_live(const struct lease_table *t, const char *path)
+{
+    struct lease_path *at;
+    struct lease *h = NULL;
+    HASH_FIND_STR(t->by_path, path, at);
+    if (at != NULL)
+        TAILQ_FOREACH_REVERSE(h, &at->leases, lease_list, in_path)
+        {
+            if (h->state == LEASE_LIVE)
+                break;
+        }
+    return h;
+}
+
+struct lease *leases_find_live(const struct lease_table *t, const char *path)
+{
+    struct lease *h;
+    while ((h = newest_live(t, path)) != NULL && !lease_is_live(h))
+        ; /* It has ended by that; its path may be gone with it. */
+    return h;
+}
+
+bool leases_authorised(struct lease_table *t,
+                       const struct lease *h,
+                       uid_t uid,
+                       const struct lineage *caller)
+{
+    if (uid != h->uid)
+        return false;
+    return h->n_heirs == 0 ? t->unseen_by_uid
+                           : heirs_authorise(t->processes, h->heirs, h->n_heirs, caller);
+}
+
+bool leases_know(const struct lease_table *t, const char *path)
+{
+    struct lease_path *at;
+    HASH_FIND_STR(t->by_path, path, at);
+    return at != NULL;
+}
+
+bool leases_remembered(struct lease_table *t,
+                       const char *path,
+                       uid_t uid,
+                       const struct lineage *caller)
+{
+    struct lease_path *at;
+    struct lease *h;
+    unsigned n_looked_at = 0; /* Each may cost a look into /proc. */
+    HASH_FIND_STR(t->by_path, path, at);
+    if (at == NULL)
+        return false;
+    TAILQ_FOREACH_REVERSE(h, &at->leases, lease_list, in_path)
+    {
+        if (n_looked_at++ == 16)
+            return false;
+        if (h->state == LEASE_ENDED && h->lost && leases_authorised(t, h, uid, caller))
+            return true;
+    }
+    return false;
+}
+
+void leases_renewed(struct lease *h, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t deadline_boot_ns)
+{
+    if (h->deadline != NULL)
+        client_lease_renewed(h->deadline, stamp_ns, ttl_ms, deadline_boot_ns);
+}
+
+void leases_releasing(struct lease *h, bool for_request)
+{
+    if (h->state != LEASE_LIVE)
+        return;
+    h->state = LEASE_RELEASING;
+    h->for_request = for_request;
+    h->table->n_live--;
+    lease_changed(h);
+}
+
+void leases_leaving(struct lease *h)
+{
+    h->left = true;
+    lease_changed(h);
+    leases_releasing(h, true);
+}
+
+void leases_for_request(struct lease *h, bool waits)
+{
+    if (h->state != LEASE_RELEASING || h->for_request == waits)
+        return;
+    h->for_request = waits;
+    lease_changed(h);
+}
+
+void leases_moving(struct lease *h, const char *to)
+{
+    free(h->moves_to);
+    h->moves_to = to != NULL ? xstrdup(to) : NULL;
+}
+
+void leases_not_released(struct lease *h)
+{
+    h->left = h->for_request = false;
+    lease_changed(h);
+    if (h->state != LEASE_RELEASING)
+        return;
+    h->state = LEASE_LIVE; /* Its lease tells when it is over. */
+    h->table->n_live++;
+}
+
+bool leases_moved(struct lease *h, const char *path, uint64_t index, bool event)
+{
+    if (index < h->moved_index || (index == h->moved_index && !event))
+        return false;
+    h->moved_index = index;
+    lease_changed(h);
+    if (strcmp(h->at->path, path) == 0)
+        return false;
+    char *copy = xstrdup(path); /* It may lie in what goes now. */
+    path_leave(h);
+    h->at = path_get(h->table, copy);
+    TAILQ_INSERT_TAIL(&h->at->leases, h, in_path);
+    if (h->deadline != NULL)
+        client_lease_moved(h->deadline, bytes_str(copy));
+    free(copy);
+    return true;
+}
+
+bool leases_shorten(struct lease *h, uint64_t ttl_ms)
+{
+    if (h->state != LEASE_LIVE)
+        return false;
+    client_lease_shorten(h->deadline, ttl_ms);
+    return true;
+}
+
+void leases_shortened(struct lease *h, enum client_lease_outcome outcome)
+{
+    if (h->deadline != NULL) /* Else it has ended. */
+        client_lease_shortened(h->deadline, outcome);
+}
+
+void leases_ended(struct lease *h, bool lost)
+{
+    if (h->state == LEASE_ENDED)
+        return;
+    h->table->n_live -= h->state == LEASE_LIVE;
+    h->state = LEASE_ENDED;
+    h->for_request = false;
+    h->lost = lost;
+    lease_changed(h);
+    if (lost && h->table->on_lost != NULL)
+        h->table->on_lost(h->table->arg, h);
+    lease_unkeep(h);
+    client_lease_free(h->deadline);
+    h->deadline = NULL;
+    if (h->n_refs == 0)
+        hold_retire(h);
+}
+
+struct process_id leases_heir(struct lease_table *t, const struct lease *h)
+{
+    return heirs_living(t->processes, h->heirs, h->n_heirs);
+}
+
+void lease_ref(struct lease *h)
+{
+    if (h->remembered) {
+        h->remembered = false;
+        TAILQ_REMOVE(&h->table->ended, h, in_ended);
+        h->table->n_ended--;
+    }
+    h->n_refs++;
+}
+
+void lease_unref(struct lease *h)
+{
+    h->n_refs--;
+    if (h->n_refs == 0 && h->state == LEASE_ENDED)
+        hold_retire(h);
+}

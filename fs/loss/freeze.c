@@ -1,0 +1,88 @@
+#include "fs/loss/freeze.h"
+
+#include "fs/core/fs.h"
+#include "fs/state/record_fields.h"
+#include "raftstore/wire/pack.h"
+
+#include <signal.h>
+#include <stdlib.h>
+
+struct frozen {
+    struct saved saved; /* First. */
+    struct process_id process;
+    LIST_ENTRY(frozen) link; /* Of fs.frozen. */
+};
+
+static void pack(const struct saved *s, struct buf *out)
+{
+    const struct frozen *f = (const struct frozen *)s;
+    Saved__Frozen m = SAVED__FROZEN__INIT;
+    Saved__Process process = saved_process(f->process);
+    m.process = &process;
+    pack_add(out, &m.base);
+}
+
+static const struct saved_type type = {.kind = SAVED_FROZEN, .pack = pack};
+
+static void remember(struct fs *fs, struct process_id process, uint64_t place)
+{
+    struct frozen *f = xcalloc(1, sizeof *f);
+    f->process = process;
+    LIST_INSERT_HEAD(&fs->frozen, f, link);
+    saved_begin(&fs->saved, &f->saved, &type, place);
+}
+
+static bool is_frozen(const struct fs *fs, struct process_id process)
+{
+    const struct frozen *f;
+    LIST_FOREACH(f, &fs->frozen, link)
+    {
+        if (process_equal(f->process, process))
+            return true;
+    }
+    return false;
+}
+
+void frozen_add(struct fs *fs, struct process_id process)
+{
+    if (process.pid == 0 || is_frozen(fs, process))
+        return;
+    remember(fs, process, 0);
+    signal_queue_send(&fs->signals, process, SIGSTOP);
+}
+
+void frozen_signal(struct fs *fs, int number)
+{
+    const struct frozen *f;
+    LIST_FOREACH(f, &fs->frozen, link)
+    {
+        signal_queue_send(&fs->signals, f->process, number);
+    }
+    frozen_free(fs);
+}
+
+void frozen_free(struct fs *fs)
+{
+    struct frozen *f;
+    while ((f = LIST_FIRST(&fs->frozen)) != NULL) {
+        LIST_REMOVE(f, link);
+        saved_end(&fs->saved, &f->saved);
+        free(f);
+    }
+}
+
+/* It may run: the other daemon let it go on and died before it could say so.  Whether the session lives is not known
+ * any more. */
+static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
+{
+    struct fs *fs = arg;
+    struct process_id process = saved_process_id(((const Saved__Frozen *)message)->process);
+    remember(fs, process, place);
+    signal_queue_send(&fs->signals, process, SIGSTOP);
+    return true;
+}
+
+void frozen_restore(struct fs *fs)
+{
+    saved_restore(&fs->saved, SAVED_FROZEN, &saved__frozen__descriptor, take, fs);
+}

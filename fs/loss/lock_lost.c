@@ -1,0 +1,244 @@
+#include "fs/loss/lock_lost.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/grace_period.h"
+#include "fs/flock/request.h"
+#include "fs/loss/freeze.h"
+#include "fs/loss/revalidate.h"
+#include "raftstore/base/log.h"
+#include "raftstore/client/resume.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <signal.h>
+#include <stdlib.h>
+
+/* Who is told of a locker's loss. */
+static struct process_id process_of(const struct locker *l)
+{
+    return heirs_living(l->file->fs->processes, l->heirs, l->n_heirs);
+}
+
+/* No way back: its handle answers ESTALE for ever. */
+static void lose(struct locker *l)
+{
+    l->lost = l->told = true;
+    if (l->handle != NULL) {
+        l->handle->lost = true;
+        handle_changed(l->handle);
+    }
+    if (l->latest != NULL) {
+        l->latest->lost = true;
+        handle_changed(l->latest);
+    }
+    locker_set(l, 0, RANGE_END, RANGE_NONE);
+    l->file->fs->loss.wake_pollers(l->handle);
+    l->file->fs->loss.wake_pollers(l->latest);
+    if (l->leaner != NULL)
+        lose(l->leaner);
+}
+
+/* Call for every locker with holds of its own. */
+static void each(struct fs *fs, void (*visit)(struct fs *fs, struct locker *l))
+{
+    struct lock_file *f, *next_file;
+    struct locker *l, *next;
+    HASH_ITER(hh, fs->lock_files, f, next_file)
+    {
+        lock_file_ref(f);
+        LIST_FOREACH_SAFE(l, &f->lockers, in_file, next)
+        {
+            if (locker_holds(l))
+                visit(fs, l);
+        }
+        lock_file_unref(f);
+    }
+}
+
+/* In doubt by our own deadline. */
+static void on_lost(struct fs *fs, struct locker *l)
+{
+    const struct options *o = fs->options;
+    struct process_id process = process_of(l);
+    if (l->lost)
+        return;
+    l->lost = true;
+    locker_changed(l);
+    fs->loss.on_lock_lost(fs, l);
+    l->file->fs->loss.wake_pollers(l->handle);
+    l->file->fs->loss.wake_pollers(l->latest);
+    LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
+    if (o->lost_freeze)
+        frozen_add(fs, process);
+    else if (o->lost_signal != 0 && process.pid != 0)
+        l->told = true;
+    if (o->lost_signal != 0 && !process_equal(process, fs->signaled)) {
+        fs->signaled = process; /* One signal is enough for the many locks of one process. */
+        signal_queue_send(&fs->signals, process, o->lost_signal);
+    }
+    grace_begin(fs, process, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
+}
+
+static void release_if_told(struct fs *fs, struct locker *l)
+{
+    (void)fs;
+    if (!l->told)
+        return;
+    lose(l);
+    locking_release(l);
+}
+
+/* The cluster has kept everything. */
+static void on_resumed(struct fs *fs, struct locker *l)
+{
+    if (!l->told) {
+        l->lost = false;
+        locker_changed(l);
+    } else if (!grace_session_pending(fs)) {
+        release_if_told(fs, l);
+    }
+}
+
+static void on_ended(struct fs *fs, struct locker *l)
+{
+    on_lost(fs, l); /* Unless it is known. */
+    lose(l);
+    locker_unlean(l);
+    if (l->leaner != NULL)
+        locker_unlean(l->leaner);
+}
+
+void lock_lost_session(struct fs *fs, enum client_session_event event)
+{
+    fs->signaled = (struct process_id){0, 0};
+    if (event == CLIENT_SESSION_LOST) {
+        each(fs, on_lost);
+    } else if (event == CLIENT_SESSION_RESUMED) {
+        if (fs->options->lost_freeze)
+            grace_session_cancel(fs);
+        each(fs, on_resumed);
+        frozen_signal(fs, SIGCONT);
+        locking_session_kept(fs);
+    } else if (event == CLIENT_SESSION_ENDED) {
+        each(fs, on_ended);
+        frozen_signal(fs, SIGKILL);
+        locking_session_ended(fs);
+    }
+}
+
+void lock_lost_grace_ended(struct fs *fs)
+{
+    if (client_session_live(fs->client)) /* Otherwise the next session event releases them. */
+        each(fs, release_if_told);
+}
+
+void lock_lost_restored(struct fs *fs)
+{
+    frozen_restore(fs);
+    if (client_info(fs->client).session_id == 0)
+        lock_lost_session(fs, CLIENT_SESSION_ENDED);
+    else
+        client_check_session(fs->client); /* Leads to lock_lost_session(). */
+}
+
+void lock_lost(struct fs *fs, struct locker *l)
+{
+    const struct options *o = fs->options;
+    struct process_id process = process_of(l);
+    LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
+    fs->loss.on_lock_lost(fs, l);
+    lose(l);
+    locking_release(l); /* What is left of it; `l` may be gone. */
+    if (o->lost_freeze)
+        signal_queue_send(&fs->signals, process, SIGKILL); /* There is nothing to be resumed. */
+    else if (o->lost_signal != 0)
+        signal_queue_send(&fs->signals, process, o->lost_signal);
+    grace_begin(fs, process, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
+}
+
+/* The end of a hold that was released: by an unlock of ours, which has been answered before, or by
+ * somebody who knows its token? */
+static void on_released(struct fs *fs, const Hf__Event *event)
+{
+    struct locker *l = locker_find_owner(fs, pack_bytes(event->owner));
+    if (l != NULL && byte_ranges_any(&l->ranges, event->start, UINT64_MAX - event->end_inverted))
+        lock_recheck(fs, l);
+}
+
+static void on_taken_away(struct fs *fs, const Hf__Event *event)
+{
+    struct locker *l;
+    while ((l = locker_find_owner(fs, pack_bytes(event->owner))) != NULL)
+        lock_lost(fs, l); /* And who leans on it. */
+}
+
+/* A hold that moves with its file is still held.  Any other was renamed by a client that knew its
+ * token, or its release by the old name came too late. */
+static void on_renamed(struct fs *fs, const Hf__Event *event)
+{
+    struct bytes owner = pack_bytes(event->owner);
+    if (!owner_is_of(&fs->namer, owner) || event->deadline_ns != 0 ||
+        (event->file_id != 0 && locker_with_text(fs, owner) != NULL))
+        return;
+    char *path = pack_text(event->path2);
+    cluster_release(fs, path, event->token);
+    free(path);
+    on_taken_away(fs, event);
+}
+
+void lock_lost_on_event(struct fs *fs, const Hf__Event *event)
+{
+    bool ended = event->type == WIRE_EFFECT_ENDED; /* With its session: that is told otherwise. */
+    if (ended && event->code == WIRE_CODE_RELEASED)
+        on_released(fs, event);
+    else if (ended && event->code == WIRE_CODE_BROKEN)
+        on_taken_away(fs, event);
+    else if (event->type == WIRE_EFFECT_RENAMED)
+        on_renamed(fs, event);
+}
+
+void lock_lost_gap(struct fs *fs)
+{
+    each(fs, lock_recheck);
+}
+
+void lease_lost(struct fs *fs, struct lease *h)
+{
+    const struct options *o = fs->options;
+    fs->loss.on_lease_lost(fs, h);
+    if (o->lost_signal == 0 && !o->lost_freeze)
+        return;
+    struct process_id process = leases_heir(&fs->leases, h);
+    /* A lease is never resumed, so there is nothing to freeze for. */
+    signal_queue_send(&fs->signals, process, o->lost_freeze ? SIGKILL : o->lost_signal);
+    if (h->deadline != NULL) /* Otherwise the lease ended earlier. */
+        grace_begin(fs, process, GRACE_LOCK,
+                    client_lease_grace_end_boot_ns(h->deadline, h->grace_ms));
+}
+
+void lock_lost_close(struct fs *fs)
+{
+    struct lease *h, *next;
+    fs->signaled = (struct process_id){0, 0};
+    each(fs, on_lost);
+    HASH_ITER(hh, fs->leases.by_token, h, next)
+    {
+        if (h->state == LEASE_LIVE && lease_is_kept(h))
+            lease_lost(fs, h);
+    }
+    frozen_signal(fs, SIGKILL); /* Nobody will ever wake them. */
+}
+
+void fs_on_gap(struct fs *fs)
+{
+    struct lease *h, *next;
+    if (fs->inherited != NULL)
+        return; /* Likewise. */
+    lock_rechecks_clear(fs->rechecks);
+    lock_lost_gap(fs);
+    HASH_ITER(hh, fs->leases.by_token, h, next)
+    {
+        if (h->state == LEASE_LIVE)
+            lease_recheck(fs, h);
+    }
+}

@@ -1,0 +1,311 @@
+#include "fs/loss/revalidate.h"
+
+#include "fs/core/target.h"
+#include "fs/flock/lease_rename.h"
+#include "fs/flock/request.h"
+#include "fs/flock/stale_hold.h"
+#include "raftstore/base/buf.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define AGAIN_MS        50u   /* From an answer that decided nothing to the next question, */
+#define BUSY_MS         500u  /* and from a refusal for load. */
+#define HOLDS_SHOWN_MAX 1024u /* So many of a lock are told. */
+
+struct lock_recheck {
+    struct fs *fs;
+    bool of_session; /* Of all that it holds.  `token`, `start`: of the last hold looked at. */
+    uint64_t start;
+    char *owner;       /* The text of a locker; owned.  NULL: it is a lease, or the session. */
+    uint64_t token;    /* Of the lease; of the locker's latest grant when it was asked. */
+    uint64_t file_id;  /* Of the locker when it was asked. */
+    uint64_t stamp_ns; /* Of the lease's newest news when it was asked. */
+    TAILQ_ENTRY(lock_recheck) link;
+};
+
+struct lock_rechecks *lock_rechecks_new(struct fs *fs,
+                                        void (*on_gone)(struct fs *fs, struct locker *l))
+{
+    struct lock_rechecks *all = xmalloc(sizeof *all);
+    *all = (struct lock_rechecks){.on_gone = on_gone};
+    TAILQ_INIT(&all->waiting);
+    (void)uv_timer_init(fs->loop, &all->again); /* Never fails. */
+    all->again.data = fs;
+    return all;
+}
+
+static void recheck_free(struct lock_recheck *d)
+{
+
+    free(d->owner);
+    free(d);
+}
+
+void lock_rechecks_clear(struct lock_rechecks *all)
+{
+    struct lock_recheck *d, *next;
+    TAILQ_FOREACH_SAFE(d, &all->waiting, link, next)
+    {
+        if (d->of_session && !all->closed)
+            continue; /* Nobody asks that again. */
+        TAILQ_REMOVE(&all->waiting, d, link);
+        recheck_free(d);
+    }
+}
+
+void lock_rechecks_close(struct lock_rechecks *all)
+{
+    all->closed = true;
+    lock_rechecks_clear(all);
+    uv_close((uv_handle_t *)&all->again, NULL);
+}
+
+/* ---- Locks of the session ---- */
+
+static struct locker *locker_of(const struct lock_recheck *d)
+{
+    return locker_find_owner(d->fs, bytes_str(d->owner));
+}
+
+/* Return: false: there is nothing to ask about any more. */
+static bool ask_lock(struct lock_recheck *d, Hf__Query *query)
+{
+    const struct locker *l = locker_of(d);
+    if (l == NULL)
+        return false;
+    d->token = l->token;
+    query->what = HF__QUERY__WHAT__SHOW;
+    struct target target = locker_target(l);
+    target_query(d->fs, &target, query);
+    query->or_name = !l->is_of_file;
+    d->file_id = target.file_id;
+    query->owner = pack_binary(bytes_str(d->owner));
+    query->own = query->brief = true;
+    return true;
+}
+
+/* Does the cluster have this byte for the owner?  Then also those up to *ret_end. */
+static bool shows_byte(const Hf__Node *node, uint64_t at, uint64_t *ret_end)
+{
+    for (size_t i = 0; i < node->n_holds; i++) {
+        *ret_end = UINT64_MAX - node->holds[i]->end_inverted;
+        if (node->holds[i]->start <= at && at <= *ret_end)
+            return true;
+    }
+    return false;
+}
+
+static bool shows_all(const Hf__Node *node, const struct byte_ranges *held)
+{
+    if (node->n_holds >= HOLDS_SHOWN_MAX)
+        return true; /* As far as can be seen. */
+    for (struct byte_range *r = byte_ranges_from(held, 0); r != NULL; r = byte_ranges_next(r)) {
+        uint64_t at = r->start, end;
+        do {
+            if (!shows_byte(node, at, &end))
+                return false;
+            at = end + 1;
+        } while (end < r->end);
+    }
+    return true;
+}
+
+/* Return: false: the answer decides nothing, as the program locked or unlocked meanwhile, or the file is getting
+ * another name. */
+static bool judge_lock(const struct lock_recheck *d, const Hf__QueryReply *reply)
+{
+    struct locker *l;
+    while ((l = locker_of(d)) != NULL) {
+        if (l->token != d->token || locking_unlocks(l) || l->file->is_moving ||
+            locker_target(l).file_id != d->file_id || reply->n_nodes == 0)
+            return false;
+        if (shows_all(reply->nodes[0], &l->ranges))
+            return true;
+        d->fs->rechecks->on_gone(d->fs, l); /* And who leans on it. */
+    }
+    return true;
+}
+
+/* ---- Leases ---- */
+
+static bool ask_lease(struct lock_recheck *d, Hf__Query *query)
+{
+    const struct lease *h = leases_find(&d->fs->leases, d->token);
+    if (h == NULL || h->state != LEASE_LIVE)
+        return false;
+    d->stamp_ns = client_lease_stamp_ns(h->deadline);
+    query->what = HF__QUERY__WHAT__TOKEN;
+    query->token = d->token;
+    query->brief = true;
+    return true;
+}
+
+static void on_adopted(void *arg, const struct client_result *r)
+{
+    struct lock_recheck *d = arg;
+    struct lease *h = leases_find(&d->fs->leases, d->token);
+    bool ended = r->status == 0 &&
+                 (r->result->code == WIRE_CODE_NOT_HELD || r->result->code == WIRE_CODE_NOT_OWNER);
+    if (h != NULL && ended) /* Between the question and this. */
+        leases_ended(h, h->state == LEASE_LIVE);
+    recheck_free(d);
+}
+
+/* The news of a lease go to the session that acquired it; once that has ended, to the one that
+ * renews it.  So after a session of ours has ended, the next one renews, by so little that nothing
+ * else changes.  (Below level 4 that would reset a time that the holder has set.) */
+static void adopt(struct fs *fs, const struct lease *h, const Hf__Hold *shown)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    ProtobufCBinaryData path = pack_binary(bytes_str(h->at->path));
+    if (h->state != LEASE_LIVE || (shown->mtime_ns != 0 && !fs_has_identity(fs)) ||
+        shown->session_id == client_info(fs->client).session_id)
+        return;
+    command.op = WIRE_OP_RENEW;
+    command.paths = &path;
+    command.n_paths = 1;
+    command.token = h->token;
+    command.ttl_ms = WIRE_TTL_MS_MIN;
+    command.flags = WIRE_F_ANYWHERE | WIRE_F_NO_LESS | (fs_has_identity(fs) ? WIRE_F_SAME_TIME : 0);
+    struct lock_recheck *d = xcalloc(1, sizeof *d);
+    d->fs = fs;
+    d->token = h->token;
+    if (client_command(fs->client, &command, CLIENT_NO_TIMEOUT, on_adopted, d, NULL) < 0)
+        recheck_free(d);
+}
+
+static void judge_lease(const struct lock_recheck *d, const Hf__QueryReply *reply)
+{
+    struct fs *fs = d->fs;
+    struct lease *h = leases_find(&fs->leases, d->token);
+    if (h == NULL)
+        return;
+    if (reply->n_nodes == 0 || reply->nodes[0]->n_holds == 0) {
+        leases_ended(h, h->state == LEASE_LIVE);
+        return;
+    }
+    const Hf__Hold *shown = reply->nodes[0]->holds[0];
+    bool news = h->state == LEASE_LIVE &&
+                client_lease_stamp_ns(h->deadline) != d->stamp_ns; /* Perhaps newer than this. */
+    if (!news)
+        leases_renewed(h, 0, shown->ttl_ms,
+                       client_deadline_boot_ns(fs->client, shown->deadline_ns));
+    lease_renamed(fs, d->token, pack_bytes(reply->nodes[0]->path), reply->index, false);
+    adopt(fs, h, shown);
+}
+
+/* ---- What nobody has ---- */
+
+static bool ask_session(const struct lock_recheck *d, Hf__Query *query)
+{
+    query->what = HF__QUERY__WHAT__SESSION;
+    query->session_id = client_info(d->fs->client).session_id;
+    query->token = d->token;
+    query->start = d->start;
+    query->brief = true;
+    return query->session_id != 0;
+}
+
+/* Return: false: more follows. */
+static bool judge_session(struct lock_recheck *d, const Hf__QueryReply *reply)
+{
+    const Hf__Node *node = reply->n_nodes > 0 ? reply->nodes[reply->n_nodes - 1] : NULL;
+    const Hf__Hold *last = node != NULL && node->n_holds > 0 ? node->holds[0] : NULL;
+    lock_leftover_judge(d->fs, reply);
+    /* An older node begins with the first one again, and would for ever. */
+    if (!reply->more || last == NULL || last->token < d->token ||
+        (last->token == d->token && last->start <= d->start))
+        return true;
+    d->token = last->token;
+    d->start = last->start;
+    return false;
+}
+
+/* ---- Asking ---- */
+
+static void ask_next(struct fs *fs);
+
+static void on_again(uv_timer_t *timer)
+{
+    ask_next(timer->data);
+}
+
+static void send_again(struct lock_recheck *d, uint64_t in_ms)
+{
+    struct lock_rechecks *all = d->fs->rechecks;
+    TAILQ_INSERT_TAIL(&all->waiting, d, link);
+    (void)uv_timer_start(&all->again, on_again, in_ms, 0); /* Never fails. */
+}
+
+static void on_answer(void *arg, const struct client_reply *reply)
+{
+    struct lock_recheck *d = arg;
+    struct fs *fs = d->fs;
+    bool decided =
+        true; /* If a policy forbids the question, it will not be answered later either. */
+    fs->rechecks->n_asked--;
+    if (reply->status == 0 && d->of_session)
+        decided = judge_session(d, reply->query);
+    else if (reply->status == 0 && d->owner != NULL)
+        decided = judge_lock(d, reply->query);
+    else if (reply->status == 0)
+        judge_lease(d, reply->query);
+    if (fs->rechecks->closed || (decided && reply->status != -EBUSY))
+        recheck_free(d);
+    else
+        send_again(d, decided ? BUSY_MS : AGAIN_MS);
+    ask_next(fs);
+}
+
+static void ask_next(struct fs *fs)
+{
+    struct lock_rechecks *all = fs->rechecks;
+    struct lock_recheck *d;
+    while (!all->closed && !uv_is_active((uv_handle_t *)&all->again) &&
+           all->n_asked < LOCK_RECHECKS_ASKED_MAX && (d = TAILQ_FIRST(&all->waiting)) != NULL) {
+        Hf__Query query = HF__QUERY__INIT;
+        TAILQ_REMOVE(&all->waiting, d, link);
+        if (!(d->of_session      ? ask_session(d, &query)
+              : d->owner != NULL ? ask_lock(d, &query)
+                                 : ask_lease(d, &query)))
+            recheck_free(d);
+        else if (client_query(fs->client, &query, CLIENT_NO_TIMEOUT, false, on_answer, d) == 0)
+            all->n_asked++;
+        else
+            send_again(d, BUSY_MS);
+    }
+}
+
+static void add(struct lock_recheck *d)
+{
+    TAILQ_INSERT_TAIL(&d->fs->rechecks->waiting, d, link);
+    ask_next(d->fs);
+}
+
+void lock_recheck(struct fs *fs, struct locker *l)
+{
+    struct lock_recheck *d = xcalloc(1, sizeof *d);
+    d->fs = fs;
+
+    d->owner = xstrdup(l->text);
+    add(d);
+}
+
+void lease_recheck(struct fs *fs, const struct lease *h)
+{
+    struct lock_recheck *d = xcalloc(1, sizeof *d);
+    d->fs = fs;
+    d->token = h->token;
+    add(d);
+}
+
+void session_recheck(struct fs *fs)
+{
+    struct lock_recheck *d = xcalloc(1, sizeof *d);
+    d->fs = fs;
+    d->of_session = true;
+    add(d);
+}

@@ -1,0 +1,218 @@
+/* FLOCK, SETLK, GETLK. */
+#include "fs/ops/ops.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/errno_table.h"
+#include "fs/file/tree_lock.h"
+#include "fs/flock/request.h"
+#include "fs/ops/flock_fcntl.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+
+/* With lost=, refuse a lock if the mount cannot find out which process to signal. */
+static void start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)
+{
+    const struct options *o = h->fs->options;
+    const struct fuse_ctx *caller = fuse_req_ctx(req);
+    struct lineage lineage;
+    int r = want->mode != RANGE_NONE && (o->lost_signal != 0 || o->lost_freeze)
+                ? process_identify(h->fs->processes, (uint32_t)caller->pid, &lineage)
+                : 0;
+    if (r == 0 || r == -EACCES) { /* A hidden process is treated like one in another namespace. */
+        locking_start(req, h, owner, want);
+        return;
+    }
+    LOG_WARN_LIMITED("lock refused: cannot inspect the calling process for lost=; check the "
+                     "mount's descriptor and memory limits",
+                     "uid=%u pid=%d error=\"%s\"", caller->uid, caller->pid, strerror(-r));
+    /* Some programs continue without the lock after any error other than EWOULDBLOCK. */
+    (void)fuse_reply_err(req, want->sleep ? ENOLCK : EWOULDBLOCK);
+}
+
+struct lock_want lock_want_of_flock(int op)
+{
+    return (struct lock_want){
+        .kind = LOCKER_FLOCK,
+        .mode = (op & LOCK_EX) != 0   ? RANGE_EXCLUSIVE
+                : (op & LOCK_SH) != 0 ? RANGE_SHARED
+                                      : RANGE_NONE,
+        .sleep = (op & LOCK_NB) == 0,
+        .end = RANGE_END,
+    };
+}
+
+void ops_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int op)
+{
+    struct lock_want want = lock_want_of_flock(op);
+    struct handle *h = handle_of(req, fi);
+    (void)ino;
+    if (h == NULL)
+        return;
+    int error = want.mode != RANGE_NONE && tree_lock_is_at(h->inode->path)
+                    ? tree_lock_refusal(req, h->inode->parent)
+                    : 0;
+    if (error != 0)
+        (void)fuse_reply_err(req, error);
+    else
+        start(req, h, fi->lock_owner, &want);
+}
+
+/* A tree lock has no parts, and is none for fcntl(2). */
+static bool refuse_tree(fuse_req_t req, const struct handle *h)
+{
+    bool is_tree = tree_lock_is_at(h->inode->path);
+    if (is_tree)
+        (void)fuse_reply_err(req, EINVAL);
+    return is_tree;
+}
+
+/* libfuse has made the range absolute; a length of 0 means: to the end. */
+struct lock_want lock_want_of_fcntl(const struct flock *lock, bool sleep)
+{
+    return (struct lock_want){
+        .kind = LOCKER_FCNTL,
+        .mode = lock->l_type == F_WRLCK   ? RANGE_EXCLUSIVE
+                : lock->l_type == F_RDLCK ? RANGE_SHARED
+                                          : RANGE_NONE,
+        .sleep = sleep,
+        .start = (uint64_t)lock->l_start,
+        .end = lock->l_len == 0 ? RANGE_END : (uint64_t)lock->l_start + (uint64_t)lock->l_len - 1,
+        .pid = lock->l_pid > 0 ? (uint32_t)lock->l_pid : 0,
+    };
+}
+
+void ops_setlk(
+    fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock, int sleep)
+{
+    struct lock_want want = lock_want_of_fcntl(lock, sleep != 0);
+    struct handle *h = handle_of(req, fi);
+    (void)ino;
+    if (h != NULL && (want.mode == RANGE_NONE || !refuse_tree(req, h)))
+        start(req, h, fi->lock_owner, &want);
+}
+
+struct getlk {
+    struct fuse_request request;
+    struct handle *handle; /* With a reference. */
+    uint64_t owner;        /* The kernel's. */
+    struct lock_want want;
+};
+
+/* Is this hold the caller's own? */
+static bool is_own(const struct locker *l, const Hf__Hold *h)
+{
+    if (l == NULL)
+        return false;
+    if (l->adopted != NULL)
+        return l->adopted->token == h->token;
+    return bytes_equal(pack_bytes(h->owner), bytes_str(l->text));
+}
+
+/* Process ids mean something on one host only: 0 for those of others. */
+static pid_t local_pid(const struct fs *fs, const Hf__Hold *h)
+{
+    struct buf prefix = BUF_INIT;
+    buf_printf(&prefix, "%s/%s/", fs->namer.host, fs->namer.boot);
+    bool here = h->owner.len > prefix.size && memcmp(h->owner.data, prefix.data, prefix.size) == 0;
+    buf_deinit(&prefix);
+    return here && h->pid <= INT32_MAX ? (pid_t)h->pid : 0;
+}
+
+static const Hf__Hold *find_conflict(const struct getlk *g, const Hf__Node *node)
+{
+    const struct locker *l = locker_find(g->handle, LOCKER_FCNTL, g->owner);
+    /* What the process has locked by flock through this descriptor is not in the way either. */
+    const struct locker *support =
+        locker_support(g->handle, LOCKER_FCNTL, fuse_request_process(&g->request));
+    if (support != NULL && support->leaner != NULL && support->leaner != l)
+        support = NULL; /* Another process was first. */
+    const Hf__Hold *first = NULL;
+    for (size_t i = 0; i < node->n_holds; i++) {
+        const Hf__Hold *h = node->holds[i];
+        if (h->start > g->want.end || UINT64_MAX - h->end_inverted < g->want.start ||
+            (h->mode == WIRE_MODE_SHARED && g->want.mode == RANGE_SHARED) || is_own(l, h) ||
+            is_own(support, h) || lockers_release(g->request.fs, pack_bytes(h->owner)))
+            continue;
+        if (first == NULL || h->start < first->start)
+            first = h;
+    }
+    return first;
+}
+
+static void on_getlk(void *arg, const struct client_reply *reply)
+{
+    struct getlk *g = arg;
+    struct fs *fs = g->request.fs;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    fuse_req_t request = fuse_request_take(&g->request);
+    if (request != NULL && node == NULL) {
+        (void)fuse_reply_err(request, error);
+    } else if (request != NULL) {
+        struct flock lock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
+        const Hf__Hold *h = find_conflict(g, node);
+        if (h != NULL) {
+            uint64_t end = UINT64_MAX - h->end_inverted;
+            lock.l_type = h->mode == WIRE_MODE_EXCLUSIVE ? F_WRLCK : F_RDLCK;
+            lock.l_start = (off_t)h->start;
+            lock.l_len = end >= INT64_MAX ? 0 : (off_t)(end - h->start + 1);
+            lock.l_pid = local_pid(fs, h);
+        }
+        (void)fuse_reply_lock(request, &lock);
+    }
+    handle_unref(fs, g->handle);
+    free(g);
+}
+
+static int ask(struct getlk *g)
+{
+    struct fs *fs = g->request.fs;
+    const struct locker *l = locker_find(g->handle, LOCKER_FCNTL, g->owner);
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = HF__QUERY__WHAT__SHOW;
+    struct target target =
+        l != NULL && locker_holds(l) ? locker_target(l) : target_of_inode(g->handle->inode);
+    target_query(fs, &target, &query);
+    query.or_name = !g->handle->is_of_file;
+    query.brief = true;
+    query.against = (uint32_t)g->want.mode;
+    query.start = g->want.start;
+    query.end_inverted = UINT64_MAX - g->want.end;
+    if (l != NULL)
+        query.owner = pack_binary(bytes_str(l->text));
+    if (fs->failed)
+        return EIO;
+    return errno_of_status(
+        client_query(fs->client, &query, fuse_request_timeout_ms(&g->request), false, on_getlk, g));
+}
+
+void ops_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock)
+{
+    struct handle *h = handle_of(req, fi);
+    (void)ino;
+    if (h == NULL || refuse_tree(req, h))
+        return;
+    if (handle_lost(h)) {
+        (void)fuse_reply_err(req, ESTALE);
+        return;
+    }
+    struct getlk *g = xcalloc(1, sizeof *g);
+    fuse_request_init(&g->request, req, NULL);
+    g->handle = h;
+    handle_ref(h);
+    g->owner = fi->lock_owner;
+    g->want = lock_want_of_fcntl(lock, false);
+    int error = ask(g);
+    if (error == 0)
+        return;
+    fuse_request_reply_errno(&g->request, error);
+    handle_unref(g->request.fs, h);
+    free(g);
+}

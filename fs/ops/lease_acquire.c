@@ -1,0 +1,197 @@
+#include "fs/ops/lease_acquire.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/errno_table.h"
+#include "fs/file/tree_lock.h"
+#include "fs/flock/lock_owner.h"
+#include "fs/flock/related_lock.h"
+#include "fs/view/attr.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+void lease_acquire_done(struct lease_acquire *a, int error)
+{
+    fuse_request_reply_errno(&a->request, error);
+    free(a->path);
+
+    free(a);
+}
+
+static void on_acquire_interrupt(struct fuse_request *request)
+{
+    struct lease_acquire *a = (struct lease_acquire *)request;
+    if (a->command != NULL)
+        cluster_command_cancel(a->command);
+}
+
+struct lease_acquire *
+lease_acquire_new(fuse_req_t req,
+                  fuse_ino_t parent,
+                  const char *name,
+                  uint32_t kind,
+                  mode_t mode,
+                  bool (*reply)(struct lease_acquire *, struct inode *, struct lease *))
+{
+    struct inode *directory;
+    char *path;
+    bool may_be_tree = kind == WIRE_KIND_EXCL || kind == WIRE_KIND_SYMLINK;
+    struct fs *fs = fuse_request_fs(req);
+    int r = may_be_tree ? tree_lock_child(fs, parent, name, &directory, &path)
+                        : inode_child(&fs->inodes, parent, name, &directory, &path);
+    if (r == 0 && tree_lock_is_at(path)) {
+        r = -tree_lock_refusal(req, directory);
+        if (r < 0)
+            free(path);
+    }
+    if (r < 0) {
+        (void)fuse_reply_err(req, -r);
+        return NULL;
+    }
+    struct lease_acquire *a = xcalloc(1, sizeof *a);
+    fuse_request_init(&a->request, req, on_acquire_interrupt);
+    a->path = path;
+    a->parent = parent;
+    a->parent_id = inode_directory_id(directory);
+    a->mode = mode;
+    a->kind = kind;
+    a->perm = (uint32_t)mode & 0777u;
+    a->gid = (directory->perm & S_ISGID) != 0 ? directory->gid : a->request.caller.gid;
+    a->reply = reply;
+    return a;
+}
+
+static void acquired(struct lease_acquire *a, const struct client_result *r)
+{
+    struct fs *fs = a->request.fs;
+    uint64_t token = r->result->token;
+    /* Too late to be of use: its own deadline has passed, or nobody waits any more. */
+    if (!fuse_request_waiting(&a->request) ||
+        r->deadline_boot_ns <= clock_boot_ns(clock_system())) {
+        cluster_release(fs, a->path, token);
+        lease_acquire_done(a, ETIMEDOUT);
+        return;
+    }
+    struct lease *l = leases_add(&fs->leases, a->path, token, a->request.caller.uid, &a->lineage,
+                                 r->result->ttl_ms, r->deadline_boot_ns);
+    l->is_draft = a->kind == WIRE_KIND_DIRECTORY;
+    l->is_private = (a->perm & 077u) == 0;
+    l->grace_ms = fs->options->grace_ms;
+    leases_end_earlier(l);
+    struct inode *inode = inode_hold(&fs->inodes, token, a->path);
+    inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->parent), a->path);
+    bind_inode_to_file(fs, inode, r->result->file_id);
+    inode->is_leased = inode->is_local = true;
+    inode->type = attr_type_of_kind(a->kind);
+    inode->n_links = inode->type == S_IFDIR ? 2 : 1;
+    if (l->is_draft)
+        inode_set_draft(&fs->inodes, inode);
+    inode->uid = a->request.caller.uid;
+    inode->gid = a->gid;
+    inode->perm = a->perm;
+    inode->changed_ns = clock_wall_ns(clock_system());
+    inode->time_ns = a->mtime_ns != 0 ? a->mtime_ns : inode->changed_ns;
+    inode->size = a->kind == WIRE_KIND_SYMLINK ? (off_t)a->note.size : 0;
+    inode_changed(inode);
+    LOG_DEBUG("acquired", "path=%s kind=%s token=%" PRIu64, log_quote(bytes_str(a->path)),
+              wire_kind_name(a->kind), token);
+    inode_entries_changed(&fs->inodes, a->parent);
+    fs->told_lease = token;
+    bool told = a->reply(a, inode, l);
+    fs->told_lease = 0;
+    if (!told)
+        cluster_release(fs, a->path, token);
+    inode_unref(&fs->inodes, inode);
+    lease_unref(l);
+    lease_acquire_done(a, 0);
+}
+
+/* Does the program look for any name that is free, and there is none?  It makes a file that is private then. */
+static bool searches_in_vain(const struct lease_acquire *a, const Hf__Result *r)
+{
+    bool is_in_tree = r->code == WIRE_CODE_CONFLICT && r->holder_path.len > 0;
+    return is_in_tree && (a->perm & 077u) == 0 &&
+           name_search_is_over(&a->request.fs->name_searches, (uint32_t)a->request.caller.pid,
+                               a->path);
+}
+
+static void on_acquire(void *arg, const struct client_result *r)
+{
+    struct lease_acquire *a = arg;
+    a->command = NULL;
+    if (r->status != 0)
+        lease_acquire_done(a, errno_of_status(r->status));
+    else if (a->on_conflict != NULL && r->result->code == WIRE_CODE_CONFLICT &&
+             fuse_request_waiting(&a->request))
+        a->on_conflict(a);
+    else if (searches_in_vain(a, r->result))
+        lease_acquire_done(a, EBUSY);
+    else if (r->result->code != WIRE_CODE_OK)
+        lease_acquire_done(a, errno_of_code(ERRNO_ACQUIRE, r->result->code));
+    else
+        acquired(a, r);
+}
+
+void lease_acquire_start(struct lease_acquire *a)
+{
+    struct fs *fs = a->request.fs;
+    int r = leases_admit(&fs->leases, a->request.caller.uid, (uint32_t)a->request.caller.pid,
+                         &a->lineage);
+    if (r < 0) {
+        lease_acquire_done(a, -r);
+        return;
+    }
+    struct process_id process = a->lineage.n > 0 ? a->lineage.ids[0] : (struct process_id){0, 0};
+    struct buf owner = BUF_INIT;
+    Hf__Command command = HF__COMMAND__INIT;
+    ProtobufCBinaryData path;
+    target_command(fs, &(struct target){.path = a->path, .parent_id = a->parent_id}, &command,
+                   &path);
+    owner_format(&fs->namer, process, a->request.unique, &owner);
+    command.op = WIRE_OP_ACQUIRE;
+    command.token = lock_beside(fs, a->path, a->request.caller.uid, process);
+    if (fs_has_identity(fs) && a->mtime_ns == 0)
+        a->mtime_ns = clock_wall_ns(clock_system());
+    if (fs_has_identity(fs) && fs->options->files && a->kind == WIRE_KIND_EXCL)
+        command.flags = WIRE_F_MAKE;
+    command.owner = pack_binary(bytes_of(owner.data, owner.size));
+    command.mode = WIRE_MODE_EXCLUSIVE;
+    command.kind = a->kind;
+    command.ttl_ms = fs->options->ttl_ms;
+    command.lock_delay_ms = fs->options->grace_ms;
+    command.note = pack_binary(a->note);
+    command.mtime_ns = a->mtime_ns;
+    command.pid = process.pid != 0 ? process.pid : (uint32_t)a->request.caller.pid;
+    command.uid = a->request.caller.uid;
+    command.gid = a->gid;
+    command.perm = a->perm;
+    int error = cluster_command(fs, &command, fuse_request_timeout_ms(&a->request), on_acquire, a,
+                                &a->command);
+    buf_deinit(&owner);
+    if (error != 0) {
+        lease_acquire_done(a, error);
+        return;
+    }
+    a->note.data = NULL; /* Its size is still of use. */
+}
+
+bool lease_acquire_reply_entry(struct lease_acquire *a, struct inode *inode, struct lease *l)
+{
+    struct fs *fs = a->request.fs;
+    fuse_req_t request = fuse_request_take(&a->request);
+    struct fuse_entry_param entry = {.ino = inode->number};
+    (void)l;
+    if (request == NULL)
+        return false;
+    attr_inode(inode, &entry.attr);
+    entry.attr_timeout = attr_timeout_s(fs, inode);
+    inode_looked_up(inode);
+    if (fuse_reply_entry(request, &entry) == 0)
+        return true;
+    inode_forget(&fs->inodes, inode->number, 1);
+    return false;
+}

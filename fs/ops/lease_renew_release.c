@@ -1,0 +1,506 @@
+#include "fs/ops/lease_renew_release.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/errno_table.h"
+#include "fs/core/pending_commands.h"
+#include "fs/flock/lease_rename.h"
+#include "fs/flock/request.h"
+#include "fs/loss/lock_lost.h"
+#include "fs/view/attr.h"
+#include "raftstore/base/log.h"
+#include "raftstore/client/session_retry.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+static void lease_change_done(struct lease_change *a, int error)
+{
+    a->on_done(a, error);
+    fuse_request_reply_errno(&a->request, error); /* Does nothing where on_done() has answered. */
+    if (a->lease != NULL && a->command.verb == COMMAND_RENAME)
+        leases_moving(a->lease, NULL);
+    if (a->lease != NULL)
+        lease_unref(a->lease);
+    if (a->locker != NULL)
+        locker_unref(a->locker);
+    buf_deinit(&a->note);
+    free(a->to);
+    target_free(&a->target);
+    free(a);
+}
+
+/* RENAME and LINK act on two paths, and are not done any more once nobody waits. */
+static bool has_two_paths(const struct lease_change *a)
+{
+    return a->command.verb == COMMAND_RENAME || a->command.verb == COMMAND_LINK;
+}
+
+/* Is it this very hold that is meant, though it may be renamed just now?  Who takes a name away
+ * means that name. */
+static bool wherever(const struct lease_change *a)
+{
+    bool changes = a->command.verb == COMMAND_RENEW || a->command.verb == COMMAND_KEEP ||
+                   a->command.verb == COMMAND_NOTE;
+    return a->by_handle || (a->lease != NULL && a->command.token == 0 && changes);
+}
+
+static enum errno_context context_of(const struct lease_change *a)
+{
+    if (a->command.token != 0)
+        return ERRNO_BY_TOKEN;
+    if (a->by_handle)
+        return ERRNO_BY_HANDLE;
+    switch (a->command.verb) {
+    case COMMAND_RELEASE:
+        return ERRNO_RELEASE;
+    case COMMAND_RENAME:
+        return ERRNO_RENAME;
+    case COMMAND_LINK:
+        return ERRNO_LINK;
+    default:
+        return ERRNO_CHANGE;
+    }
+}
+
+/* Keep: from now on the daemon renews, as long as the process lives that had authority when it was
+ * asked (by token, and when there was none: the caller). */
+static int lease_change_keep(struct lease_change *a)
+{
+    struct fs *fs = a->request.fs;
+    bool known = a->keeper.pid != 0;
+    struct process_id process = known ? a->keeper : leases_heir(&fs->leases, a->lease);
+    if (process.pid == 0 && a->lineage.n > 0)
+        process = a->lineage.ids[0];
+    int r = process.pid != 0 ? leases_keep(a->lease, process) : -ESRCH;
+    if (r != -ESRCH || !known)
+        return r == -ESRCH ? EPERM : -r;
+    cluster_release(fs, a->path, a->token); /* It has died meanwhile: as if a moment later. */
+    return ESTALE;
+}
+
+/* Our record of the hold that is acted on, if there is one. */
+static struct lease *lease_change_hold(struct lease_change *a)
+{
+    if (a->lease != NULL)
+        return a->lease;
+    struct lease *h = leases_find(&a->request.fs->leases, a->token);
+    if (h == NULL ||
+        strcmp(h->at->path, a->path) != 0) /* A token of another path proves nothing. */
+        return NULL;
+    lease_ref(h);
+    a->lease = h;
+    return h;
+}
+
+/* The cluster has renewed it. */
+static int lease_change_renewed(struct lease_change *a, const struct client_result *r)
+{
+    struct fs *fs = a->request.fs;
+    uint64_t ttl_ms = r->result->ttl_ms;
+    if (a->lease == NULL && a->command.verb == COMMAND_KEEP)
+        a->lease = leases_add(&fs->leases, a->path, a->token, a->request.caller.uid, &a->lineage,
+                              ttl_ms, r->deadline_boot_ns);
+    if (a->lease == NULL) /* Not followed here: made by another daemon. */
+        return r->deadline_boot_ns > clock_boot_ns(clock_system()) ? 0 : ESTALE;
+    leases_renewed(a->lease, r->result->stamp_ns, ttl_ms, r->deadline_boot_ns);
+    if (a->lease->state != LEASE_LIVE) {
+        /* The lease ended here while the renewal was in flight, so release it.  With a grace
+         * period it must expire instead, because its holder may still be running. */
+        if (a->lease->state == LEASE_ENDED && a->lease->grace_ms == 0)
+            cluster_release(fs, a->path, a->token);
+        return ESTALE;
+    }
+    if (!lease_is_live(a->lease)) /* The answer took longer than the lease. */
+        return ESTALE;
+    return a->command.verb == COMMAND_KEEP ? lease_change_keep(a) : 0;
+}
+
+/* The release was not confirmed.  Where it may have been done all the same, nobody can rely on the
+ * hold, so the release goes on behind the caller's back; else all is as it was. */
+static void lease_change_release_failed(struct lease_change *a, const struct client_result *r)
+{
+    uint32_t code = r->status == 0 ? r->result->code : WIRE_CODE_OK;
+    bool unknown = r->status == -ETIMEDOUT || r->status == -EBUSY || client_is_session_loss(code);
+    if (a->lease == NULL)
+        return;
+    if (unknown)
+        cluster_release(a->request.fs, a->path, a->token);
+    else
+        leases_not_released(a->lease);
+}
+
+/* Its answer has been taken in. */
+static void lease_change_shortened(struct lease_change *a, const struct client_result *r)
+{
+    enum client_lease_outcome outcome = CLIENT_LEASE_NOT_RENEWED;
+    if (r->status != 0 || client_is_session_loss(r->result->code))
+        outcome = CLIENT_LEASE_UNKNOWN;
+    else if (r->result->code == WIRE_CODE_OK)
+        outcome = CLIENT_LEASE_RENEWED;
+    if (a->shortens)
+        leases_shortened(a->lease, outcome);
+    a->shortens = false;
+}
+
+static void on_result(void *arg, const struct client_result *r)
+{
+    struct lease_change *a = arg;
+    struct lease *h = lease_change_hold(a);
+    bool is_release = a->command.verb == COMMAND_RELEASE;
+    a->result = r;
+    if (r->status != 0) {
+        if (is_release)
+            lease_change_release_failed(a, r);
+        lease_change_shortened(a, r);
+        lease_change_done(a, errno_of_status(r->status));
+        return;
+    }
+    uint32_t code = r->result->code;
+    int error = errno_of_code(context_of(a), code);
+    bool gone = code == WIRE_CODE_NOT_HELD || code == WIRE_CODE_NOT_OWNER;
+    if (gone && !wherever(a) && a->lease != NULL && strcmp(a->lease->at->path, a->path) != 0) {
+        /* It was renamed meanwhile; and who names a path means that path. */
+        leases_not_released(a->lease);
+        lease_change_shortened(a, r);
+        lease_change_done(a, error);
+        return;
+    }
+    if (error == 0 && is_release && h != NULL) {
+        if (a->others)
+            lease_lost(a->request.fs, h);
+        leases_ended(h, false);
+    } else if (is_release && !gone) {
+        lease_change_release_failed(a, r);
+    } else if (error == 0 &&
+               (a->command.verb == COMMAND_RENEW || a->command.verb == COMMAND_KEEP)) {
+        error = lease_change_renewed(a, r);
+    } else if (h != NULL && gone) {
+        leases_ended(h, true);
+    }
+    lease_change_shortened(a, r);
+    if (error == ENOENT && a->command.token != 0 && h != NULL && h->lost)
+        error = ESTALE; /* It was ours. */
+    lease_change_done(a, error);
+}
+
+static const uint32_t ops[] = {
+    [COMMAND_NOTE] = WIRE_OP_NOTE,     [COMMAND_RENEW] = WIRE_OP_RENEW,
+    [COMMAND_KEEP] = WIRE_OP_RENEW,    [COMMAND_RELEASE] = WIRE_OP_RELEASE,
+    [COMMAND_RENAME] = WIRE_OP_RENAME, [COMMAND_LINK] = WIRE_OP_LINK,
+};
+
+/* Send what is wanted for exactly the hold with a->token. */
+static void lease_change_send(struct lease_change *a)
+{
+    struct fs *fs = a->request.fs;
+    Hf__Command command = HF__COMMAND__INIT;
+    ProtobufCBinaryData paths[2];
+    struct target target = a->locker != NULL ? locker_target(a->locker) : a->target;
+    if (a->token != 0 && a->locker == NULL)
+        target.file_id = 0; /* The token tells which lease is meant. */
+    /* A lock directory's identity ends with its lease, and would make the command invalid. */
+    if (a->token != 0 && target.is_directory && wherever(a))
+        target = (struct target){.path = target.path};
+
+    target_command(fs, &target, &command, paths);
+    command.parent2_id = command.parent_id != 0 ? a->command.to_parent_id : 0;
+    if (has_two_paths(a) && !fuse_request_waiting(&a->request)) {
+        lease_change_done(a, EINTR);
+        return;
+    }
+    if (a->command.only != 0 && a->token != a->command.only) {
+        lease_change_done(a, ENOENT); /* Another file than the one that was named. */
+        return;
+    }
+    if (has_two_paths(a))
+        paths[1] = pack_binary(bytes_str(a->to));
+    command.op = ops[a->command.verb];
+    command.n_paths = has_two_paths(a) ? 2 : 1;
+    command.kind = a->command.kind;
+    command.flags = wherever(a) ? WIRE_F_ANYWHERE : 0;
+    command.token = a->token;
+    if (a->locker != NULL && a->token == 0)
+        command.owner = pack_binary(bytes_str(a->locker->text));
+    command.ttl_ms = a->command.ttl_ms;
+    command.mtime_ns = a->command.mtime_ns;
+    if (a->locker != NULL && command.file_id != 0 && !a->locker->is_of_file)
+        command.flags |= WIRE_F_OR_NAME;
+    if (command.op == WIRE_OP_RENEW && command.mtime_ns == 0 && fs_has_identity(fs))
+        command.mtime_ns = clock_wall_ns(clock_system()); /* Automatic renewals keep it. */
+    command.note = pack_binary(bytes_of(a->note.data, a->note.size));
+    struct lease *h = lease_change_hold(a);
+    if (a->command.verb == COMMAND_RELEASE && fs->options->release_async && h != NULL &&
+        !a->others) {
+        cluster_release(fs, a->path, a->token);
+        lease_change_done(a, 0);
+        return;
+    }
+    if (h != NULL && a->command.verb == COMMAND_KEEP)
+        a->keeper = leases_heir(&fs->leases, h);
+    if (h != NULL && a->command.verb != COMMAND_RELEASE && a->command.ttl_ms != 0)
+        a->shortens = leases_shorten(h, a->command.ttl_ms);
+    int error =
+        cluster_command(fs, &command, fuse_request_timeout_ms(&a->request), on_result, a, NULL);
+    if (error != 0) {
+        if (a->shortens)
+            leases_shortened(h, CLIENT_LEASE_NOT_RENEWED);
+        a->shortens = false;
+        lease_change_done(a, error);
+    } else if (h != NULL && a->command.verb == COMMAND_RELEASE) {
+        leases_releasing(h, fuse_request_waiting(&a->request));
+    } else if (h != NULL && a->command.verb == COMMAND_RENAME) {
+        leases_moving(h, a->to);
+    }
+}
+
+/* Is one of the holds there the caller's own, which we gave up ahead of the cluster? */
+static bool shows_lost(struct lease_change *a, const Hf__Node *node)
+{
+    struct fs *fs = a->request.fs;
+    for (size_t i = 0; i < node->n_holds; i++) {
+        const struct lease *h = leases_find(&fs->leases, node->holds[i]->token);
+        if (h != NULL && h->state == LEASE_ENDED && h->lost &&
+            leases_authorised(&fs->leases, h, a->request.caller.uid, &a->lineage))
+            return true;
+    }
+    return false;
+}
+
+/* The lock is free, or held by somebody else: what does that mean for this caller? */
+static int refusal(struct lease_change *a, const Hf__Node *node)
+{
+    if (attr_hold(a->request.fs, node) != NULL)
+        return shows_lost(a, node) ? ESTALE : EPERM;
+    if (a->command.verb != COMMAND_RELEASE && !has_two_paths(a) &&
+        leases_remembered(&a->request.fs->leases, a->path, a->request.caller.uid, &a->lineage))
+        return ESTALE;
+    return ENOENT;
+}
+
+/* A hold that the daemon does not follow at this path: may this caller act on it all the same?
+ * Yes, by its token; or if it has just come here by a rename of another mount and is the caller's;
+ * or if it was acquired on this host since it was started, by the caller's process or one of
+ * its ancestors; or if it is one that we gave up ahead of the cluster, and it is to be released. */
+static bool may_act_on_shown(struct lease_change *a, const Hf__Hold *shown)
+{
+    struct fs *fs = a->request.fs;
+    struct lease *known = leases_find(&fs->leases, shown->token);
+    struct process_id process;
+    if (known != NULL && a->command.token == 0)
+        return (known->state == LEASE_LIVE ||
+                (known->state == LEASE_ENDED && a->command.verb == COMMAND_RELEASE)) &&
+               leases_authorised(&fs->leases, known, a->request.caller.uid, &a->lineage);
+    bool here = owner_parse(&fs->namer, pack_bytes(shown->owner), &process);
+    bool allowed = a->command.token != 0 ? shown->token == a->command.token
+                                         : here && shown->uid == a->request.caller.uid &&
+                                               lineage_contains(&a->lineage, process);
+    struct lineage owner;
+    if (allowed && here && process_lineage(fs->processes, process, &owner))
+        a->lineage = owner; /* Kept for who acquired it, not for an `echo`. */
+    return allowed;
+}
+
+static void on_shown(void *arg, const struct client_reply *reply)
+{
+    struct lease_change *a = arg;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    if (node == NULL) {
+        lease_change_done(a, error);
+        return;
+    }
+    if (node->type == WIRE_NODE_DIRECTORY) {
+        lease_change_done(a, a->command.verb == COMMAND_RENAME ? EPERM : EISDIR);
+        return;
+    }
+    for (size_t i = 0; i < node->n_holds; i++) {
+        lease_renamed(a->request.fs, node->holds[i]->token, pack_bytes(node->path),
+                      reply->query->index, false);
+        if (may_act_on_shown(a, node->holds[i])) {
+            a->token = node->holds[i]->token;
+            lease_change_send(a);
+            return;
+        }
+    }
+    lease_change_done(a, refusal(a, node));
+}
+
+static void lease_change_show(struct lease_change *a)
+{
+    int error = cluster_show(&a->request, &a->target, on_shown, a);
+    if (error != 0)
+        lease_change_done(a, error);
+}
+
+/* By token: the cluster checks it.  To keep a hold we must know for whom; and who loses his by that
+ * is told. */
+static void lease_change_by_token(struct lease_change *a)
+{
+    struct lease *h = lease_change_hold(a);
+    bool keeps = a->command.verb == COMMAND_KEEP;
+    bool releases = a->command.verb == COMMAND_RELEASE && h != NULL;
+    if (keeps || releases)
+        fuse_request_lineage(&a->request, &a->lineage);
+    a->others = releases &&
+                !leases_authorised(&a->request.fs->leases, h, a->request.caller.uid, &a->lineage);
+    if (keeps && h == NULL)
+        lease_change_show(a);
+    else
+        lease_change_send(a);
+}
+
+/* By the descriptor that acquired. */
+static void lease_change_by_handle(struct lease_change *a, struct lease *h)
+{
+    a->by_handle = true;
+    if (!lease_is_live(h)) {
+        lease_change_done(a, ESTALE);
+        return;
+    }
+    a->lease = h;
+    lease_ref(h);
+    a->token = h->token;
+    if (a->command.verb == COMMAND_KEEP)
+        fuse_request_lineage(&a->request, &a->lineage);
+    lease_change_send(a);
+}
+
+/* As unlink(2) of a local file does: the name is free, whoever has the old one open. */
+static void lease_change_release_locker(struct lease_change *a)
+{
+    struct locker *other, *l = a->locker, *stake = l->leans != NULL ? l->leans : l;
+    a->unlocks = true;
+    uid_t uid = a->request.caller.uid;
+    locker_ref(stake);
+    locker_ref(stake);
+
+    a->locker = stake;
+    locker_set(stake, 0, RANGE_END, RANGE_NONE);
+    locking_stand_alone(stake);
+    locker_unref(l);
+    while ((other = locker_find_authorised(a->request.fs, &a->target, uid, &a->lineage)) != NULL)
+        locking_release(other);
+    lease_change_send(a); /* For its answer; may end it. */
+    locking_release(stake);
+    locker_unref(stake);
+}
+
+/* A flock or fcntl lock of this mount.  It needs no renewal: the session keeps it. */
+static void lease_change_by_locker(struct lease_change *a, struct locker *l)
+{
+    a->locker = l;
+    locker_ref(l);
+    if (!locker_check(l)) {
+        lease_change_done(a, ESTALE);
+    } else if (has_two_paths(a)) {
+        /* The name is what was locked; and only a lease can have two. */
+        lease_change_done(a, a->command.verb == COMMAND_RENAME ? EBUSY : EPERM);
+    } else if (a->command.verb == COMMAND_NOTE) {
+        a->by_handle = true;
+        a->token = l->token;
+        lease_change_send(a);
+    } else if (a->command.verb != COMMAND_RELEASE) {
+        lease_change_done(a, 0);
+    } else if (a->by_name && l->is_of_file && l->file->file_id != 0 &&
+               fs_has_identity(a->request.fs)) {
+        /* The lock belongs to the file, which the caller removes next. */
+        lease_change_done(a, ENOENT);
+    } else {
+        lease_change_release_locker(a);
+    }
+}
+
+/* Another daemon had been asked for the same, and had sent it: so nobody may hold the lock any more.  (To be renewed
+ * once more does no harm.) */
+static bool lease_change_inherit(struct lease_change *a)
+{
+    struct fs *fs = a->request.fs;
+    struct inherited_command *old =
+        a->command.verb == COMMAND_RELEASE || has_two_paths(a)
+            ? inherited_at(fs, ops[a->command.verb], a->path, has_two_paths(a) ? a->to : NULL)
+            : NULL;
+    if (old == NULL)
+        return false;
+    old->claimed = true; /* By the client, which is given the same. */
+    a->token = old->command->token;
+    a->unlocks = a->command.verb == COMMAND_RELEASE && a->token == 0;
+    if (lease_change_hold(a) != NULL && a->command.verb == COMMAND_RELEASE)
+        leases_releasing(a->lease, true);
+    int error =
+        cluster_command(fs, old->command, fuse_request_timeout_ms(&a->request), on_result, a, NULL);
+    if (error != 0)
+        lease_change_done(a, error);
+    return true;
+}
+
+/* By the process: on the hold that stands at the path now. */
+static void lease_change_by_process(struct lease_change *a)
+{
+    struct fs *fs = a->request.fs;
+    struct lease *h = target_lease(fs, &a->target);
+    fuse_request_lineage(&a->request, &a->lineage);
+    struct locker *l =
+        h == NULL ? locker_find_authorised(fs, &a->target, a->request.caller.uid, &a->lineage)
+                  : NULL;
+    if (l != NULL) {
+        lease_change_by_locker(a, l);
+        return;
+    }
+    if (h == NULL || !leases_authorised(&fs->leases, h, a->request.caller.uid, &a->lineage)) {
+        if (!lease_change_inherit(a))
+            lease_change_show(a); /* Another one there may be the caller's. */
+        return;
+    }
+    a->lease = h;
+    lease_ref(h);
+    a->token = h->token;
+    lease_change_send(a);
+}
+
+static void on_change_interrupt(struct fuse_request *request)
+{
+    struct lease_change *a = (struct lease_change *)request;
+    if (a->lease == NULL)
+        return;
+    if (a->command.verb == COMMAND_RELEASE)
+        leases_for_request(a->lease, false);
+    if (a->command.verb != COMMAND_RENAME || a->lease->state != LEASE_LIVE)
+        return;
+    /* The caller is told EINTR and not whether it has its lock under the old name still. */
+    leases_releasing(a->lease, false);
+    a->given_up = true;
+}
+
+void lease_change_start(fuse_req_t req,
+                        const struct target *target,
+                        const struct handle *handle,
+                        const struct written_command *command,
+                        uint64_t context,
+                        void (*on_done)(struct lease_change *a, int error))
+{
+    struct lease_change *a = xcalloc(1, sizeof *a);
+    fuse_request_init(&a->request, req, on_change_interrupt);
+    a->target = target_copy(target);
+    a->path = a->target.path;
+    a->by_name = handle == NULL;
+    a->to = command->to != NULL ? xstrdup(command->to) : NULL;
+    a->command = *command;
+    buf_add(&a->note, command->note.data, command->note.size);
+    a->command.note = bytes_of(a->note.data, a->note.size);
+    a->on_done = on_done;
+    a->context = context;
+    if (a->command.token != 0) {
+        a->token = a->command.token;
+        lease_change_by_token(a);
+    } else if (handle_lease(handle) != NULL) {
+        lease_change_by_handle(a, handle_lease(handle));
+    } else if (handle != NULL && locker_of_handle(handle) != NULL) {
+        fuse_request_lineage(&a->request, &a->lineage);
+        lease_change_by_locker(a, locker_of_handle(handle));
+    } else {
+        lease_change_by_process(a);
+    }
+}

@@ -1,0 +1,183 @@
+/* LINK.  A link of an ordinary file is another name of that file.  A link of a lease, as in the
+ * dot-lock idiom, is a second lease of the same holder with a token and an end of its own. */
+#include "fs/ops/ops.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/errno_table.h"
+#include "fs/core/request_progress.h"
+#include "fs/file/tree_lock.h"
+#include "fs/flock/lock_owner.h"
+#include "fs/ops/lease_acquire.h"
+#include "fs/ops/lease_renew_release.h"
+#include "fs/ops/small_file_change.h"
+#include "fs/view/attr.h"
+#include "raftstore/base/lock_name.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/codes.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+/* Who acquired what is linked from. */
+static struct lineage owner_of(const struct lease_change *a)
+{
+    struct lineage lineage = {0};
+    if (a->lease == NULL)
+        return a->lineage;
+    lineage.n = lineage.n_heirs = a->lease->n_heirs;
+    for (unsigned i = 0; i < a->lease->n_heirs; i++)
+        lineage.ids[i] = a->lease->heirs[i];
+    return lineage;
+}
+
+/* Return: false when the kernel does not want it any more. */
+static bool reply_link(struct lease_change *a, struct inode *inode)
+{
+    struct fs *fs = a->request.fs;
+    struct fuse_entry_param entry = {.ino = inode->number};
+    attr_inode(inode, &entry.attr);
+    inode_looked_up(inode);
+    fs->told_lease = a->result->result->token;
+    int r = fuse_reply_entry(fuse_request_take(&a->request), &entry);
+    fs->told_lease = 0;
+    if (r == 0)
+        return true;
+    inode_forget(&fs->inodes, inode->number, 1);
+    return false;
+}
+
+static void linked(struct lease_change *a)
+{
+    struct fs *fs = a->request.fs;
+    const Hf__Result *result = a->result->result;
+    struct lineage owner = owner_of(a);
+    struct inode *from = inode_hold(&fs->inodes, a->token, a->path);
+    struct inode *inode = inode_hold(&fs->inodes, result->token, a->to);
+    struct lease *l = leases_add(&fs->leases, a->to, result->token, a->request.caller.uid, &owner,
+                                 result->ttl_ms, a->result->deadline_boot_ns);
+    l->grace_ms = a->lease != NULL ? a->lease->grace_ms : 0;
+    leases_end_earlier(l);
+    inode->uid = from->uid;
+    inode->gid = from->gid;
+    inode->perm = from->perm;
+    inode->type = from->type;
+    inode->size = from->size;
+    inode->file = from->file;
+    inode->time_ns = inode->changed_ns = clock_wall_ns(clock_system());
+    inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->context), a->to);
+    bind_inode_to_file(fs, inode, from->file_id);
+    inode->is_leased = true;
+    l->file_id = a->lease != NULL ? a->lease->file_id : a->token;
+    from->n_links++;
+    inode->n_links = from->n_links;
+    inode_changed(from);
+    inode_changed(inode);
+    /* The kernel must not show the old count of links for a moment more. */
+    (void)fuse_lowlevel_notify_inval_inode(fs->session, from->number, -1, 0);
+    LOG_DEBUG("linked", "path=%s to=%s token=%" PRIu64, log_quote(bytes_str(a->path)),
+              log_quote(bytes_str(a->to)), result->token);
+    inode_entries_changed(&fs->inodes, a->context);
+    if (!reply_link(a, inode))
+        cluster_release(fs, a->to, result->token);
+    inode_unref(&fs->inodes, from);
+    inode_unref(&fs->inodes, inode);
+    lease_unref(l);
+}
+
+static void on_linked(struct lease_change *a, int error)
+{
+    if (error != 0)
+        return; /* Answered by our caller. */
+    /* Too late to be of use, as with an acquire. */
+    if (!fuse_request_waiting(&a->request) ||
+        a->result->deadline_boot_ns <= clock_boot_ns(clock_system())) {
+        cluster_release(a->request.fs, a->to, a->result->result->token);
+        fuse_request_reply_errno(&a->request, ETIMEDOUT);
+        return;
+    }
+    linked(a);
+}
+
+/* ---- Ordinary files ----------------------------------------------------------------------- */
+
+static void on_file_linked(struct file_change *c, int error)
+{
+    struct fs *fs = c->request.fs;
+    struct fuse_entry_param entry = {.ino = c->inode->number};
+    if (c->code == WIRE_CODE_LIMIT && c->inode->n_links >= WIRE_FILE_LINKS_MAX)
+        fuse_request_reply_errno(&c->request, EMLINK);
+    if (c->code == WIRE_CODE_DELAYED)
+        fuse_request_reply_errno(&c->request, EEXIST);
+    if (error != 0)
+        return;
+    bind_inode_to_file(fs, c->inode, c->file_id);
+    c->inode->n_links++;
+    inode_entries_changed(&fs->inodes, c->context);
+    fuse_req_t request = fuse_request_take(&c->request);
+    if (request == NULL)
+        return;
+    attr_inode(c->inode, &entry.attr);
+    inode_looked_up(c->inode);
+    if (fuse_reply_entry(request, &entry) < 0)
+        inode_forget(&fs->inodes, c->inode->number, 1);
+}
+
+static void
+link_file(fuse_req_t req, struct inode *inode, const struct target *to, fuse_ino_t parent)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    struct target from = target_of_inode(inode);
+    struct file_change *c = file_change_new(req, &from, inode, NULL, on_file_linked);
+    c->to = target_copy(to);
+    c->context = parent;
+    command.op = WIRE_OP_LINK;
+    command.flags = WIRE_F_FILE | WIRE_F_MAKE;
+    command.uid = inode->uid;
+    command.gid = inode->gid;
+    command.perm = inode->perm;
+    if (fs_has_identity(c->request.fs))
+        file_change_send(c, &command);
+    else /* An older cluster would make the new name a lease, with a lock of its own. */
+        file_change_end(c, EOPNOTSUPP);
+}
+
+/* Is it a lease that is held, as far as this mount knows?  It may have a text, and then is a file as
+ * well. */
+static bool is_leased(const struct fs *fs, const struct inode *i)
+{
+    const struct lease *h = i->kind == INODE_HOLD ? leases_find(&fs->leases, i->id) : NULL;
+    return i->kind == INODE_HOLD && (h != NULL ? !h->left : inode_is_lease(i));
+}
+
+void ops_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent, const char *new_name)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct inode *inode = inode_get(&fs->inodes, ino);
+    struct written_command command = {.verb = COMMAND_LINK};
+    char *path = NULL;
+    if ((inode != NULL && tree_lock_is_at(inode->path)) ||
+        strcmp(new_name, LOCK_COMPONENT_RESERVED) == 0) {
+        (void)fuse_reply_err(req, EPERM); /* It has one name. */
+        return;
+    }
+    struct inode *directory;
+    int r =
+        inode == NULL ? -ESTALE : inode_child(&fs->inodes, new_parent, new_name, &directory, &path);
+    if (r < 0) {
+        (void)fuse_reply_err(req, -r);
+        return;
+    }
+    struct target from = target_of_inode(inode), to = target_of_name(directory, path);
+    command.to = path;
+    command.to_parent_id = to.parent_id;
+    command.only = inode->id;
+    command.kind = inode->type == S_IFLNK ? WIRE_KIND_SYMLINK : WIRE_KIND_EXCL;
+    if (inode->type != S_IFDIR && fs_has_files(fs) && !is_leased(fs, inode))
+        link_file(req, inode, &to, new_parent);
+    else if (inode->kind != INODE_HOLD || inode->n_links >= WIRE_LINKS_MAX)
+        (void)fuse_reply_err(req, inode->kind != INODE_HOLD ? EPERM : EMLINK);
+    else
+        lease_change_start(req, &from, NULL, &command, new_parent, on_linked);
+    free(path);
+}

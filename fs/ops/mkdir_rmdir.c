@@ -1,0 +1,265 @@
+/* MKDIR, RMDIR, SETATTR of directories: replicated name spaces; and locks that look like one.
+ *
+ * The kernel has checked the modes (default_permissions). */
+#include "fs/ops/ops.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/errno_table.h"
+#include "fs/core/path.h"
+#include "fs/core/request_progress.h"
+#include "fs/file/permission.h"
+#include "fs/ops/lease_acquire.h"
+#include "fs/ops/lease_renew_release.h"
+#include "fs/ops/small_file_change.h"
+#include "fs/view/attr.h"
+#include "fs/watch/inotify.h"
+#include "fs/watch/inotify_replies.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+struct dir_op {
+    struct fuse_request request;
+    struct target target; /* A copy. */
+    fuse_ino_t parent;    /* MKDIR: the directory of the new name. */
+    enum errno_context context;
+    fuse_ino_t number;      /* SETATTR: of the directory; its attributes are the answer, not an
+                               entry.  0: not so. */
+    uint64_t asked_mono_ns; /* When it was asked what stands there now. */
+};
+
+/* The second step of some requests (fs/core/request_progress.h): what stands there now is shown; or what RMDIR is to remove is a lock
+ * after all, or a directory. */
+enum { STEP_SHOW = 1, STEP_LOCK, STEP_DIRECTORY };
+
+static void rmdir_lock(fuse_req_t req, const struct target *name);
+
+static void dir_done(struct dir_op *d, int error)
+{
+    fuse_request_reply_errno(&d->request, error);
+    target_free(&d->target);
+    free(d);
+}
+
+static void dir_reply(struct dir_op *d, const struct fuse_entry_param *entry, struct inode *inode)
+{
+    struct fs *fs = d->request.fs;
+    fuse_req_t request = fuse_request_take(&d->request);
+    if (request != NULL && d->number != 0) {
+        (void)fuse_reply_attr(request, &entry->attr, entry->attr_timeout);
+    } else if (request != NULL) {
+        inode_looked_up(inode);
+        if (fuse_reply_entry(request, entry) < 0)
+            inode_forget(&fs->inodes, inode->number, 1);
+    }
+}
+
+/* What stands there now is the answer. */
+static void on_dir_shown(void *arg, const struct client_reply *reply)
+{
+    struct dir_op *d = arg;
+    struct fs *fs = d->request.fs;
+    struct fuse_entry_param entry;
+    struct inode *inode;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    if (node == NULL) {
+        dir_done(d, error);
+        return;
+    }
+    bool other = node->type != WIRE_NODE_DIRECTORY ||
+                 (d->number != 0 && (d->number & INODE_HOLD_BIT) == 0 &&
+                  inode_directory_number(node->directory_id) != d->number);
+    if (other || attr_entry(fs, inode_get(&fs->inodes, d->parent), reply->query, d->asked_mono_ns,
+                            &entry, &inode) < 0) {
+        dir_done(d, ENOENT); /* Removed again meanwhile. */
+        return;
+    }
+    dir_reply(d, &entry, inode);
+    inode_unref(&fs->inodes, inode);
+    dir_done(d, 0);
+}
+
+static void dir_show(struct dir_op *d)
+{
+    d->asked_mono_ns = clock_mono_ns(clock_system());
+    int error = cluster_show(&d->request, &d->target, on_dir_shown, d);
+    if (error != 0)
+        dir_done(d, error);
+}
+
+static void on_dir_changed(void *arg, const struct client_result *r)
+{
+    struct dir_op *d = arg;
+    int error = errno_of_status(r->status);
+    if (error == 0)
+        error = errno_of_code(d->context, r->result->code);
+    if (error == 0 && d->context != ERRNO_RMDIR && fuse_request_waiting(&d->request)) {
+        half_done_set(d->request.fs, d->request.unique, STEP_SHOW);
+        dir_show(d);
+        return;
+    }
+    if (error == ENOTDIR && d->context == ERRNO_RMDIR && fuse_request_waiting(&d->request) &&
+        !path_names_lock(path_name(d->target.path))) { /* Else it was asked for the lock first. */
+        half_done_set(d->request.fs, d->request.unique, STEP_LOCK);
+        rmdir_lock(fuse_request_take(&d->request), &d->target);
+    }
+    dir_done(d, error);
+}
+
+/* @number: of the directory that is changed, or of the one in which MKDIR creates. */
+static void dir_start(fuse_req_t req,
+                      const struct target *target,
+                      Hf__Command *command,
+                      enum errno_context context,
+                      fuse_ino_t number)
+{
+    struct dir_op *d = xcalloc(1, sizeof *d);
+    ProtobufCBinaryData path;
+    d->target = target_copy(target);
+    d->context = context;
+    d->number = context == ERRNO_MKDIR ? 0 : number;
+    d->parent = context == ERRNO_MKDIR ? number : 0;
+    fuse_request_init(&d->request, req, NULL);
+    if (half_done(d->request.fs) == STEP_SHOW) {
+        dir_show(d);
+        return;
+    }
+    target_command(d->request.fs, target, command, &path);
+    int error = cluster_command(d->request.fs, command, fuse_request_timeout_ms(&d->request),
+                                on_dir_changed, d, NULL);
+    if (error != 0)
+        dir_done(d, error);
+}
+
+static void mkdir_directory(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode);
+
+/* A tree lock keeps out locks, but not ordinary directories. */
+static void on_draft_refused(struct lease_acquire *a)
+{
+    half_done_set(a->request.fs, a->request.unique, STEP_DIRECTORY);
+    mkdir_directory(fuse_request_take(&a->request), a->parent, path_name(a->path), a->mode);
+    lease_acquire_done(a, 0);
+}
+
+/* The mkdir idiom: a lease that looks like an empty directory. */
+static void mkdir_lock(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+{
+    uint32_t kind = path_names_lock(name) ? WIRE_KIND_MKDIR : WIRE_KIND_DIRECTORY;
+    struct lease_acquire *a =
+        lease_acquire_new(req, parent, name, kind, mode, lease_acquire_reply_entry);
+    if (a == NULL)
+        return;
+    a->mtime_ns = clock_wall_ns(clock_system());
+    a->on_conflict = kind == WIRE_KIND_DIRECTORY ? on_draft_refused : NULL;
+    lease_acquire_start(a);
+}
+
+void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+{
+    const struct fs *fs = fuse_request_fs(req);
+    bool is_lock = path_names_lock(name) || (fs->options->files && fs_has_files(fs));
+    if (notifier_asks(req))
+        notifier_answer_create(req, parent, name, S_IFDIR);
+    else if (fs->options->persist && !fs_may_have_identity(fs))
+        (void)fuse_reply_err(req, EOPNOTSUPP);
+    else if (is_lock && !fs->options->persist && half_done(fs) == 0)
+        mkdir_lock(req, parent, name, mode);
+    else
+        mkdir_directory(req, parent, name, mode);
+}
+
+static void mkdir_directory(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+{
+    struct inode *directory;
+    const struct fuse_ctx *caller = fuse_req_ctx(req);
+    Hf__Command command = HF__COMMAND__INIT;
+    char *path;
+    int r = inode_child(&fuse_request_fs(req)->inodes, parent, name, &directory, &path);
+    if (r < 0) {
+        (void)fuse_reply_err(req, -r);
+        return;
+    }
+    directory->asked_mono_ns = 0; /* Its times change. */
+    bool inherits = (directory->perm & S_ISGID) != 0;
+    command.op = WIRE_OP_MKDIR;
+    command.uid = caller->uid;
+    command.gid = inherits ? directory->gid : caller->gid;
+    command.perm = ((uint32_t)mode & 07777u) | (inherits ? (uint32_t)S_ISGID : 0);
+    struct target target = target_of_name(directory, path);
+    dir_start(req, &target, &command, ERRNO_MKDIR, parent);
+    free(path);
+}
+
+static void rmdir_directory(fuse_req_t req, const struct target *name)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    command.op = WIRE_OP_RMDIR;
+    dir_start(req, name, &command, ERRNO_RMDIR, 0);
+}
+
+static void on_lock_removed(struct lease_change *a, int error)
+{
+    /* A directory by that name: made by other means than mkdir(2) on a mount. */
+    if (error == EISDIR && fuse_request_waiting(&a->request)) {
+        half_done_set(a->request.fs, a->request.unique, STEP_DIRECTORY);
+        rmdir_directory(fuse_request_take(&a->request), &a->target);
+    } else if (error == 0 && fuse_request_waiting(&a->request))
+        watchers_unlinked(a->request.fs, inode_hold_number(a->token));
+    fuse_request_reply_errno(&a->request, error);
+}
+
+static void rmdir_lock(fuse_req_t req, const struct target *name)
+{
+    struct written_command command = {.verb = COMMAND_RELEASE};
+    lease_change_start(req, name, NULL, &command, 0, on_lock_removed);
+}
+
+/* The name tells what it most likely is.  (A lock may have been renamed.) */
+void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct inode *directory;
+    char *path;
+    if (notifier_asks(req)) {
+        notifier_answer_unlink(req, parent, name);
+        return;
+    }
+    int r = inode_child(&fs->inodes, parent, name, &directory, &path);
+    if (r < 0) {
+        (void)fuse_reply_err(req, -r);
+        return;
+    }
+    directory->asked_mono_ns = 0; /* Its times change. */
+    uint64_t step = half_done(fs);
+    struct target target = target_of_name(directory, path);
+    if (step == STEP_LOCK || (step == 0 && path_names_lock(name)))
+        rmdir_lock(req, &target);
+    else if (leases_find_live(&fs->leases, path) != NULL || permission_to_remove_in(req, directory))
+        rmdir_directory(req, &target);
+    else
+        (void)fuse_reply_err(req, EPERM);
+    free(path);
+}
+
+void ops_setattr_dir(
+    fuse_req_t req, struct inode *inode, const struct stat *attr, int to_set, uint64_t mtime_ns)
+{
+    const int ours = FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID;
+    const int times = FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_MTIME;
+    Hf__Command command = HF__COMMAND__INIT;
+    if ((to_set & ours) == 0 && (to_set & times) != 0 && !fs_has_identity(fuse_request_fs(req))) {
+        (void)fuse_reply_err(req, EPERM); /* An older cluster stores no such time. */
+        return;
+    }
+    command.op = WIRE_OP_SETATTR;
+    command.token = inode->id; /* That the kernel judged, not its successor of the same name. */
+    command.uid = (to_set & FUSE_SET_ATTR_UID) != 0 ? attr->st_uid : UINT32_MAX;
+    command.gid = (to_set & FUSE_SET_ATTR_GID) != 0 ? attr->st_gid : UINT32_MAX;
+    command.perm = (to_set & FUSE_SET_ATTR_MODE) != 0 ? attr->st_mode & 07777u : UINT32_MAX;
+    command.mtime_ns = mtime_ns;
+    struct target target = target_of_inode(inode);
+    dir_start(req, &target, &command, ERRNO_DIRECTORY, inode->number);
+}

@@ -1,0 +1,157 @@
+/* CREATE, OPEN, FLUSH, RELEASE, FSYNC. */
+#include "fs/ops/small_file_create.h"
+
+#include "fs/file/handle.h"
+#include "fs/flock/request.h"
+#include "fs/ops/lease_acquire.h"
+#include "fs/ops/ops.h"
+#include "fs/ops/report_open.h"
+#include "fs/ops/small_file_change.h"
+#include "fs/ops/small_file_ops.h"
+#include "fs/view/attr.h"
+#include "fs/watch/inotify.h"
+#include "fs/watch/poller.h"
+#include "raftstore/base/lock_name.h"
+#include "raftstore/wire/codes.h"
+
+#include <errno.h>
+#include <fcntl.h>
+
+static void set_flags(struct fuse_file_info *fi)
+{
+    fi->direct_io =
+        1; /* Only sendfile and splice use the page cache: see fs/core/report_snapshot.h. */
+    fi->keep_cache = 0;
+}
+
+/* Answer CREATE with a new handle. */
+static bool reply_create(struct lease_acquire *a, struct inode *inode, struct lease *l)
+{
+    struct fs *fs = a->request.fs;
+    fuse_req_t request = fuse_request_take(&a->request);
+    if (request == NULL)
+        return false;
+    struct fuse_file_info fi = a->fi;
+    struct handle *handle = handle_new(fs, a->request.unique, inode, l);
+    /* Opening alone makes no file; emptying it (`: >FILE`) does. */
+    handle->is_new = l == NULL && (a->fi.flags & O_TRUNC) != 0 && fs_has_files_at(fs, inode->path);
+    handle->is_of_file = fs->options->files;
+    if (handle->is_new)
+        handle->maker = fuse_request_process(&a->request).pid;
+    handle_changed(handle);
+    struct fuse_entry_param entry = {.ino = inode->number};
+    attr_inode(inode, &entry.attr);
+    entry.attr_timeout = attr_timeout_s(fs, inode);
+    fi.fh = handle->number;
+    set_flags(&fi);
+    inode_looked_up(inode);
+    if (fuse_reply_create(request, &entry, &fi) == 0)
+        return true;
+    handle_unref(fs, handle); /* The kernel will not close it. */
+    inode_forget(&fs->inodes, inode->number, 1);
+    return false;
+}
+
+/* A handle on a lock that is free: nothing is replicated until it is locked. */
+static void create_free(struct lease_acquire *a)
+{
+    struct fs *fs = a->request.fs;
+    struct inode *inode = inode_name(&fs->inodes, inode_get(&fs->inodes, a->parent), a->path);
+    if (inode->n_lookups == 0) {
+        inode->uid = a->request.caller.uid;
+        inode->gid = a->gid;
+        inode->perm = a->perm;
+        inode->time_ns = inode->changed_ns = clock_wall_ns(clock_system());
+        inode_changed(inode);
+    }
+    (void)reply_create(a, inode, NULL); /* Nothing to undo. */
+    inode_unref(&fs->inodes, inode);
+    lease_acquire_done(a, 0);
+}
+
+void ops_create(
+    fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi)
+{
+    const struct fs *fs = fuse_request_fs(req);
+    bool is_ordinary = (fi->flags & O_EXCL) != 0
+                           ? fs->options->persist
+                           : fs->options->files && (fs_has_files(fs) || fs->options->persist);
+    if (is_ordinary && strcmp(name, LOCK_COMPONENT_RESERVED) != 0) {
+        file_create(req, parent, name, mode, fi);
+        return;
+    }
+    struct lease_acquire *a =
+        lease_acquire_new(req, parent, name, WIRE_KIND_EXCL, mode, reply_create);
+    if (a == NULL)
+        return;
+    a->fi = *fi;
+    if ((fi->flags & O_EXCL) != 0)
+        lease_acquire_start(a);
+    else
+        create_free(a);
+}
+
+/* The kernel has looked the name up and checked the mode; nothing is left to ask.  O_TRUNC empties what
+ * was written, and not what a lock shows of its holder. */
+void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct inode *inode = inode_get(&fs->inodes, ino);
+    if (inode == NULL) {
+        (void)fuse_reply_err(req, ESTALE);
+        return;
+    }
+    struct handle *handle = handle_new(fs, fs->unique, inode, NULL);
+    handle->is_of_file = fs->options->files || !inode->is_name_lock;
+    if (inode->file_id != 0 && inode->n_open == 1) /* See attr_timeout_s(). */
+        (void)fuse_lowlevel_notify_inval_inode(fs->session, inode->number, -1, 0);
+    handle->seen = inode->state; /* The kernel has looked it up just now. */
+    poll_on_open(handle, fi->flags);
+    handle_changed(handle);
+    fi->fh = handle->number;
+    set_flags(fi);
+    if (!file_ops_empty(req, handle, fi) && !snapshot_open(req, handle, fi) &&
+        fuse_reply_open(req, fi) < 0)
+        handle_unref(fs, handle);
+}
+
+/* A close() drops the process's fcntl locks on the file, whichever descriptor it was (POSIX).
+ * Answered at once: exit() of the caller hangs on it.  Who tries to lock the file elsewhere is not
+ * refused meanwhile: locking_on_inquiry(). */
+void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    struct handle *h = handle_of(req, fi);
+    (void)ino;
+    if (h == NULL)
+        return;
+    if (h->fs->lock_files != NULL)
+        locking_flush(h, fi->lock_owner);
+    if (handle_lease(h) != NULL)
+        lease_file_closing(handle_lease(h), (uint32_t)fuse_req_ctx(req)->pid);
+    if (!file_ops_made(req, h))
+        (void)fuse_reply_err(req, 0);
+}
+
+/* The lease outlives the descriptor; its locks don't. */
+void ops_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    struct handle *h = handle_of(req, fi);
+    (void)ino;
+    if (h == NULL)
+        return;
+    file_ops_made_late(h);
+    locking_release_handle(h);
+    handle_closed(h);
+    watchers_known(h->fs, h->inode);
+    handle_unref(h->fs, h);
+    (void)fuse_reply_err(req, 0);
+}
+
+void ops_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi)
+{
+    const struct handle *h = handle_of(req, fi);
+    (void)ino;
+    (void)datasync;
+    if (h != NULL)
+        (void)fuse_reply_err(req, handle_lost(h) ? ESTALE : 0);
+}

@@ -1,0 +1,18 @@
+#include "fs/file/handle.h"
+#include "fs/ops/ops.h"
+#include "fs/watch/poller.h"
+
+/* The answer is given at once, from what is known here. */
+void ops_poll(fuse_req_t req,
+              fuse_ino_t ino,
+              struct fuse_file_info *fi,
+              struct fuse_pollhandle *wake_by)
+{
+    struct handle *h = handle_of(req, fi);
+    (void)ino;
+    if (h != NULL)
+        (void)fuse_reply_poll(req,
+                              poll_events(h, wake_by)); /* Fails only when the mount is gone. */
+    else if (wake_by != NULL)
+        fuse_pollhandle_destroy(wake_by);
+}

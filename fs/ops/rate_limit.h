@@ -1,0 +1,40 @@
+/* The mount option rate=: limits how often each user requests locks.
+ *
+ * Each uid has a token bucket.  open(O_CREAT|O_EXCL), mkdir, symlink and link fail with EAGAIN when
+ * it is empty.  Releases, unlocks and renewals are never limited.
+ *
+ * flock and fcntl are delayed instead, because many programs continue without the lock after any
+ * error other than EWOULDBLOCK.  The calls of one user wait for tokens in the order of arrival:
+ *
+ * | call         | wait                               | interrupted by a signal                  |
+ * |--------------|------------------------------------|------------------------------------------|
+ * | blocking     | unlimited                          | EINTR; a restarted call keeps its place  |
+ * | non-blocking | EWOULDBLOCK if it would exceed     | EWOULDBLOCK                              |
+ * |              | USER_RATE_DELAY_MS or timeout=     |                                          |
+ *
+ * A delayed call blocks a thread, so the kernel's limits on threads bound the queues.  After a
+ * daemon restart the buckets are full, and delayed calls queue again in their original order. */
+#ifndef HOLDFAST_FS_OPS_RATE_LIMIT_H
+#define HOLDFAST_FS_OPS_RATE_LIMIT_H
+
+#include "fs/core/fs.h"
+
+#define USER_RATE_DELAY_MS 2000u
+
+struct user_rate;
+
+/* Wrap the operations of a table in the limit of fs->options->rate, if there is one. */
+void user_rate_install(struct fs *fs, struct fuse_lowlevel_ops *ops);
+
+/* Take a token for a request that cannot be delayed.  Return: false if it must be refused. */
+bool user_rate_allows(struct user_rate *rate, uid_t uid); /* NULL: no limit. */
+
+/* Return the number of requests that were delayed or refused; 0 for NULL. */
+uint64_t user_rate_n_limited(const struct user_rate *rate);
+
+/* The mount is closing: fail the delayed calls with EIO.  NULL is ignored. */
+void user_rate_close(struct user_rate *rate);
+
+void user_rate_free(struct user_rate *rate); /* NULL is fine. */
+
+#endif

@@ -1,0 +1,173 @@
+/* READ and WRITE. */
+#include "fs/flock/lock_owner.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/file/tree_lock.h"
+#include "fs/ops/lease_renew_release.h"
+#include "fs/ops/ops.h"
+#include "fs/ops/small_file_change.h"
+#include "fs/ops/small_file_ops.h"
+#include "fs/view/attr.h"
+#include "fs/view/lock_report.h"
+#include "fs/watch/poller.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+struct text_read {
+    struct fuse_request request;
+    off_t off;
+    struct handle *handle; /* Referenced: a read may be interrupted and its file closed. */
+    size_t size;
+};
+
+static void reply_slice(fuse_req_t req, const struct buf *report, size_t size, off_t off)
+{
+    size_t start = off < 0 || (uint64_t)off > report->size ? report->size : (size_t)off;
+    size_t rest = report->size - start;
+    const char *data = rest > 0 ? (const char *)report->data + start : NULL;
+    (void)fuse_reply_buf(req, data, rest < size ? rest : size);
+}
+
+/* Does reading and writing mean what was written, whoever holds it? */
+static bool is_plain(const struct handle *h)
+{
+    return h->fs->options->files && !tree_lock_is_at(h->inode->path);
+}
+
+/* What was written, where nobody holds it or the mount is for programs that know only files; else who
+ * holds it. */
+static void add_text(const struct handle *h, const Hf__Node *node, struct buf *out)
+{
+    if (!is_plain(h) && attr_hold(h->fs, node) != NULL)
+        lock_text_add(node, out);
+    else if (node->file != NULL)
+        buf_add(out, node->file->text.data, node->file->text.len);
+}
+
+/* Is the file gone, with its contents?  Below level 4 the reply may be about its successor. */
+static bool is_unreachable(const struct inode *inode, const Hf__Node *node)
+{
+    return inode->file_id != 0 && (node->file == NULL || node->file->id != inode->file_id);
+}
+
+/* Remember what a read implies for the inode. */
+static void note_read(const struct handle *h, const Hf__QueryReply *reply)
+{
+    const Hf__File *file = reply->nodes[0]->file;
+    struct inode *inode = h->inode;
+    if (file == NULL)
+        return;
+    if (inode->kind == INODE_FREE && file->hold_token == 0 && reply->index >= inode->granted_index)
+        bind_inode_to_file(h->fs, inode, file->id);
+    inode->report_was_read = !is_plain(h) && file->size > 0 && lockers_on_inode(h->fs, inode);
+}
+
+static void on_read(void *arg, const struct client_reply *reply)
+{
+    struct text_read *r = arg;
+    struct handle *handle = r->handle;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    fuse_req_t request = fuse_request_take(&r->request);
+    if (request != NULL && node == NULL) {
+        (void)fuse_reply_err(request, error);
+    } else if (request != NULL && (handle_lost(handle) || is_unreachable(handle->inode, node))) {
+        (void)fuse_reply_err(request, ESTALE); /* While we asked. */
+    } else if (request != NULL) {
+        note_read(handle, reply->query);
+        handle->report.size = 0;
+        add_text(handle, node, &handle->report);
+        poll_on_slice(handle, r->size, r->off);
+        handle->has_report = true;
+        handle_changed(handle);
+        poll_on_read(handle, node, reply->query->index);
+        reply_slice(request, &handle->report, r->size, r->off);
+    }
+    handle_unref(r->request.fs, handle);
+    free(r);
+}
+
+/* The text is taken at offset 0 and read on from there, so that a reader with a small buffer sees
+ * one moment.  An inode without a file shows the current holder of its name. */
+void ops_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file_info *fi)
+{
+    struct handle *handle = handle_of(req, fi);
+    (void)ino;
+    if (handle == NULL)
+        return;
+    if (handle_lost(handle)) {
+        (void)fuse_reply_err(req, ESTALE);
+        return;
+    }
+    if (handle->snapshot != NULL && snapshot_serves(fi)) {
+        reply_slice(req, &handle->snapshot->text, size, off);
+        return;
+    }
+    if (off != 0 && handle->has_report && !is_plain(handle)) {
+        poll_on_slice(handle, size, off);
+        reply_slice(req, &handle->report, size, off);
+        return;
+    }
+    struct text_read *r = xcalloc(1, sizeof *r);
+    r->handle = handle;
+    handle_ref(handle);
+    r->size = size;
+    r->off = off;
+    fuse_request_init(&r->request, req, NULL);
+    struct target target = target_of_inode(handle->inode);
+    int error = cluster_show_text(&r->request, &target, on_read, r);
+    if (error != 0) {
+        fuse_request_reply_errno(&r->request, error);
+        handle_unref(r->request.fs, handle);
+        free(r);
+    }
+}
+
+static void on_written(struct lease_change *a, int error)
+{
+    fuse_req_t request = error == 0 ? fuse_request_take(&a->request) : NULL;
+    if (request != NULL)
+        (void)fuse_reply_write(request, a->context);
+}
+
+/* One write is one command, whatever its offset. */
+void ops_write(fuse_req_t req,
+               fuse_ino_t ino,
+               const char *data,
+               size_t size,
+               off_t off,
+               struct fuse_file_info *fi)
+{
+    struct handle *handle = handle_of(req, fi);
+    struct written_command command;
+    struct fs *fs = fuse_request_fs(req);
+    bool is_append = (fi->flags & O_APPEND) != 0;
+    (void)ino;
+    if (handle == NULL)
+        return;
+    if (is_plain(handle) && fs_has_files(fs)) {
+        if (handle_lost(handle))
+            (void)fuse_reply_err(req, ESTALE);
+        else
+            file_ops_write(req, handle, bytes_of(data, size), off, is_append);
+        return;
+    }
+    int r = command_parse(bytes_of(data, size), &command);
+    if (r < 0 || command.verb != COMMAND_NOTE) {
+        handle->is_new = false; /* `echo renew >LOCK` must not make one. */
+        handle_changed(handle);
+    }
+    struct target target = target_of_inode(handle->inode);
+    bool leased = handle_lease(handle) != NULL || target_lease(fs, &target) != NULL;
+    bool is_text = r == -EFBIG || (r == 0 && command.verb == COMMAND_NOTE);
+    if (handle->lost || ((r < 0 || is_text) && handle_lost(handle)))
+        (void)fuse_reply_err(req, ESTALE);
+    else if (is_text && !leased && fs_has_files_at(fs, handle->inode->path))
+        file_ops_write(req, handle, bytes_of(data, size), off, is_append);
+    else if (r < 0)
+        (void)fuse_reply_err(req, -r);
+    else
+        lease_change_start(req, &target, handle, &command, size, on_written);
+}

@@ -1,0 +1,218 @@
+/* OPENDIR, READDIR, RELEASEDIR. */
+#include "fs/ops/ops.h"
+
+#include "fs/core/errno_table.h"
+#include "fs/core/fuse_request.h"
+#include "fs/core/path.h"
+#include "fs/core/target.h"
+#include "fs/file/dir_handle.h"
+#include "fs/view/attr.h"
+#include "raftstore/base/lock_name.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define PAGE_ENTRIES 1024u
+
+void ops_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct inode *inode = inode_get(&fs->inodes, ino);
+    if (inode == NULL) {
+        (void)fuse_reply_err(req, ESTALE);
+        return;
+    }
+    struct dir_handle *d = dir_handle_new(fs, fs->unique, inode);
+    fi->fh = d->number;
+    fi->cache_readdir = 0;
+    if (fuse_reply_open(req, fi) < 0)
+        dir_handle_unref(fs, d);
+}
+
+void ops_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    struct dir_handle *d = dir_handle_of(req, fi);
+    (void)ino;
+    if (d == NULL)
+        return;
+    dir_handle_unref(fuse_request_fs(req), d);
+    (void)fuse_reply_err(req, 0);
+}
+
+struct readdir {
+    struct fuse_request request;
+    struct dir_handle *dir; /* With a reference. */
+    size_t size;
+    uint64_t off;
+    char *out; /* Owned: `size` bytes. */
+    size_t used;
+};
+
+static void readdir_done(struct readdir *r, int error)
+{
+    fuse_req_t request = fuse_request_take(&r->request);
+    /* What was filled in before an error is given first; the next call meets the error again. */
+    if (request != NULL && error != 0 && r->used == 0)
+        (void)fuse_reply_err(request, error);
+    else if (request != NULL)
+        (void)fuse_reply_buf(request, r->out, r->used);
+    dir_handle_unref(r->request.fs, r->dir);
+    free(r->out);
+    free(r);
+}
+
+/* Return: false when the caller's buffer is full. */
+static bool add_entry(struct readdir *r, const char *name, ino_t number, mode_t type)
+{
+    struct stat st = {.st_ino = number, .st_mode = type};
+    size_t n = fuse_add_direntry(r->request.req, r->out + r->used, r->size - r->used, name, &st,
+                                 (off_t)(r->off + 1));
+    if (n > r->size - r->used)
+        return false;
+    r->used += n;
+    r->off++;
+    return true;
+}
+
+/* As stat(2) would show it. */
+static ino_t hold_number(const struct fs *fs, const Hf__Node *node, const Hf__Hold *hold)
+{
+    struct inode *i = NULL;
+    if (hold->session_bound)
+        HASH_FIND(hh_path, fs->inodes.free_by_path, node->path.data, node->path.len, i);
+    return i != NULL && i->file_id == 0 ? inode_st_ino(i)
+                                        : inode_public_number(attr_file_number(hold));
+}
+
+static ino_t directory_number(const struct fs *fs, const Hf__Node *node)
+{
+    const struct inode *i = NULL;
+    HASH_FIND(hh_path, fs->inodes.directory_by_path, node->path.data, node->path.len, i);
+    return i != NULL && i->kind == INODE_DIRECTORY && i->id == node->directory_id
+               ? inode_st_ino(i)
+               : inode_public_number(node->directory_id);
+}
+
+static void take_entries(struct fs *fs, struct dir_handle *d, const Hf__QueryReply *reply)
+{
+    struct dir_entry *entries = xcalloc(reply->n_nodes + 1, sizeof entries[0]);
+    for (size_t i = 0; i < reply->n_nodes; i++) {
+        const Hf__Node *node = reply->nodes[i];
+        const Hf__Hold *hold = attr_hold(fs, node);
+        struct dir_entry *e = &entries[i];
+        if (node->file != NULL &&
+            (hold == NULL || hold->session_bound || attr_type_of_kind(hold->kind) == S_IFREG))
+            *e = (struct dir_entry){node->file->id, node->file->symlink ? S_IFLNK : S_IFREG, NULL};
+        else if (node->type == WIRE_NODE_DIRECTORY && hold == NULL)
+            *e = (struct dir_entry){directory_number(fs, node), S_IFDIR, NULL};
+        else
+            *e = (struct dir_entry){hold != NULL ? hold_number(fs, node, hold) : 0,
+                                    hold != NULL ? attr_type_of_kind(hold->kind) : S_IFREG, NULL};
+        char *path = xmalloc(node->path.len + 1);
+        memcpy(path, node->path.data, node->path.len);
+        path[node->path.len] = '\0';
+        e->name = xstrdup(path_name(path));
+        if (strcmp(path, LOCK_COMPONENT_RESERVED) == 0)
+            e->number = 0; /* The lock of everything.  Here the name is fs/control/control.c's. */
+        free(path);
+    }
+    dir_handle_loaded(fs, d, entries, reply->n_nodes, reply->more && reply->n_nodes > 0);
+}
+
+static void readdir_continue(struct readdir *r);
+
+static void on_page(void *arg, const struct client_reply *reply)
+{
+    struct readdir *r = arg;
+    int error = errno_of_status(reply->status);
+    /* A lock that looks like an empty directory. */
+    bool is_lock =
+        r->dir->inode->kind == INODE_HOLD && error == 0 && reply->query->code == WIRE_CODE_NOT_DIR;
+    if (error == 0 && !is_lock)
+        error = errno_of_code(ERRNO_DIRECTORY, reply->query->code);
+    if (error != 0 || is_lock || !fuse_request_waiting(&r->request)) {
+        readdir_done(r, error);
+        return;
+    }
+    take_entries(r->request.fs, r->dir, reply->query);
+    readdir_continue(r);
+}
+
+static void load_page(struct readdir *r, size_t index)
+{
+    struct dir_handle *d = r->dir;
+    Hf__Query query = HF__QUERY__INIT;
+    dir_handle_load(r->request.fs, d, index);
+    query.what = HF__QUERY__WHAT__LIST;
+    struct target target = target_of_inode(d->inode);
+    target_query(r->request.fs, &target, &query);
+    query.after = pack_binary(bytes_str(d->pages[index].after));
+    query.limit = PAGE_ENTRIES;
+    query.brief = true;
+    int error = r->request.fs->failed
+                    ? EIO
+                    : errno_of_status(client_query(r->request.fs->client, &query,
+                                                   fuse_request_timeout_ms(&r->request), false,
+                                                   on_page, r));
+    if (error != 0)
+        readdir_done(r, error);
+}
+
+/* Fill the buffer from the pages; comes back after each one that had to be fetched. */
+static void readdir_continue(struct readdir *r)
+{
+    struct dir_handle *d = r->dir;
+    for (;;) {
+        size_t index = dir_handle_page_of(d, r->off);
+        if (!d->loaded || d->at != index) {
+            load_page(r, index);
+            return;
+        }
+        uint64_t first = d->pages[index].first;
+        while (r->off - first < d->n_entries) {
+            const struct dir_entry *e = &d->entries[r->off - first];
+            /* A lock with waiters only is free for now: not there. */
+            bool shown = e->number != 0;
+            if (!shown)
+                r->off++;
+            else if (!add_entry(r, e->name, e->number, e->type)) {
+                readdir_done(r, 0);
+                return;
+            }
+        }
+        if (!d->more) {
+            readdir_done(r, 0);
+            return;
+        }
+        if (index + 1 == d->n_pages)
+            dir_handle_add_page(r->request.fs, d, first + d->n_entries,
+                                d->entries[d->n_entries - 1].name);
+        else if (r->off < d->pages[index + 1].first) /* It was longer when it was read before. */
+            r->off = d->pages[index + 1].first;
+    }
+}
+
+void ops_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file_info *fi)
+{
+    struct dir_handle *d = dir_handle_of(req, fi);
+    if (d == NULL)
+        return;
+    struct readdir *r = xcalloc(1, sizeof *r);
+    r->dir = d;
+    dir_handle_ref(d);
+    r->size = size;
+    r->off = off > 0 ? (uint64_t)off : 0;
+    r->out = xmalloc(size + 1);
+    fuse_request_init(&r->request, req, NULL);
+    if (r->off == 0 || d->n_pages == 0) /* The first read may be behind a seekdir(3). */
+        dir_handle_rewind(r->request.fs, d);
+    if ((r->off == 0 && !add_entry(r, ".", inode_st_ino(d->inode), S_IFDIR)) ||
+        (r->off == 1 &&
+         !add_entry(r, "..", d->inode->parent != NULL ? inode_st_ino(d->inode->parent) : ino,
+                    S_IFDIR)))
+        readdir_done(r, 0);
+    else
+        readdir_continue(r);
+}

@@ -1,0 +1,298 @@
+/* RENAME: move a lease to a free name, or give a file or a directory another name.
+ *
+ * A caller that is not told the outcome (EINTR, ETIMEDOUT) cannot know which name its lease has, so
+ * the lease is released. */
+#include "fs/view/attr.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/pending_commands.h"
+#include "fs/core/request_progress.h"
+#include "fs/file/handle.h"
+#include "fs/file/permission.h"
+#include "fs/flock/lease_rename.h"
+#include "fs/flock/lock_owner.h"
+#include "fs/flock/request.h"
+#include "fs/ops/lease_renew_release.h"
+#include "fs/ops/ops.h"
+#include "fs/ops/small_file_change.h"
+#include "fs/watch/inotify_replies.h"
+#include "raftstore/wire/codes.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+/* Was it done?  0 no, 1 yes, -1 nobody knows. */
+static int outcome(const struct lease_change *a)
+{
+    if (a->result == NULL)
+        return 0; /* It was not sent. */
+    if (a->result->status != 0)
+        return a->result->status == -ETIMEDOUT || a->result->status == -EBUSY ? -1 : 0;
+    switch (a->result->result->code) {
+    case WIRE_CODE_OK:
+        return 1;
+    case WIRE_CODE_NO_SESSION:
+    case WIRE_CODE_SESSION_ENDED:
+        return -1;
+    default:
+        return 0;
+    }
+}
+
+/* Is it held still, as far as we may say?  Else somebody else may have got the new name before its
+ * caller hears that it is his. */
+static bool is_held(const struct lease_change *a)
+{
+    return a->result->deadline_boot_ns > clock_boot_ns(clock_system()) &&
+           (a->lease == NULL || a->lease->state == LEASE_RELEASING || lease_is_live(a->lease));
+}
+
+static void on_renamed(struct lease_change *a, int error)
+{
+    struct fs *fs = a->request.fs;
+    int done = outcome(a);
+    struct inode *inode = inode_get(&fs->inodes, inode_hold_number(a->token));
+    if (done > 0)
+        lease_renamed(fs, a->token, bytes_str(a->to), a->result->result->index, false);
+    if (done > 0 && inode != NULL)
+        inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->context), inode->path);
+    if (done > 0 && a->lease != NULL && fs->options->files && inode != NULL &&
+        inode->type == S_IFREG) {
+        a->lease->is_published = fs_has_files(fs);
+        lease_changed(a->lease);
+    }
+    bool late = done > 0 && !is_held(a);
+    if (done < 0 || late || (done > 0 && !fuse_request_waiting(&a->request)))
+        cluster_release(fs, a->path, a->token); /* Wherever it stands now. */
+    else if (done == 0 && a->given_up)
+        leases_not_released(a->lease);
+    if (late)
+        error = ESTALE;
+    fuse_request_reply_errno(&a->request, error);
+}
+
+/* The two names of a rename. */
+struct names {
+    struct target from;
+    struct target to;
+    fuse_ino_t new_parent;
+    bool replaces; /* RENAME_NOREPLACE is not set. */
+};
+
+static void rename_lock(fuse_req_t req, const struct names *n)
+{
+    struct written_command command = {
+        .verb = COMMAND_RENAME, .to = n->to.path, .to_parent_id = n->to.parent_id};
+    lease_change_start(req, &n->from, NULL, &command, n->new_parent, on_renamed);
+}
+
+/* Update the inodes and leases that a successful rename has changed. */
+static void follow_rename(struct file_change *c)
+{
+    struct fs *fs = c->request.fs;
+    struct inode *directory = inode_get(&fs->inodes, c->new_parent);
+    struct lease *replaced = leases_find(&fs->leases, c->replaced_token);
+    if (replaced != NULL) {
+        replaced->file_id = c->file_id;
+        lease_changed(replaced);
+    }
+    if (c->inode == NULL)
+        return;
+    if (c->inode->type != S_IFDIR) {
+        bind_inode_to_file(fs, c->inode,
+                           c->file_id != 0 || c->context == 0 ? c->file_id : c->inode->id);
+        c->inode->is_leased = false;
+    }
+    /* The creator of a file may have another inode open than later lookups found. */
+    struct inode *made = c->inode->file_id != 0
+                             ? inode_get(&fs->inodes, inode_hold_number(c->inode->file_id))
+                             : NULL;
+    if (made != NULL)
+        inode_found(&fs->inodes, made, directory, c->to.path);
+    inode_found(&fs->inodes, c->inode, directory, c->to.path);
+}
+
+static void on_file_renamed(struct file_change *c, int error)
+{
+    struct fs *fs = c->request.fs;
+    struct lease *left = leases_find(&fs->leases, c->context);
+    struct lock_file *name = lock_file_find(fs, &c->target);
+    if (name != NULL)
+        lock_file_ref(name);
+    if (left != NULL && error != 0)
+        leases_not_released(left);
+    else if (left != NULL)
+        leases_ended(left, false); /* It may be gone now. */
+    if (error == 0)
+        follow_rename(c);
+    /* The name may also be locked through an inode from before this file had the name. */
+    if (name != NULL && error == 0 && c->file_id != 0)
+        lockers_bind(fs, &c->target,
+                     &(struct target){c->to.path, c->to.parent_id, c->file_id, false}, NULL);
+    if (name != NULL) {
+        name->is_moving = false;
+        locking_go_on(name);
+        lock_file_unref(name);
+    }
+    if (error == 0 && c->file_id != 0)
+        locking_go_on(lock_file_find(fs, &(struct target){.file_id = c->file_id}));
+    /* It is a lease after all: perhaps the caller's, taken through an earlier mount. */
+    if (c->code == WIRE_CODE_NOT_OWNER && c->context == 0 && fuse_request_waiting(&c->request)) {
+        half_done_set(fs, c->request.unique, 1);
+        rename_lock(fuse_request_take(&c->request),
+                    &(struct names){c->target, c->to, c->new_parent, false});
+    }
+}
+
+/* The caller's lease on a name, if `-o files` shows it as a file of this type. */
+static struct lease *own_lease(fuse_req_t req, const char *path, mode_t type)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct lease *lease = fs->options->files ? leases_find_live(&fs->leases, path) : NULL;
+    if (lease == NULL || lease->n_adopters > 0)
+        return NULL;
+    const struct inode *i = inode_get(&fs->inodes, inode_hold_number(lease->token));
+    return (i != NULL ? i->type : S_IFREG) == type && permission_for_lease(req, lease) ? lease
+                                                                                       : NULL;
+}
+
+/* The lease that a rename turns into an ordinary file or directory; or NULL.
+ *
+ * Programs publish data by renaming a temporary file, and take a lock by renaming one without
+ * replacement.  mv(1) tries that first in either case, so a private file, or one whose creator
+ * (cp, mktemp) has exited, counts as data. */
+static struct lease *lease_to_publish(fuse_req_t req, const struct names *n)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct lease *lease = own_lease(req, n->from.path, S_IFREG);
+    if (lease == NULL) {
+        lease = n->replaces && inode_directory_at(&fs->inodes, n->to.path) != NULL
+                    ? own_lease(req, n->from.path, S_IFDIR)
+                    : NULL;
+        return lease != NULL && lease->is_draft ? lease : NULL;
+    }
+    bool locks = !n->replaces && !lease->is_private && lease->n_heirs > 0 &&
+                 process_alive(fs->processes, lease->heirs[0]);
+    return locks ? NULL : lease;
+}
+
+/* The inode of the source, which the kernel has just looked up; NULL for another's lease. */
+static struct inode *source_inode(struct fs *fs, const struct names *n, const struct lease *lease)
+{
+    struct inode *directory = inode_directory_at(&fs->inodes, n->from.path);
+    struct inode *file = inode_free_lock_at(&fs->inodes, n->from.path);
+    struct inode *made =
+        lease != NULL ? inode_get(&fs->inodes, inode_hold_number(lease->token)) : NULL;
+    if (made != NULL && (made->file_id == 0 || made->file_id == lease->file_id))
+        return made;
+    return directory != NULL ? directory : file;
+}
+
+/* Return: 0, or the errno of a rename that would separate a file from this mount's locks on it. */
+static int refusal(struct fs *fs, const struct target *name, const struct inode *source)
+{
+    if (source == NULL)
+        return 0;
+    if (source->type == S_IFDIR)
+        return source->kind != INODE_DIRECTORY || fs_may_have_identity(fs) ? 0 : EOPNOTSUPP;
+    struct target target = target_of_inode(source);
+    if (lockers_outlive_file_at(fs, source->path, source->file_id) ||
+        !lock_file_may_move(lock_file_find(fs, name)))
+        return EBUSY;
+    return lock_file_may_move(lock_file_find(fs, &target)) ? 0 : EBUSY;
+}
+
+/* @old: the command that an earlier daemon sent for the same request; or NULL. */
+static void
+rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf__Command *old)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    struct fs *fs = fuse_request_fs(req);
+    struct inode *source = source_inode(fs, n, lease);
+    const struct lease *replaced =
+        n->replaces && fs_has_identity(fs) ? own_lease(req, n->to.path, S_IFREG) : NULL;
+    int error = old == NULL ? refusal(fs, &n->from, source) : 0;
+    if (error != 0) {
+        (void)fuse_reply_err(req, error);
+        return;
+    }
+    struct file_change *c = file_change_new(req, &n->from, source, NULL, on_file_renamed);
+    c->to = target_copy(&n->to);
+    c->new_parent = n->new_parent;
+    command.op = WIRE_OP_RENAME;
+    command.flags = WIRE_F_FILE | (n->replaces ? WIRE_F_REPLACE : 0);
+    command.replaced_token = replaced != NULL ? replaced->token : 0;
+    if (lease != NULL) {
+        command.token = lease->token;
+        command.flags |= WIRE_F_LEAVE;
+        leases_leaving(lease);
+    } else if (source != NULL && source->n_open > 0 && source->file_id == 0) {
+        command.flags |= WIRE_F_MAKE; /* Opened with O_CREAT, and no more. */
+        command.uid = source->uid;
+        command.gid = source->gid;
+        command.perm = source->perm;
+    }
+    if (old != NULL)
+        command = *old;
+    c->context = command.token;
+    c->replaced_token = command.replaced_token;
+    struct lock_file *name = lock_file_find(fs, &n->from);
+    if (name != NULL)
+        name->is_moving = true;
+    file_change_check_overwrite(inode_free_lock_at(&fs->inodes, n->to.path));
+    file_change_send(c, &command);
+}
+
+static void rename_names(fuse_req_t req,
+                         const struct names *n,
+                         const struct inode *from,
+                         const struct inode *to)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct lease *lease = lease_to_publish(req, n);
+    const struct inherited_command *old =
+        inherited_at(fs, WIRE_OP_RENAME, n->from.path, n->to.path);
+    bool is_lease = lease == NULL && leases_find_live(&fs->leases, n->from.path) != NULL;
+    if (half_done(fs) == 0 && old != NULL && (old->command->flags & WIRE_F_FILE) != 0)
+        rename_file(req, n, leases_find(&fs->leases, old->command->token), old->command);
+    else if (half_done(fs) != 0 || old != NULL || is_lease || !fs_has_files(fs))
+        rename_lock(req, n);
+    else if ((lease == NULL && !permission_to_remove_in(req, from)) ||
+             (n->replaces && inode_free_lock_at(&fs->inodes, n->to.path) != NULL &&
+              !permission_to_remove_in(req, to)))
+        (void)fuse_reply_err(req, EPERM);
+    else
+        rename_file(req, n, lease, NULL);
+}
+
+void ops_rename(fuse_req_t req,
+                fuse_ino_t parent,
+                const char *name,
+                fuse_ino_t new_parent,
+                const char *new_name,
+                unsigned flags)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct inode *from, *to;
+    char *path = NULL, *new_path = NULL;
+    if (notifier_asks(req)) {
+        notifier_answer_rename(req, parent, name, new_parent, new_name);
+        return;
+    }
+
+    int r = (flags & ~(unsigned)RENAME_NOREPLACE) == 0 ? 0 : -EINVAL;
+    if (r == 0)
+        r = inode_child(&fs->inodes, parent, name, &from, &path);
+    if (r == 0)
+        r = inode_child(&fs->inodes, new_parent, new_name, &to, &new_path);
+    if (r == 0) {
+        from->asked_mono_ns = to->asked_mono_ns = 0; /* Their times change. */
+        struct names n = {target_of_name(from, path), target_of_name(to, new_path), new_parent,
+                          (flags & RENAME_NOREPLACE) == 0};
+        rename_names(req, &n, from, to);
+    } else {
+        (void)fuse_reply_err(req, -r);
+    }
+    free(path);
+    free(new_path);
+}

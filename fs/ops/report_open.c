@@ -1,0 +1,78 @@
+#include "fs/ops/report_open.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/fuse_request.h"
+#include "fs/file/tree_lock.h"
+#include "fs/view/attr.h"
+#include "fs/view/lock_report.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+
+struct snapshot_query {
+    struct fuse_request request; /* Must be the first member. */
+    struct handle *handle;
+    struct fuse_file_info fi;
+};
+
+/* Respond to OPEN with success, or with the positive errno @error. */
+static void finish(struct snapshot_query *q, int error)
+{
+    fuse_req_t request = error == 0 ? fuse_request_take(&q->request) : NULL;
+    if (request == NULL || fuse_reply_open(request, &q->fi) < 0) {
+        fuse_request_reply_errno(&q->request, error);
+        handle_unref(q->request.fs, q->handle); /* No RELEASE follows a failed OPEN. */
+    }
+    free(q);
+}
+
+static void on_published(void *arg)
+{
+    finish(arg, 0);
+}
+
+static void on_report(void *arg, const struct client_reply *reply)
+{
+    struct snapshot_query *q = arg;
+    struct handle *h = q->handle;
+    struct buf text = BUF_INIT;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    if (node == NULL || !fuse_request_waiting(&q->request)) {
+        finish(q, error);
+        return;
+    }
+    if (attr_hold(h->fs, node) != NULL)
+        lock_text_add(node, &text);
+    else if (node->file != NULL) /* The lock is free, and the cached size may still be 0. */
+        buf_add(&text, node->file->text.data, node->file->text.len);
+    snapshot_attach(&h->inode->snapshot, &h->snapshot, bytes_of(text.data, text.size));
+    buf_deinit(&text);
+    handle_changed(h);
+    snapshot_publish(h->snapshot, h->fs, h->inode->number, on_published, q);
+}
+
+/* The open has failed with EINTR, so a restarted daemon must not restore the handle. */
+static void on_interrupt(struct fuse_request *request)
+{
+    handle_closed(((struct snapshot_query *)request)->handle);
+}
+
+bool snapshot_open(fuse_req_t req, struct handle *handle, const struct fuse_file_info *fi)
+{
+    const struct inode *inode = handle->inode;
+    bool shows_contents = handle->fs->options->files && !tree_lock_is_at(inode->path);
+    /* A free lock needs a new snapshot only to replace an old one that still has readers. */
+    bool has_report = inode->state != 0 || inode->snapshot.n_readers > 0;
+    if ((fi->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY || !has_report || shows_contents)
+        return false;
+    struct snapshot_query *q = xcalloc(1, sizeof *q);
+    q->handle = handle;
+    q->fi = *fi;
+    fuse_request_init(&q->request, req, on_interrupt);
+    struct target target = target_of_inode(inode);
+    int error = cluster_show_text(&q->request, &target, on_report, q);
+    if (error != 0)
+        finish(q, error);
+    return true;
+}

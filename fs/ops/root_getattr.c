@@ -1,0 +1,125 @@
+#include "fs/ops/root_getattr.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/view/attr.h"
+#include "raftstore/base/buf.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+/* So long an answer may take before we look whether one can be hoped for; then twice as long, and so on, since
+ * nodes that are far apart always need more. */
+#define LOOK_MS 500u
+
+struct root_getattr {
+    struct fuse_request request;
+    uint64_t asked_mono_ns;
+    uint64_t end_mono_ns; /* Of timeout=; the op's own is that of one look. */
+    uint64_t look_ms;     /* That of the next one. */
+};
+
+static void reply(struct root_getattr *g, double timeout_s)
+{
+    fuse_req_t request = fuse_request_take(&g->request);
+    struct stat st;
+    attr_inode(inode_get(&g->request.fs->inodes, INODE_ROOT), &st);
+    if (request != NULL)
+        (void)fuse_reply_attr(request, &st, timeout_s);
+    free(g);
+}
+
+static void fail(struct root_getattr *g, int error)
+{
+    fuse_request_reply_errno(&g->request, error);
+    free(g);
+}
+
+static void ask(struct root_getattr *g);
+
+static void on_answer(void *arg, const struct client_reply *r)
+{
+    struct root_getattr *g = arg;
+    struct fs *fs = g->request.fs;
+    int error;
+    const Hf__Node *node = cluster_shown_node(r, &error);
+    if (node != NULL) {
+        uint64_t took_ms = (clock_mono_ns(clock_system()) - g->asked_mono_ns) / NS_PER_MS;
+        struct inode *root = inode_get(&fs->inodes, INODE_ROOT);
+        fs->root_look_ms = 2 * took_ms;
+        attr_update_directory(root, node, g->asked_mono_ns);
+        fs->root_stale = false;
+        reply(g, attr_timeout_s(fs, root));
+    } else if (error == ETIMEDOUT && fuse_request_waiting(&g->request)) {
+        ask(g);
+    } else {
+        fail(g, error);
+    }
+}
+
+static void ask(struct root_getattr *g)
+{
+    struct fs *fs = g->request.fs;
+    uint64_t now = clock_mono_ns(clock_system());
+    if (!client_in_touch(fs->client)) {
+        fs->root_stale = true;
+        reply(g, 0);
+        return;
+    }
+    if (now >= g->end_mono_ns) {
+        fail(g, ETIMEDOUT);
+        return;
+    }
+    g->asked_mono_ns = now;
+    g->request.until_mono_ns = now + g->look_ms * NS_PER_MS;
+    g->look_ms *= 2;
+    if (g->request.until_mono_ns > g->end_mono_ns)
+        g->request.until_mono_ns = g->end_mono_ns;
+    int error = cluster_show(&g->request, &(struct target){.path = ""}, on_answer, g);
+    if (error != 0)
+        fail(g, error);
+}
+
+void root_assume(struct fs *fs)
+{
+    struct inode *root = inode_get(&fs->inodes, INODE_ROOT);
+    root->perm = 01777;
+    inode_changed(root);
+    fs->root_stale = true;
+}
+
+void root_getattr(fuse_req_t req)
+{
+    struct root_getattr *g = xcalloc(1, sizeof *g);
+    fuse_request_init(&g->request, req, NULL);
+    g->end_mono_ns = g->request.until_mono_ns;
+    g->look_ms = g->request.fs->root_look_ms > LOOK_MS ? g->request.fs->root_look_ms : LOOK_MS;
+    ask(g);
+}
+
+int root_confirm(const struct fuse_request *request,
+                 struct root_told *ret_told,
+                 client_reply_cb cb,
+                 void *arg)
+{
+    const struct inode *root = inode_get(&request->fs->inodes, INODE_ROOT);
+    *ret_told = (struct root_told){
+        .asked_mono_ns = clock_mono_ns(clock_system()),
+        .uid = root->uid,
+        .gid = root->gid,
+        .perm = root->perm,
+    };
+    return cluster_show(request, &(struct target){.path = ""}, cb, arg);
+}
+
+int root_confirmed(struct fs *fs, const struct client_reply *r, const struct root_told *told)
+{
+    struct inode *root = inode_get(&fs->inodes, INODE_ROOT);
+    int error;
+    const Hf__Node *node = cluster_shown_node(r, &error);
+    if (node == NULL)
+        return error;
+    attr_update_directory(root, node, told->asked_mono_ns);
+    fs->root_stale = false;
+    bool same = root->perm == told->perm && root->uid == told->uid && root->gid == told->gid;
+    return same ? 0 : ESTALE;
+}

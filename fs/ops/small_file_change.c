@@ -1,0 +1,138 @@
+#include "fs/ops/small_file_change.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/errno_table.h"
+#include "fs/file/handle.h"
+#include "fs/file/tree_lock.h"
+#include "fs/flock/lock_owner.h"
+#include "fs/view/attr.h"
+#include "raftstore/base/clock.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <stdlib.h>
+
+bool fs_has_files_at(const struct fs *fs, const char *path)
+{
+    return fs_has_files(fs) && !tree_lock_is_at(path);
+}
+
+struct file_change *file_change_new(fuse_req_t req,
+                                    const struct target *target,
+                                    struct inode *inode,
+                                    struct handle *handle,
+                                    void (*on_done)(struct file_change *c, int error))
+{
+    struct file_change *c = xcalloc(1, sizeof *c);
+    fuse_request_init(&c->request, req, NULL);
+    c->target = target_copy(target);
+    c->inode = inode;
+    c->handle = handle;
+    c->on_done = on_done;
+    if (inode != NULL)
+        inode_ref(inode);
+    if (handle != NULL)
+        handle_ref(handle);
+    return c;
+}
+
+void file_change_end(struct file_change *c, int error)
+{
+    struct fs *fs = c->request.fs;
+    c->on_done(c, error);
+    fuse_request_reply_errno(&c->request, error); /* Does nothing where on_done() has answered. */
+    if (c->handle != NULL)
+        handle_unref(fs, c->handle);
+    if (c->inode != NULL) {
+        inode_changed(c->inode); /* Most likely by on_done(). */
+        inode_unref(&fs->inodes, c->inode);
+    }
+    buf_deinit(&c->text);
+    target_free(&c->target);
+    target_free(&c->to);
+    free(c);
+}
+
+static void on_answer(void *arg, const struct client_result *r)
+{
+    struct file_change *c = arg;
+    int error = errno_of_status(r->status);
+    if (error == 0) {
+        c->code = r->result->code;
+        c->file_id = r->result->file_id != 0 ? r->result->file_id : r->result->token;
+        error = errno_of_code(ERRNO_FILE, c->code);
+    }
+    file_change_end(c, error);
+}
+
+void file_change_fill(struct file_change *c, Hf__Command *command)
+{
+    const struct inode *i = c->inode;
+    /* A descriptor that locked the name after its lease had ended stands for the name. */
+    bool is_name =
+        i->kind == INODE_FREE || (c->handle != NULL && locker_of_handle(c->handle) != NULL);
+    command->op = WIRE_OP_WRITE;
+    command->uid = command->gid = command->perm = UINT32_MAX;
+    if (i->file_id != 0 && fs_has_identity(c->request.fs))
+        return;
+    if (i->file_id != 0 || !is_name) { /* Whatever its name is by now. */
+        command->token = i->file_id != 0 ? i->file_id : i->id;
+        command->flags |= WIRE_F_ANYWHERE;
+        return;
+    }
+    if (i->kind == INODE_HOLD) {
+        struct target locked = locker_target(locker_of_handle(c->handle));
+        target_free(&c->target);
+        c->target = target_copy(&locked);
+    }
+    command->flags |= WIRE_F_MAKE;
+    command->uid = i->uid;
+    command->gid = i->gid;
+    command->perm = i->perm;
+}
+
+void file_change_take_id(struct file_change *c)
+{
+    struct inode *i = c->inode;
+    bool is_lease = inode_is_lease(i) && (c->handle == NULL || locker_of_handle(c->handle) == NULL);
+    if (is_lease && !c->request.fs->options->files)
+        return; /* See attr_update_file(). */
+    bind_inode_to_file(c->request.fs, i, c->file_id);
+    i->is_leased = is_lease;
+}
+
+void file_change_check_overwrite(struct inode *inode)
+{
+    if (inode == NULL || !inode->report_was_read)
+        return;
+    inode->report_was_read = false;
+    LOG_WARN_LIMITED("a lock holder read the status report of a file and now overwrites its "
+                     "contents; to read contents under a lock, mount with -o files",
+                     "path=%s", log_quote(bytes_str(inode->path)));
+}
+
+void file_change_send(struct file_change *c, Hf__Command *command)
+{
+    struct fs *fs = c->request.fs;
+    ProtobufCBinaryData paths[2];
+    target_command(fs, &c->target, command, paths);
+    if (c->to.path != NULL) {
+        paths[1] = pack_binary(bytes_str(c->to.path));
+        command->n_paths = 2;
+        command->parent2_id = command->parent_id != 0 ? c->to.parent_id : 0;
+    }
+    if (c->text.size > 0 || (command->flags & WIRE_F_CUT) != 0) {
+        /* A time that is derived from cluster time would move with every outage. */
+        if (command->mtime_ns == 0)
+            command->mtime_ns = clock_wall_ns(clock_system());
+        if ((command->flags & WIRE_F_APPEND) == 0)
+            file_change_check_overwrite(c->inode);
+    }
+    if (c->text.size > 0)
+        command->note = pack_binary(bytes_of(c->text.data, c->text.size));
+    int error =
+        cluster_command(fs, command, fuse_request_timeout_ms(&c->request), on_answer, c, NULL);
+    if (error != 0)
+        file_change_end(c, error);
+}

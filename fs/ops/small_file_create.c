@@ -1,0 +1,247 @@
+#include "fs/ops/small_file_create.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/errno_table.h"
+#include "fs/core/fuse_request.h"
+#include "fs/core/target.h"
+#include "fs/core/user_access.h"
+#include "fs/file/handle.h"
+#include "fs/file/permission.h"
+#include "fs/view/attr.h"
+#include "raftstore/base/clock.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+struct creation {
+    struct fuse_request request;
+    struct inode *directory; /* With a reference. */
+    struct inode *existing;  /* The file that is being truncated, with a reference; or NULL. */
+    struct target name;      /* A copy. */
+    char *link_text;         /* Owned; NULL for a regular file. */
+    struct fuse_file_info fi;
+    uint32_t perm;
+    gid_t gid;
+    uint64_t mtime_ns;
+};
+
+static void finish(struct creation *c, int error)
+{
+    struct inode_table *inodes = &c->request.fs->inodes;
+    fuse_request_reply_errno(&c->request, error);
+    if (c->existing != NULL)
+        inode_unref(inodes, c->existing);
+    inode_unref(inodes, c->directory);
+    target_free(&c->name);
+    free(c->link_text);
+    free(c);
+}
+
+static void reply(struct creation *c, struct inode *inode)
+{
+    struct fs *fs = c->request.fs;
+    fuse_req_t request = fuse_request_take(&c->request);
+    struct fuse_entry_param entry = {.ino = inode->number};
+    if (request == NULL)
+        return;
+    attr_inode(inode, &entry.attr);
+    inode_looked_up(inode);
+    if (c->link_text != NULL) {
+        if (fuse_reply_entry(request, &entry) < 0)
+            inode_forget(&fs->inodes, inode->number, 1);
+        return;
+    }
+    struct handle *handle = handle_new(fs, c->request.unique, inode, NULL);
+    handle->is_of_file = true;
+    handle_changed(handle);
+    c->fi.fh = handle->number;
+    c->fi.direct_io = 1;
+    if (fuse_reply_create(request, &entry, &c->fi) < 0) {
+        handle_unref(fs, handle); /* No RELEASE follows a failed CREATE. */
+        inode_forget(&fs->inodes, inode->number, 1);
+    }
+}
+
+static void send_create(struct creation *c);
+
+/* ---- The name was taken after the kernel's lookup ---- */
+
+static void on_truncated(void *arg, const struct client_result *r)
+{
+    struct creation *c = arg;
+    struct inode *inode = c->existing;
+    if (r->status == 0 && r->result->code == WIRE_CODE_NOT_FOUND) {
+        c->existing = NULL;
+        inode_unref(&c->request.fs->inodes, inode);
+        send_create(c);
+        return;
+    }
+    int error =
+        r->status != 0 ? errno_of_status(r->status) : errno_of_code(ERRNO_FILE, r->result->code);
+    if (error == 0) {
+        inode->size = 0;
+        inode_changed(inode);
+        reply(c, inode);
+    }
+    finish(c, error);
+}
+
+static void truncate_existing(struct creation *c)
+{
+    struct target file = target_of_inode(c->existing);
+    Hf__Command command = HF__COMMAND__INIT;
+    ProtobufCBinaryData path;
+    target_command(c->request.fs, &file, &command, &path);
+    command.op = WIRE_OP_WRITE;
+    command.flags = WIRE_F_CUT;
+    command.token = command.file_id == 0 ? file.file_id : 0;
+    command.uid = command.gid = command.perm = UINT32_MAX;
+    command.mtime_ns = c->mtime_ns;
+    int error = cluster_command(c->request.fs, &command, fuse_request_timeout_ms(&c->request),
+                                on_truncated, c, NULL);
+    if (error != 0)
+        finish(c, error);
+}
+
+/* The kernel believes that it creates the file, so it checks neither its type nor its mode. */
+static int refusal(const struct creation *c, const struct inode *inode)
+{
+    int access_mode = c->fi.flags & O_ACCMODE;
+    bool writes = access_mode != O_RDONLY || (c->fi.flags & O_TRUNC) != 0;
+    if (inode->type != S_IFREG) /* ESTALE makes the kernel look the name up again. */
+        return inode->type == S_IFDIR ? EISDIR : ESTALE;
+    if ((writes && !permission_by_mode(c->request.req, inode, RELAY_WRITE)) ||
+        (access_mode != O_WRONLY && !permission_by_mode(c->request.req, inode, RELAY_READ)))
+        return EACCES;
+    return 0;
+}
+
+static void on_existing(void *arg, const struct client_reply *r)
+{
+    struct creation *c = arg;
+    struct fuse_entry_param entry;
+    int error;
+    const Hf__Node *node = cluster_shown_node(r, &error);
+    if (node == NULL || !fuse_request_waiting(&c->request)) {
+        finish(c, error);
+        return;
+    }
+    if (attr_entry(c->request.fs, c->directory, r->query, 0, &entry, &c->existing) < 0) {
+        send_create(c); /* It is gone again. */
+        return;
+    }
+    error = refusal(c, c->existing);
+    if (error == 0 && (c->fi.flags & O_TRUNC) != 0 && c->existing->file_id != 0) {
+        truncate_existing(c);
+        return;
+    }
+    if (error == 0)
+        reply(c, c->existing);
+    finish(c, error);
+}
+
+/* ---- Creating ---- */
+
+static void created(struct creation *c, const Hf__Result *result)
+{
+    struct fs *fs = c->request.fs;
+    struct inode *inode =
+        attr_file_inode(fs, c->directory, c->name.path, result->token, result->index);
+    inode->type = c->link_text != NULL ? S_IFLNK : S_IFREG;
+    inode->size = c->link_text != NULL ? (off_t)strlen(c->link_text) : 0;
+    inode->n_links = 1;
+    inode->uid = c->request.caller.uid;
+    inode->gid = c->gid;
+    inode->perm = c->perm;
+    inode->time_ns = inode->changed_ns = c->mtime_ns;
+    inode_changed(inode);
+    inode_entries_changed(&fs->inodes, c->directory->number);
+    reply(c, inode);
+    inode_unref(&fs->inodes, inode);
+}
+
+static void on_created(void *arg, const struct client_result *r)
+{
+    struct creation *c = arg;
+    int error =
+        r->status != 0 ? errno_of_status(r->status) : errno_of_code(ERRNO_ACQUIRE, r->result->code);
+    bool may_open = c->link_text == NULL && (c->fi.flags & O_EXCL) == 0;
+    if (error == 0)
+        created(c, r->result);
+    if (error == EEXIST && may_open && fuse_request_waiting(&c->request)) {
+        error = cluster_show(&c->request, &c->name, on_existing, c);
+        if (error == 0)
+            return;
+    }
+    finish(c, error);
+}
+
+static void send_create(struct creation *c)
+{
+    struct fs *fs = c->request.fs;
+    Hf__Command command = HF__COMMAND__INIT;
+    ProtobufCBinaryData path;
+    target_command(fs, &c->name, &command, &path);
+    command.op = WIRE_OP_WRITE;
+    command.flags = WIRE_F_MAKE;
+    if (fs_has_identity(fs) || fs->options->persist)
+        command.flags |= WIRE_F_CREATE;
+    if (c->link_text != NULL) {
+        command.kind = WIRE_KIND_SYMLINK;
+        command.note = pack_binary(bytes_str(c->link_text));
+    }
+    command.uid = c->request.caller.uid;
+    command.gid = c->gid;
+    command.perm = c->perm;
+    command.mtime_ns = c->mtime_ns;
+    bool is_late = clock_mono_ns(clock_system()) >= c->request.until_mono_ns;
+    int error = is_late ? ETIMEDOUT
+                        : cluster_command(fs, &command, fuse_request_timeout_ms(&c->request),
+                                          on_created, c, NULL);
+    if (error != 0)
+        finish(c, error);
+}
+
+/* Return: NULL if the name is invalid; the request has been answered then. */
+static struct creation *
+creation_new(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+{
+    struct inode *directory;
+    char *path;
+    int r = inode_child(&fuse_request_fs(req)->inodes, parent, name, &directory, &path);
+    if (r < 0) {
+        (void)fuse_reply_err(req, -r);
+        return NULL;
+    }
+    struct creation *c = xcalloc(1, sizeof *c);
+    fuse_request_init(&c->request, req, NULL);
+    c->directory = directory;
+    inode_ref(directory);
+    c->name = target_of_name(directory, path);
+    c->perm = (uint32_t)mode & 0777u;
+    c->gid = (directory->perm & S_ISGID) != 0 ? directory->gid : c->request.caller.gid;
+    c->mtime_ns = clock_wall_ns(clock_system());
+    return c;
+}
+
+void file_create(
+    fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi)
+{
+    struct creation *c = creation_new(req, parent, name, mode);
+    if (c == NULL)
+        return;
+    c->fi = *fi;
+    send_create(c);
+}
+
+void file_create_symlink(fuse_req_t req, fuse_ino_t parent, const char *name, const char *text)
+{
+    struct creation *c = creation_new(req, parent, name, 0777);
+    if (c == NULL)
+        return;
+    c->link_text = xstrdup(text);
+    send_create(c);
+}

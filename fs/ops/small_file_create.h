@@ -1,0 +1,15 @@
+/* Create an ordinary file or symbolic link in the cluster before the system call returns. */
+#ifndef HOLDFAST_FS_OPS_SMALL_FILE_CREATE_H
+#define HOLDFAST_FS_OPS_SMALL_FILE_CREATE_H
+
+#include "fs/core/fs.h"
+
+/* CREATE.  Without O_EXCL, a file that another host created since the kernel's lookup is opened
+ * instead. */
+void file_create(
+    fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi);
+
+/* SYMLINK with `-o persist`. */
+void file_create_symlink(fuse_req_t req, fuse_ino_t parent, const char *name, const char *text);
+
+#endif

@@ -1,0 +1,410 @@
+#include "fs/ops/small_file_ops.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/file/permission.h"
+#include "fs/flock/lock_owner.h"
+#include "fs/ops/lease_renew_release.h"
+#include "fs/ops/small_file_change.h"
+#include "fs/sys/open_files.h"
+#include "fs/view/attr.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+/* ---- WRITE -------------------------------------------------------------------------------- */
+
+static void on_noted(struct lease_change *a, int error)
+{
+    if (error == ENOENT) /* The lease that was opened has ended. */
+        fuse_request_reply_errno(&a->request, ESTALE);
+    fuse_req_t request = error == 0 ? fuse_request_take(&a->request) : NULL;
+    if (request != NULL)
+        (void)fuse_reply_write(request, a->context);
+}
+
+static void on_written(struct file_change *c, int error)
+{
+    struct fs *fs = c->request.fs;
+    if (error == 0) {
+        file_change_take_id(c);
+        c->inode->time_ns = c->inode->changed_ns = clock_wall_ns(clock_system());
+        fuse_req_t request = fuse_request_take(&c->request);
+        if (request != NULL)
+            (void)fuse_reply_write(request, c->context);
+    } else if ((c->code == WIRE_CODE_CONFLICT ||
+                (c->code == WIRE_CODE_NOT_FOUND && inode_is_lease(c->inode))) &&
+               !fs->options->files && fuse_request_waiting(&c->request)) {
+        struct target target = target_of_inode(c->inode);
+        /* A lease, perhaps the caller's own that another daemon made. */
+        struct written_command note = {.verb = COMMAND_NOTE,
+                                       .note = bytes_of(c->text.data, c->text.size)};
+        lease_change_start(fuse_request_take(&c->request), &target, c->handle, &note, c->context,
+                           on_noted);
+    } else if (c->code == WIRE_CODE_CONFLICT) {
+        fuse_request_reply_errno(&c->request, EPERM);
+    } else if (c->code == WIRE_CODE_NOT_FOUND || c->code == WIRE_CODE_NO_PARENT) {
+        fuse_request_reply_errno(&c->request, ESTALE); /* Removed since it was opened. */
+    }
+}
+
+/* Who lost a lease here must not leave a file in its place, which would look like that. */
+static bool lost_it(const struct fuse_request *r, const char *path)
+{
+    struct fs *fs = r->fs;
+    struct lineage caller;
+    if (!leases_know(&fs->leases, path))
+        return false;
+    fuse_request_lineage(r, &caller);
+    return leases_remembered(&fs->leases, path, r->caller.uid, &caller);
+}
+
+void file_ops_write(
+    fuse_req_t req, struct handle *handle, struct bytes text, off_t off, bool is_append)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    uint64_t at = off > 0 ? (uint64_t)off : 0;
+    if (!is_append && at >= WIRE_FILE_BYTES_MAX) {
+        (void)fuse_reply_err(req, EFBIG);
+        return;
+    }
+    size_t room = WIRE_FILE_BYTES_MAX - (is_append ? 0 : (size_t)at);
+    if (text.size > room)
+        text.size = room; /* The rest is refused when it comes, as on any file system. */
+    struct target target = target_of_inode(handle->inode);
+    struct file_change *c = file_change_new(req, &target, handle->inode, handle, on_written);
+    c->context = text.size;
+    buf_add(&c->text, text.data, text.size);
+    if (handle->inode->kind == INODE_FREE && handle->inode->file_id == 0 &&
+        lost_it(&c->request, c->target.path)) {
+        file_change_end(c, ESTALE);
+        return;
+    }
+    file_change_fill(c, &command);
+    if (inode_is_lease(handle->inode) && !handle->fs->options->files &&
+        (command.flags & WIRE_F_MAKE) == 0) {
+        /* What somebody holds by a lease only he may write: on_written().  Its number would say that it is
+         * written as a file. */
+        command.token = 0;
+        command.flags &= ~WIRE_F_ANYWHERE;
+        if (fs_has_identity(handle->fs)) { /* Never the file that has the name by now. */
+            command.flags |= WIRE_F_OR_NAME;
+            c->target.file_id = c->target.file_id != 0 ? c->target.file_id : handle->inode->id;
+        }
+    }
+    command.flags |= is_append ? WIRE_F_APPEND : 0;
+    command.start = is_append ? 0 : at;
+    file_change_send(c, &command);
+}
+
+/* ---- OPEN with O_TRUNC -------------------------------------------------------------------- */
+
+static void on_emptied(struct file_change *c, int error)
+{
+    struct fs *fs = c->request.fs;
+    fuse_req_t request = fuse_request_take(&c->request);
+    if (request != NULL && error == 0) {
+        c->inode->size = 0;
+        if (fuse_reply_open(request, &c->fi) == 0)
+            return;
+    } else if (request != NULL) {
+        /* ESTALE makes the kernel look the name up again. */
+        (void)fuse_reply_err(request, c->code == WIRE_CODE_NOT_FOUND ? ESTALE : error);
+    }
+    handle_unref(fs, c->handle); /* The kernel will not close it. */
+}
+
+/* The kernel was told that it is not open, so another daemon must not find it open either. */
+static void on_empty_interrupted(struct fuse_request *request)
+{
+    const struct file_change *c = (const struct file_change *)request; /* Its first member. */
+    handle_closed(c->handle);
+}
+
+bool file_ops_empty(fuse_req_t req, struct handle *handle, const struct fuse_file_info *fi)
+{
+    const struct inode *i = handle->inode;
+    Hf__Command command = HF__COMMAND__INIT;
+    bool has_text = inode_is_lease(i) ? handle->fs->options->files : i->file_id != 0;
+    if ((fi->flags & O_TRUNC) == 0 || !has_text || !fs_has_files_at(handle->fs, i->path))
+        return false;
+    struct target target = target_of_inode(i);
+    struct file_change *c = file_change_new(req, &target, handle->inode, handle, on_emptied);
+    c->request.on_interrupt = on_empty_interrupted;
+    c->fi = *fi;
+    file_change_fill(c, &command);
+    command.flags |= WIRE_F_CUT;
+    file_change_send(c, &command);
+    return true;
+}
+
+/* ---- SETATTR ------------------------------------------------------------------------------ */
+
+static void reply_attr(struct file_change *c)
+{
+    struct stat st;
+    fuse_req_t request = fuse_request_take(&c->request);
+    if (request == NULL)
+        return;
+    attr_inode(c->inode, &st);
+    (void)fuse_reply_attr(request, &st, 0);
+}
+
+static void on_changed(struct file_change *c, int error)
+{
+    struct lease *left = leases_find(&c->request.fs->leases, c->context);
+    bool was_lease = left != NULL && left->left; /* This very change was to end it. */
+    if (error != 0) {
+        if (was_lease)
+            leases_not_released(left);
+        if (c->code == WIRE_CODE_NOT_FOUND)
+            fuse_request_reply_errno(&c->request, ESTALE); /* Removed since it was opened. */
+        return;
+    }
+    if (was_lease) {
+        leases_ended(left, false);
+        bind_inode_to_file(c->request.fs, c->inode, c->file_id);
+        c->inode->is_leased = false;
+    }
+    file_change_take_id(c);
+    reply_attr(c);
+}
+
+/* Was it the caller itself that took it, and not a process before or after it?  (The kernel does not tell
+ * through which descriptor a mode is set.) */
+static bool is_maker(const struct file_change *c, const struct lease *lease)
+{
+    struct lineage caller;
+    fuse_request_lineage(&c->request, &caller);
+    return lease->n_heirs > 0 && caller.n > 0 && process_equal(lease->heirs[0], caller.ids[0]);
+}
+
+/* May the caller make an ordinary file of the lease's? */
+static bool may_leave(struct file_change *c, struct lease *lease)
+{
+    struct lineage caller;
+    if (handle_lease(c->handle) == lease)
+        return true;
+    fuse_request_lineage(&c->request, &caller);
+    return leases_authorised(&c->request.fs->leases, lease, c->request.caller.uid, &caller);
+}
+
+static uint64_t mtime_of(const struct stat *attr, int to_set)
+{
+    int64_t s = attr->st_mtim.tv_sec;
+    if ((to_set & FUSE_SET_ATTR_MTIME_NOW) != 0 ||
+        (to_set & (FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_ATIME_NOW)) == FUSE_SET_ATTR_ATIME_NOW)
+        return clock_wall_ns(clock_system());
+    if ((to_set & FUSE_SET_ATTR_MTIME) == 0)
+        return 0;
+    if (s < 0 || s > INT64_MAX / (int64_t)NS_PER_S - 1) /* Cut, as file systems do. */
+        return s < 0 ? 1 : (uint64_t)INT64_MAX;
+    uint64_t ns = (uint64_t)s * NS_PER_S + (uint64_t)attr->st_mtim.tv_nsec;
+    return ns > 0 ? ns : 1;
+}
+
+/* What is asked for, into the command and, for the answer, into the inode. */
+static void
+fill_attributes(struct file_change *c, const struct stat *attr, int to_set, Hf__Command *command)
+{
+    struct inode *i = c->inode;
+    if ((to_set & FUSE_SET_ATTR_MODE) != 0)
+        command->perm = i->perm = attr->st_mode & 0777u;
+    if ((to_set & FUSE_SET_ATTR_UID) != 0)
+        command->uid = i->uid = attr->st_uid;
+    if ((to_set & FUSE_SET_ATTR_GID) != 0)
+        command->gid = i->gid = attr->st_gid;
+    if ((to_set & FUSE_SET_ATTR_SIZE) != 0) {
+        command->start = (uint64_t)attr->st_size;
+        command->flags |= WIRE_F_CUT;
+        i->size = attr->st_size;
+    }
+    command->mtime_ns = mtime_of(attr, to_set);
+    i->changed_ns = clock_wall_ns(clock_system());
+    if (command->mtime_ns != 0)
+        i->time_ns = command->mtime_ns;
+    inode_changed(i);
+}
+
+/* Does nothing change?  Then everybody may, as on any file system.  (What another daemon was asked for stands in the
+ * inode already, done or not.) */
+static bool
+is_so_already(const struct fs *fs, const struct inode *i, const struct stat *attr, int to_set)
+{
+    return fs->inherited == NULL &&
+           (to_set & ~(FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID | FUSE_SET_ATTR_CTIME)) == 0 &&
+           ((to_set & FUSE_SET_ATTR_UID) == 0 || attr->st_uid == i->uid) &&
+           ((to_set & FUSE_SET_ATTR_GID) == 0 || attr->st_gid == i->gid);
+}
+
+bool file_ops_setattr(
+    fuse_req_t req, struct inode *inode, struct handle *handle, const struct stat *attr, int to_set)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct lease *lease = inode_is_lease(inode) ? leases_find(&fs->leases, inode->id) : NULL;
+    /* With `-o files`, only the mount that has a lease treats its file as anything but a file. */
+    bool is_file = !inode_is_lease(inode) ||
+                   (fs->options->files && inode->file_id != 0 && (lease == NULL || lease->left));
+    if (is_file)
+        lease = NULL;
+    bool prepares = (to_set & FUSE_SET_ATTR_MODE) != 0 ||
+                    (fs->options->files && (to_set & (FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0);
+    bool cuts = (to_set & FUSE_SET_ATTR_SIZE) != 0 && fs->options->files;
+    Hf__Command command = HF__COMMAND__INIT;
+    if (is_so_already(fs, inode, attr, to_set)) {
+        struct stat st;
+        attr_inode(inode, &st);
+        (void)fuse_reply_attr(req, &st, 0);
+        return true;
+    }
+    if (!is_file && (lease == NULL || !prepares) && !cuts)
+        return false;
+    if (is_file && inode->file_id == 0 && (to_set & FUSE_SET_ATTR_SIZE) != 0 && attr->st_size == 0)
+        return false; /* O_TRUNC of what is no file yet. */
+    if ((to_set & FUSE_SET_ATTR_SIZE) != 0 && attr->st_size > (off_t)WIRE_FILE_BYTES_MAX) {
+        (void)fuse_reply_err(req, EFBIG);
+        return true;
+    }
+    struct target target = target_of_inode(inode);
+    struct file_change *c = file_change_new(req, &target, inode, handle, on_changed);
+    if (is_file && inode->file_id == 0 && lost_it(&c->request, c->target.path)) {
+        file_change_end(c, ESTALE);
+        return true;
+    }
+    file_change_fill(c, &command);
+    if (prepares && lease != NULL) {
+        if (!may_leave(c, lease)) {
+            file_change_end(c, EPERM);
+            return true;
+        }
+        /* Who makes a file and sets its mode or owner prepares it for others, as install(1) does: it stays, and
+         * is no lock.  By chmod(1), a script that holds a lock opens its file to others. */
+        if (is_maker(c, lease) && lease->n_adopters == 0) {
+            leases_leaving(lease);
+            c->context = command.token = lease->token;
+            command.flags |= WIRE_F_LEAVE | WIRE_F_ANYWHERE;
+        }
+    }
+    fill_attributes(c, attr, to_set, &command);
+    file_change_send(c, &command);
+    return true;
+}
+
+void file_ops_touch(fuse_req_t req, struct inode *inode)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    struct target target = target_of_inode(inode);
+    struct file_change *c = file_change_new(req, &target, inode, NULL, on_changed);
+    file_change_fill(c, &command);
+    command.mtime_ns = inode->time_ns;
+    file_change_send(c, &command);
+}
+
+/* ---- UNLINK ------------------------------------------------------------------------------- */
+
+static void on_removed(struct file_change *c, int error)
+{
+    struct fs *fs = c->request.fs;
+    struct inode *i = c->inode;
+    if (error == ENOENT || (error == EPERM && c->without != ENOENT))
+        error = c->without;
+    fuse_request_reply_errno(&c->request, error);
+    if (error != 0)
+        return;
+    inode_entries_changed(&fs->inodes, c->context);
+    if (i != NULL && i->file_id != 0 && i->n_links > 1)
+        i->n_links--; /* It has another name, by which it is found when it is asked for. */
+    else if (i != NULL)
+        i->n_links = 0;
+}
+
+void file_ops_remove(fuse_req_t req, const struct target *name, fuse_ino_t parent, int without)
+{
+    struct fs *fs = fuse_request_fs(req);
+    Hf__Command command = HF__COMMAND__INIT;
+    if (without != 0 && !permission_to_remove_in(req, inode_get(&fs->inodes, parent))) {
+        (void)fuse_reply_err(req, EPERM);
+        return;
+    }
+    struct file_change *c =
+        file_change_new(req, name, inode_free_lock_at(&fs->inodes, name->path), NULL, on_removed);
+    c->context = parent;
+    c->without = without;
+    command.op = WIRE_OP_REMOVE;
+    file_change_send(c, &command);
+}
+
+/* ---- FLUSH -------------------------------------------------------------------------------- */
+
+static void on_made(struct file_change *c, int error)
+{
+    c->handle->is_making = false;
+    handle_changed(c->handle);
+    if (error == 0)
+        file_change_take_id(c);
+    fuse_request_reply_errno(&c->request, 0); /* Whoever closes a file can do nothing about it. */
+}
+
+/* Did it make a name, and nothing else?  (Who locks it makes no file.) */
+static bool makes_file(const struct handle *h)
+{
+    const struct inode *i = h->inode;
+    return h->is_new && !h->was_locked && !h->lost && i->kind == INODE_FREE && i->file_id == 0 &&
+           fs_has_files(h->fs);
+}
+
+bool file_ops_made(fuse_req_t req, struct handle *handle)
+{
+    struct inode *i = handle->inode;
+    Hf__Command command = HF__COMMAND__INIT;
+    if (!makes_file(handle))
+        return false;
+    /* `exec 9>FILE` closes a copy of the descriptor at once, and locks the file later; and so does each command that is
+     * run before that. */
+    uint32_t tid = (uint32_t)fuse_req_ctx(req)->pid;
+    if ((handle->maker != 0 &&
+         process_of_thread(handle->fs->processes, tid).pid != handle->maker) ||
+        open_files_has(tid, i->path))
+        return false;
+    handle->is_new = false;
+    handle->is_making = true;
+    handle_changed(handle);
+    struct target target = target_of_inode(i);
+    struct file_change *c = file_change_new(req, &target, i, handle, on_made);
+    if (lost_it(&c->request, i->path)) {
+        file_change_end(c, 0);
+        return true;
+    }
+    file_change_fill(c, &command);
+    command.flags |= fs_has_identity(handle->fs) ? WIRE_F_CREATE : 0;
+    command.mtime_ns = i->time_ns;
+    file_change_send(c, &command);
+    return true;
+}
+
+static void on_made_late(void *arg, const struct client_result *r)
+{
+    (void)arg;
+    (void)r; /* There is nobody left to tell. */
+}
+
+void file_ops_made_late(const struct handle *handle)
+{
+    const struct inode *i = handle->inode;
+    Hf__Command command = HF__COMMAND__INIT;
+    struct target target = target_of_inode(i);
+    ProtobufCBinaryData path;
+    if (!makes_file(handle) || handle->fs->closed)
+        return;
+    command.op = WIRE_OP_WRITE;
+    command.flags = WIRE_F_MAKE | (fs_has_identity(handle->fs) ? WIRE_F_CREATE : 0);
+    target_command(handle->fs, &target, &command, &path);
+    command.mtime_ns = i->time_ns;
+    command.uid = i->uid;
+    command.gid = i->gid;
+    command.perm = i->perm;
+    (void)cluster_command(handle->fs, &command, handle->fs->options->timeout_ms, on_made_late, NULL,
+                          NULL);
+}

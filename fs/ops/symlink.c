@@ -1,0 +1,83 @@
+/* SYMLINK and READLINK: the Emacs idiom.  The text is the lock's note. */
+#include "fs/ops/small_file_change.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/ops/lease_acquire.h"
+#include "fs/ops/ops.h"
+#include "fs/ops/small_file_create.h"
+#include "fs/watch/inotify_replies.h"
+#include "raftstore/base/lock_name.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+void ops_symlink(fuse_req_t req, const char *text, fuse_ino_t parent, const char *name)
+{
+    struct bytes note = bytes_str(text);
+    if (notifier_asks(req)) {
+        notifier_answer_create(req, parent, name, S_IFLNK);
+        return;
+    }
+    if (fuse_request_fs(req)->options->persist && strcmp(name, LOCK_COMPONENT_RESERVED) != 0) {
+        file_create_symlink(req, parent, name, text);
+        return;
+    }
+    if (note.size > WIRE_NOTE_BYTES_MAX) {
+        (void)fuse_reply_err(req, ENAMETOOLONG);
+        return;
+    }
+    struct lease_acquire *a =
+        lease_acquire_new(req, parent, name, WIRE_KIND_SYMLINK, 0777, lease_acquire_reply_entry);
+    if (a == NULL)
+        return;
+    a->note = note;
+    lease_acquire_start(a);
+}
+
+struct readlink {
+    struct fuse_request request;
+    uint64_t token; /* Of the lease, or the id of the file. */
+};
+
+static void on_readlink(void *arg, const struct client_reply *reply)
+{
+    struct readlink *r = arg;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    const ProtobufCBinaryData *found = NULL;
+    for (size_t i = 0; node != NULL && i < node->n_holds; i++)
+        if (node->holds[i]->token == r->token)
+            found = &node->holds[i]->note;
+    if (node != NULL && node->file != NULL && node->file->symlink && node->file->id == r->token)
+        found = &node->file->text;
+    fuse_req_t request = fuse_request_take(&r->request);
+    if (request != NULL && found != NULL) {
+        char *text = pack_text(*found);
+        (void)fuse_reply_readlink(request, text);
+        free(text);
+    } else if (request != NULL) {
+        (void)fuse_reply_err(request, node == NULL ? error : ENOENT);
+    }
+    free(r);
+}
+
+void ops_readlink(fuse_req_t req, fuse_ino_t ino)
+{
+    struct fs *fs = fuse_request_fs(req);
+    const struct inode *inode = inode_get(&fs->inodes, ino);
+    if (inode == NULL || inode->kind == INODE_DIRECTORY) {
+        (void)fuse_reply_err(req, inode == NULL ? ESTALE : EINVAL);
+        return;
+    }
+    struct readlink *r = xcalloc(1, sizeof *r);
+    r->token = inode->kind == INODE_HOLD ? inode->id : inode->file_id;
+    struct target target = target_of_inode(inode);
+    fuse_request_init(&r->request, req, NULL);
+    int error = cluster_show_text(&r->request, &target, on_readlink, r);
+    if (error != 0) {
+        fuse_request_reply_errno(&r->request, error);
+        free(r);
+    }
+}

@@ -1,0 +1,51 @@
+/* The table of FUSE operations, and the handler of FUSE_INIT. */
+#include "fs/ops/ops.h"
+#include "fs/watch/inotify.h"
+
+static void on_init(void *userdata, struct fuse_conn_info *conn)
+{
+    struct fs *fs = userdata;
+    /* Messages come by read(2) into one buffer. */
+    conn->want &= ~(FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE |
+                    FUSE_CAP_AUTO_INVAL_DATA);
+    /* One write is one command.  The kernel cuts it where it has no page left, and each part of a writev(2) takes
+     * one, however short, or two.  libfuse's buffer has room for so much anyway. */
+    conn->max_write = 1u << 20;
+    watchers_start(fs);
+}
+
+const struct fuse_lowlevel_ops fs_ops = {
+    .init = on_init,
+    .lookup = ops_lookup,
+    .forget = ops_forget,
+    .forget_multi = ops_forget_multi,
+    .getattr = ops_getattr,
+    .setattr = ops_setattr,
+    .mknod = ops_mknod,
+    .mkdir = ops_mkdir,
+    .unlink = ops_unlink,
+    .rmdir = ops_rmdir,
+    .symlink = ops_symlink,
+    .readlink = ops_readlink,
+    .rename = ops_rename,
+    .link = ops_link,
+    .create = ops_create,
+    .open = ops_open,
+    .read = ops_read,
+    .write = ops_write,
+    .flush = ops_flush,
+    .release = ops_release,
+    .fsync = ops_fsync,
+    .opendir = ops_opendir,
+    .readdir = ops_readdir,
+    .releasedir = ops_releasedir,
+    .statfs = ops_statfs,
+    .getxattr = ops_getxattr,
+    .listxattr = ops_listxattr,
+    .setxattr = ops_setxattr,
+    .removexattr = ops_removexattr,
+    .flock = ops_flock,
+    .poll = ops_poll,
+    .getlk = ops_getlk,
+    .setlk = ops_setlk,
+};

@@ -1,0 +1,171 @@
+/* UNLINK and SETATTR of locks. */
+#include "fs/ops/ops.h"
+
+#include "fs/core/request_progress.h"
+#include "fs/file/tree_lock.h"
+#include "fs/flock/lock_owner.h"
+#include "fs/ops/lease_renew_release.h"
+#include "fs/ops/small_file_change.h"
+#include "fs/ops/small_file_ops.h"
+#include "fs/view/attr.h"
+#include "fs/watch/inotify.h"
+#include "fs/watch/inotify_replies.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+static void on_unlinked(struct lease_change *a, int error)
+{
+    /* What nobody holds, or the caller has unlocked by this, may be a file; and for programs that know only
+     * files, what others have locked is one to be removed, too. */
+    bool may_be_file = error == ENOENT || (error == 0 && a->unlocks) ||
+                       (error == EPERM && a->request.fs->options->files);
+    const struct inode *i = inode_free_lock_at(&a->request.fs->inodes, a->path);
+    if (error == 0 && i != NULL && i->file_id == 0) /* The kernel has looked it up just now. */
+        may_be_file = false;
+    if (may_be_file && fs_has_files_at(a->request.fs, a->path) &&
+        fuse_request_waiting(&a->request)) {
+        half_done_set(a->request.fs, a->request.unique, (uint64_t)error + 1);
+        file_ops_remove(fuse_request_take(&a->request), &a->target, a->context, error);
+        return;
+    }
+    if (error == 0) {
+        inode_entries_changed(&a->request.fs->inodes, a->context);
+        if (fuse_request_waiting(&a->request)) /* Else the kernel takes it for undone. */
+            watchers_unlinked(a->request.fs, inode_hold_number(a->token));
+    }
+    fuse_request_reply_errno(&a->request, error);
+}
+
+void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct written_command command = {.verb = COMMAND_RELEASE};
+    struct inode *directory;
+    char *path;
+    if (notifier_asks(req)) {
+        notifier_answer_unlink(req, parent, name);
+        return;
+    }
+    int r = tree_lock_child(fs, parent, name, &directory, &path);
+    if (r < 0) {
+        (void)fuse_reply_err(req, -r);
+        return;
+    }
+    struct target target = target_of_name(directory, path);
+    if (half_done(fs) != 0)
+        file_ops_remove(req, &target, parent, (int)half_done(fs) - 1);
+    else
+        lease_change_start(req, &target, NULL, &command, parent, on_unlinked);
+    free(path);
+}
+
+static void reply_attr(fuse_req_t req, const struct inode *inode)
+{
+    struct stat st;
+    attr_inode(inode, &st);
+    (void)fuse_reply_attr(req, &st, 0);
+}
+
+static void on_touched(struct lease_change *a, int error)
+{
+    struct fs *fs = a->request.fs;
+    fuse_req_t request = error == 0 ? fuse_request_take(&a->request) : NULL;
+    if (request == NULL)
+        return;
+    struct inode *inode = inode_get(&fs->inodes, a->context);
+    if (inode == NULL || (inode->kind == INODE_HOLD && inode->id != a->token)) {
+        (void)fuse_reply_err(request, ESTALE); /* Another file than the one that was touched. */
+        return;
+    }
+    inode->changed_ns = clock_wall_ns(clock_system()); /* Till the cluster is asked. */
+    inode->time_ns = a->command.mtime_ns != 0 ? a->command.mtime_ns : inode->changed_ns;
+    inode_changed(inode);
+    if (fs->options->files && inode->kind == INODE_HOLD && inode->type == S_IFREG &&
+        fs_has_files_at(fs, inode->path))
+        file_ops_touch(request, inode);
+    else
+        reply_attr(request, inode);
+}
+
+/* truncate(2) and O_TRUNC: there is no content, so the owner may, and nothing happens. */
+static int truncate_error(fuse_req_t req, const struct inode *inode, const struct handle *handle)
+{
+    struct fs *fs = fuse_request_fs(req);
+    const struct fuse_ctx *caller = fuse_req_ctx(req);
+    struct lineage lineage;
+    if (handle_lease(handle) != NULL)
+        return handle_lost(handle) ? ESTALE : 0;
+    if (handle != NULL && handle_lost(handle))
+        return ESTALE;
+    if (inode->kind == INODE_FREE || (handle != NULL && locker_of_handle(handle) != NULL))
+        return 0;
+    const struct lease *h = leases_find(&fs->leases, inode->id);
+    struct process_id process = process_of_thread(fs->processes, (uint32_t)caller->pid);
+    (void)process_lineage(fs->processes, process, &lineage); /* Unknown: n = 0. */
+    bool allowed = h != NULL && leases_authorised(&fs->leases, h, caller->uid, &lineage);
+    return !allowed ? EPERM : h->state == LEASE_ENDED ? ESTALE : 0;
+}
+
+/* What stat(2) is to show of a lock that is touched.  A time that the caller names is shown as it
+ * is; and since programs that lock by mkdir(2) compare, such a lock always has one. */
+static uint64_t
+mtime_of(const struct inode *inode, const struct stat *attr, int to_set, bool is_stored)
+{
+    bool named = (to_set & FUSE_SET_ATTR_MTIME) != 0 && (to_set & FUSE_SET_ATTR_MTIME_NOW) == 0;
+    int64_t s = attr->st_mtim.tv_sec;
+    if ((to_set & (FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW)) == 0 && inode->type == S_IFDIR)
+        return inode->time_ns; /* Only the time of access. */
+    if (!named)
+        return inode->type == S_IFDIR || is_stored ? clock_wall_ns(clock_system()) : 0;
+    if (s < 0 || s > INT64_MAX / (int64_t)NS_PER_S - 1) /* Cut, as file systems do. */
+        return s < 0 ? 1 : (uint64_t)INT64_MAX;
+    uint64_t ns = (uint64_t)s * NS_PER_S + (uint64_t)attr->st_mtim.tv_nsec;
+    return ns > 0 ? ns : 1;
+}
+
+void ops_setattr(
+    fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, struct fuse_file_info *fi)
+{
+    const int times = FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_ATIME_NOW |
+                      FUSE_SET_ATTR_MTIME_NOW;
+    struct inode *inode = inode_get(&fuse_request_fs(req)->inodes, ino);
+    struct handle *handle = fi != NULL ? handle_of(req, fi) : NULL;
+    struct written_command renew = {.verb = COMMAND_RENEW};
+    int error = 0;
+    if (fi != NULL && handle == NULL)
+        return;
+    if (inode == NULL) {
+        (void)fuse_reply_err(req, ESTALE);
+        return;
+    }
+    uint64_t directory_mtime_ns =
+        (to_set & times) != 0 ? mtime_of(inode, attr, to_set, true) : inode->time_ns;
+    if (inode->kind == INODE_DIRECTORY) {
+        ops_setattr_dir(req, inode, attr, to_set, directory_mtime_ns);
+        return;
+    }
+    if (fs_has_files(fuse_request_fs(req)) && inode->type == S_IFDIR &&
+        (to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0) {
+        ops_setattr_dir(req, inode, attr, to_set, directory_mtime_ns);
+        return;
+    }
+    if (fs_has_files_at(fuse_request_fs(req), inode->path) &&
+        (inode->type == S_IFREG || inode->kind == INODE_FREE) &&
+        file_ops_setattr(req, inode, handle, attr, to_set))
+        return;
+    if ((to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0)
+        error = EPERM; /* A lock's owner is its holder. */
+    else if ((to_set & FUSE_SET_ATTR_SIZE) != 0)
+        error = truncate_error(req, inode, handle);
+    else if ((to_set & times) != 0) {
+        renew.mtime_ns = mtime_of(inode, attr, to_set, fs_has_identity(fuse_request_fs(req)));
+        struct target target = target_of_inode(inode);
+        lease_change_start(req, &target, handle, &renew, ino, on_touched);
+        return;
+    }
+    if (error != 0)
+        (void)fuse_reply_err(req, error);
+    else
+        reply_attr(req, inode);
+}

@@ -1,0 +1,424 @@
+/* One program and one node. */
+#include "fs/proxy/proxy_internal.h"
+
+#include "raftstore/base/log.h"
+#include "raftstore/wire/frame.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define DIAL_MS         1000u
+#define USER_TIMEOUT_MS 10000u
+#define HELLO_BYTES_MAX 4096u
+#define BACKLOG_BYTES   (256u * 1024u)        /* Of one reader; then we read no more for him. */
+#define BACKLOG_ALL     (64u * 1024u * 1024u) /* Of all together: then he has to go. */
+#define TTL_MIN_MS      1000u /* A user cannot make the watchdog stricter than this TTL does. */
+#define REQUESTS_MAX    64u   /* That wait for their turn. */
+
+static const struct stream_ops near_ops, far_ops;
+
+void relay_fail(struct relay_link *l, uint64_t id, Hf__Failure__Code code, const char *text)
+{
+    Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
+    Hf__Failure failure = HF__FAILURE__INIT;
+    failure.code = code;
+    failure.text = (char *)(uintptr_t)text; /* Only packed. */
+    frame.id = id;
+    frame.body_case = HF__NODE_FRAME__BODY_FAILURE;
+    frame.failure = &failure;
+    pack_add_frame(stream_out(l->near), &frame.base);
+}
+
+void relay_link_unref(struct relay_link *l)
+{
+    if (--l->n_refs > 0)
+        return;
+    relay_requests_clear(l);
+    free(l->nodes);
+    buf_deinit(&l->hello);
+    free(l->user.groups);
+    free(l);
+}
+
+void relay_link_close(struct relay_link *l)
+{
+    if (l->closed)
+        return;
+    l->closed = true;
+    dial_cancel(l->dial);
+    stream_close(l->near); /* Writes what was said last. */
+    stream_close(l->far);
+    LIST_REMOVE(l, entry);
+    if (l->admitted)
+        relay_quota_release(&l->relay->quota, l->user.uid);
+    relay_link_unref(l);
+}
+
+static void refuse(struct relay_link *l, Hf__Failure__Code code, const char *text)
+{
+    LOG_DEBUG("relay refuses", "uid=%u pid=%u why=%s", (unsigned)l->user.uid, l->user.pid,
+              log_quote(bytes_str(text)));
+    relay_fail(l, 0, code, text);
+    relay_link_close(l);
+}
+
+void relay_link_set_ttl(struct relay_link *l, uint64_t ttl_ms)
+{
+    if (ttl_ms == 0 || ttl_ms > WIRE_TTL_MS_MAX)
+        return;
+    l->session_ttl_ms = ttl_ms > TTL_MIN_MS ? ttl_ms : TTL_MIN_MS;
+    l->relay->on_session(l->relay->arg);
+}
+
+/* ---- Flow --------------------------------------------------------------------------------- */
+
+void relay_link_pace(struct relay_link *l)
+{
+    if (l->closed)
+        return;
+    if (!l->greeted || l->n_requests >= REQUESTS_MAX ||
+        stream_pending_bytes(l->far) > BACKLOG_BYTES)
+        stream_pause(l->near);
+    else
+        stream_resume(l->near);
+}
+
+static size_t backlog_of_all(const struct relay *r)
+{
+    const struct relay_link *l;
+    size_t bytes = 0;
+    LIST_FOREACH(l, &r->links, entry)
+    bytes += stream_pending_bytes(l->near);
+    return bytes;
+}
+
+/* The program has not read yet what it was sent. */
+static void on_backlog(struct relay_link *l)
+{
+    if (backlog_of_all(l->relay) > BACKLOG_ALL) {
+        relay_link_close(l);
+        return;
+    }
+    stream_pause(l->far);
+    l->far_paused = true;
+    if (l->stuck_ms == 0)
+        l->stuck_ms = uv_now(l->relay->hub.loop);
+}
+
+static void on_near_drained(void *arg)
+{
+    struct relay_link *l = arg;
+    l->stuck_ms = 0;
+    if (!l->far_paused)
+        return;
+    l->far_paused = false;
+    stream_resume(l->far);
+}
+
+static void on_far_drained(void *arg)
+{
+    relay_link_pace(arg);
+}
+
+/* ---- The node ----------------------------------------------------------------------------- */
+
+static void dial_next(struct relay_link *l, const char *why);
+
+/* A node says who belongs to the cluster: by these names programs ask for them. */
+static void learn_members(struct relay *r, const Hf__NodeHello *hello)
+{
+    unsigned n = 0;
+    for (size_t i = 0; i < hello->n_members && n < RELAY_NODES_MAX; i++) {
+        r->members[n].id = hello->members[i]->node_id;
+        (void)snprintf(r->members[n].address, sizeof r->members[n].address, "%s",
+                       hello->members[i]->client_address);
+        n++;
+    }
+    if (n > 0)
+        r->n_members = n;
+}
+
+/* Return: NULL: it is the node that its certificate names. */
+static const char *check_node(const struct relay_link *l, const Hf__NodeFrame *frame)
+{
+    const struct identity *identity = stream_identity(l->far);
+    if (frame == NULL || frame->body_case != HF__NODE_FRAME__BODY_HELLO)
+        return "it does not greet as a node";
+    if (identity != NULL &&
+        (identity->kind != IDENTITY_NODE || identity->node_id != frame->hello->node_id))
+        return "its certificate is not that of this node";
+    return NULL;
+}
+
+static void on_node_hello(struct relay_link *l, struct bytes body)
+{
+    struct arena arena;
+    arena_init(&arena);
+    const Hf__NodeFrame *frame =
+        (Hf__NodeFrame *)pack_parse(&arena, &hf__node_frame__descriptor, body);
+    bool failed = frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_FAILURE;
+    const char *why = failed ? NULL : check_node(l, frame);
+    if (why == NULL)
+        frame_add(stream_out(l->near), body);
+    if (why == NULL && !failed)
+        learn_members(l->relay, frame->hello);
+    arena_deinit(&arena);
+    if (why != NULL) {
+        refuse(l, HF__FAILURE__CODE__UNKNOWN, why);
+    } else if (failed) {
+        relay_link_close(l);
+    } else {
+        l->greeted = true;
+        free(l->nodes);
+        l->nodes = NULL;
+        relay_link_pace(l);
+    }
+}
+
+static int on_far_frame(void *arg, struct bytes body)
+{
+    struct relay_link *l = arg;
+    if (!l->greeted) {
+        on_node_hello(l, body);
+        return 0;
+    }
+    if (!relay_answer(l, body))
+        frame_add(stream_out(l->near), body);
+    if (stream_pending_bytes(l->near) > BACKLOG_BYTES)
+        on_backlog(l);
+    return 0;
+}
+
+static void on_far_ended(void *arg, int status)
+{
+    struct relay_link *l = arg;
+    l->far = NULL;
+    if (l->greeted)
+        relay_link_close(l); /* The program connects anew, and knows what it has no answer to. */
+    else
+        dial_next(l, uv_strerror(status));
+}
+
+static const struct stream_ops far_ops = {
+    .frame = on_far_frame,
+    .ended = on_far_ended,
+    .drained = on_far_drained,
+};
+
+static void on_dialed(void *arg, int status, struct stream *s)
+{
+    struct relay_link *l = arg;
+    l->dial = NULL;
+    if (status == 0) {
+        l->far = s;
+        status = stream_start(s, &far_ops, l, FRAME_NODE_BYTES_MAX, USER_TIMEOUT_MS);
+    }
+    if (status < 0) {
+        stream_close(l->far);
+        l->far = NULL;
+        dial_next(l, uv_strerror(status));
+        return;
+    }
+    buf_add(stream_out(s), l->hello.data, l->hello.size);
+}
+
+/* @why: the last attempt failed; NULL = it is the first. */
+static void dial_next(struct relay_link *l, const char *why)
+{
+    struct address a;
+    if (l->n_tried < l->n_nodes && address_parse(l->nodes[l->n_tried].address, &a) == 0) {
+        l->n_tried++;
+        l->dial = dial_start(&l->relay->hub, &a, DIAL_MS, on_dialed, l);
+        return;
+    }
+    char text[400];
+    const char *last = l->n_tried > 0 ? l->nodes[l->n_tried - 1].address : "no node";
+    (void)snprintf(text, sizeof text, "the mount can't reach %s: %s", last,
+                   why != NULL ? why : "none is known");
+    refuse(l, HF__FAILURE__CODE__UNKNOWN, text);
+}
+
+/* ---- Which node --------------------------------------------------------------------------- */
+
+/* All that the mount knows, the one that it talks to first. */
+static void choose_any(struct relay_link *l, const struct client_node *known, unsigned n)
+{
+    for (int round = 0; round < 3; round++)
+        for (unsigned i = 0; i < n; i++) {
+            int rank = known[i].leads ? 0 : known[i].connected ? 1 : 2;
+            if (rank == round)
+                (void)snprintf(l->nodes[l->n_nodes++].address, sizeof l->nodes[0].address, "%s",
+                               known[i].address);
+        }
+}
+
+/* One by its address, as the cluster or the mount's own source has it; to be reached as the mount
+ * reaches it. */
+static void
+choose(struct relay_link *l, const char *member, const struct client_node *known, unsigned n)
+{
+    const struct relay *r = l->relay;
+    const char *address = NULL;
+    uint64_t id = 0;
+    for (unsigned i = 0; i < n; i++)
+        if (strcmp(known[i].address, member) == 0)
+            address = known[i].address;
+    for (unsigned i = 0; i < r->n_members; i++)
+        if (strcmp(r->members[i].address, member) == 0)
+            id = r->members[i].id;
+    for (unsigned i = 0; i < n && id != 0 && address == NULL; i++)
+        if (known[i].node_id == id)
+            address = known[i].address;
+    if (address != NULL || id != 0)
+        (void)snprintf(l->nodes[l->n_nodes++].address, sizeof l->nodes[0].address, "%s",
+                       address != NULL ? address : member);
+}
+
+static void find_node(struct relay_link *l, const char *member)
+{
+    struct client_node known[RELAY_NODES_MAX];
+    unsigned n = client_nodes(l->relay->fs->client, known, RELAY_NODES_MAX);
+    l->nodes = xcalloc(RELAY_NODES_MAX, sizeof *l->nodes);
+    if (member[0] == '\0')
+        choose_any(l, known, n);
+    else
+        choose(l, member, known, n);
+    if (l->n_nodes == 0)
+        refuse(l, HF__FAILURE__CODE__UNKNOWN, "the cluster has no node of this address");
+    else
+        dial_next(l, NULL);
+}
+
+/* ---- The program -------------------------------------------------------------------------- */
+
+/* In a time that tells nothing. */
+static bool is_key(const char *given, const char *key)
+{
+    size_t size = strlen(key);
+    unsigned differ = strlen(given) != size;
+    for (size_t i = 0; differ == 0 && i < size; i++)
+        differ |= (unsigned)(given[i] ^ key[i]) << 8;
+    return differ == 0;
+}
+
+static void on_hello(struct relay_link *l, const Hf__ClientHello *h)
+{
+    const struct relay *r = l->relay;
+    Hf__ClientFrame frame = HF__CLIENT_FRAME__INIT;
+    Hf__ClientHello hello = HF__CLIENT_HELLO__INIT;
+    bool has_key = is_key(h->relay_key, r->fs->socket_key);
+    if (!has_key && !relay_legacy_admits(l, h)) {
+        refuse(l, HF__FAILURE__CODE__DENIED, "this socket is for those who can use the mount");
+        return;
+    }
+    /* A client without the key cannot ask for another node later, so it must get the leader. */
+    if (!has_key && !client_in_touch(r->fs->client)) {
+        refuse(l, HF__FAILURE__CODE__UNKNOWN, "the mount has not found the leader yet");
+        return;
+    }
+    hello.version = h->version;
+    hello.version_min = h->version_min;
+    hello.agent = h->agent;
+    hello.host = l->user.is_owner && r->hub.tls == NULL ? h->host : (char *)(uintptr_t)r->host;
+    hello.level = h->level;
+    frame.body_case = HF__CLIENT_FRAME__BODY_HELLO;
+    frame.hello = &hello;
+    pack_add_frame(&l->hello, &frame.base);
+    stream_set_frame_bytes_max(l->near, FRAME_CLIENT_BYTES_MAX);
+    stream_pause(l->near);
+    find_node(l, h->member);
+}
+
+static int on_near_frame(void *arg, struct bytes body)
+{
+    struct relay_link *l = arg;
+    if (l->hello.size > 0) {
+        int r = relay_request(l, body);
+        if (r == 0)
+            relay_link_pace(l);
+        return r;
+    }
+    struct arena arena;
+    arena_init(&arena);
+    const Hf__ClientFrame *frame =
+        (Hf__ClientFrame *)pack_parse(&arena, &hf__client_frame__descriptor, body);
+    bool greets = frame != NULL && frame->body_case == HF__CLIENT_FRAME__BODY_HELLO;
+    if (greets)
+        on_hello(l, frame->hello);
+    arena_deinit(&arena);
+    return greets ? 0 : -EPROTO;
+}
+
+static void on_near_ended(void *arg, int status)
+{
+    struct relay_link *l = arg;
+    (void)status;
+    relay_link_close(l);
+}
+
+static const struct stream_ops near_ops = {
+    .frame = on_near_frame,
+    .ended = on_near_ended,
+    .drained = on_near_drained,
+};
+
+/* Who it is, by the kernel.  Return: 0; negative errno. */
+static int read_user(struct relay_link *l)
+{
+    struct ucred cred;
+    uv_os_fd_t fd;
+    socklen_t size = sizeof cred;
+    int r = uv_fileno((uv_handle_t *)stream_handle(l->near), &fd);
+    if (r < 0)
+        return r;
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &cred, &size) < 0)
+        return -errno;
+    l->user.uid = cred.uid;
+    l->user.gid = cred.gid;
+    l->user.pid = cred.pid > 0 ? (uint32_t)cred.pid : 0;
+    l->user.is_owner = cred.uid == 0 || cred.uid == geteuid() || l->relay->is_open;
+    size = 0;
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERGROUPS, NULL, &size) == 0)
+        return 0; /* None. */
+    if (errno != ERANGE)
+        return -errno;
+    l->user.groups = xmalloc(size);
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERGROUPS, l->user.groups, &size) < 0)
+        return -errno;
+    l->user.n_groups = size / sizeof l->user.groups[0];
+    return 0;
+}
+
+static void admit(struct relay_link *l)
+{
+    char *refusal = relay_quota_acquire(&l->relay->quota, l->user.uid);
+    l->admitted = refusal == NULL;
+    if (!l->admitted)
+        refuse(l, HF__FAILURE__CODE__BUSY, refusal);
+    free(refusal);
+}
+
+void relay_link_accept(struct relay *r, uv_stream_t *server)
+{
+    struct relay_link *l = xcalloc(1, sizeof *l);
+    l->relay = r;
+    l->n_refs = 1;
+    l->began_ms = uv_now(r->hub.loop);
+    TAILQ_INIT(&l->requests);
+    l->near = stream_new(&r->hub, true, TLS_SERVER);
+    LIST_INSERT_HEAD(&r->links, l, entry);
+    int status = uv_accept(server, stream_handle(l->near));
+    if (status == 0)
+        status = read_user(l);
+    if (status == 0)
+        status = stream_start(l->near, &near_ops, l, HELLO_BYTES_MAX, 0);
+    if (status < 0)
+        relay_link_close(l);
+    else if (!r->fs->options->allow_other && l->user.uid != geteuid())
+        refuse(l, HF__FAILURE__CODE__DENIED, "only who mounted it may use this mount");
+    else
+        admit(l);
+}

@@ -1,0 +1,30 @@
+/* Clients of version 0.2.0 after a live upgrade from a mount of that version.
+ *
+ * That mount's socket closes with its daemon.  The client then stops sending the socket's key, but
+ * keeps connecting to the socket as if it were a node.  The key proves that a client can use the
+ * mount, so such a client is admitted only with other proof of the same. */
+#include "fs/proxy/proxy_internal.h"
+
+#include <stdio.h>
+#include <sys/stat.h>
+
+static bool shares_mount_namespace(uint32_t pid)
+{
+    char path[40];
+    struct stat theirs, ours;
+    (void)snprintf(path, sizeof path, "/proc/%u/ns/mnt", pid);
+    return pid != 0 && stat(path, &theirs) == 0 && stat("/proc/self/ns/mnt", &ours) == 0 &&
+           theirs.st_dev == ours.st_dev && theirs.st_ino == ours.st_ino;
+}
+
+bool relay_legacy_admits(const struct relay_link *l, const Hf__ClientHello *hello)
+{
+    static const char agent[] = "holdfast/0.2.";
+    if (hello->relay_key[0] != '\0' || strncmp(hello->agent, agent, strlen(agent)) != 0 ||
+        l->relay->fs->life.n_restarts == 0)
+        return false;
+    /* Root can read the key wherever it sees the mount.  Another user had the key if it opened a
+     * session through an earlier daemon. */
+    return l->user.uid == 0 ? shares_mount_namespace(l->user.pid)
+                            : relay_has_restored_session(l->relay, l->user.uid);
+}

@@ -1,0 +1,152 @@
+/* What must be known to judge a request is asked for with the mount's own eyes: all at once. */
+#include "fs/proxy/proxy_internal.h"
+
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define ASK_MS 5000u
+
+struct relay_check {
+    struct relay_link *link;
+    unsigned n_open; /* Questions without an answer. */
+    struct relay_facts facts;
+    struct relay_asked *asked; /* Of each fact. */
+};
+
+struct relay_asked {
+    struct relay_check *check;
+    struct relay_fact *fact;
+    char *owner; /* OWNER: owned. */
+};
+
+static void check_free(struct relay_check *k)
+{
+    for (size_t i = 0; i < k->facts.n; i++) {
+        free(k->facts.list[i].path);
+        free(k->asked[i].owner);
+    }
+    free(k->facts.list);
+    free(k->asked);
+    free(k);
+}
+
+static void answered(struct relay_check *k)
+{
+    struct relay_link *l = k->link;
+    if (--k->n_open > 0)
+        return;
+    if (!l->closed) {
+        l->check = NULL;
+        relay_checked(l, &k->facts);
+    }
+    check_free(k);
+    relay_link_unref(l);
+}
+
+static void learn_place(struct relay_fact *f, const Hf__Node *node)
+{
+    f->type = node->type;
+    f->uid = node->uid;
+    f->gid = node->gid;
+    f->perm = node->perm;
+    if (node->type == WIRE_NODE_DIRECTORY)
+        return;
+    f->stands = node->file != NULL || node->n_holds > 0;
+    if (node->file != NULL) {
+        f->uid = node->file->uid;
+        f->gid = node->file->gid;
+        f->perm = node->file->perm;
+    } else if (node->n_holds > 0) {
+        f->uid = node->holds[0]->uid;
+        f->gid = node->holds[0]->gid;
+        f->perm = node->holds[0]->perm;
+    }
+    uint32_t kind = node->n_holds > 0 ? node->holds[0]->kind : WIRE_KIND_API;
+    if (kind == WIRE_KIND_DIRECTORY || kind == WIRE_KIND_MKDIR)
+        f->type = WIRE_NODE_DIRECTORY; /* It is one, in which there is nothing yet. */
+}
+
+static void learn_uid(struct relay_fact *f, const struct relay_user *u, uint32_t uid)
+{
+    f->is_own = (f->is_own || !f->is_there) && uid == u->uid;
+    f->is_there = true;
+}
+
+/* Holds, and those who wait to get one, with this owner's text. */
+static void learn_owners(struct relay_asked *a, const Hf__Node *node)
+{
+    const struct relay_user *u = &a->check->link->user;
+    for (size_t i = 0; i < node->n_holds; i++)
+        learn_uid(a->fact, u, node->holds[i]->uid);
+    for (size_t i = 0; i < node->n_waiters; i++)
+        if (bytes_equal(pack_bytes(node->waiters[i]->owner), bytes_str(a->owner)))
+            learn_uid(a->fact, u, node->waiters[i]->uid);
+    if (node->waiters_total > node->n_waiters)
+        a->fact->status = -EOVERFLOW; /* Who else waits is not known. */
+}
+
+static void on_answer(void *arg, const struct client_reply *reply)
+{
+    struct relay_asked *a = arg;
+    const Hf__QueryReply *q = reply->query;
+    struct relay_fact *f = a->fact;
+    f->status = reply->status;
+    if (reply->status == 0 && f->question == RELAY_HOLD) {
+        /* A small file's number is no hold's: then there is none. */
+        if (q->n_nodes > 0 && q->nodes[0]->n_holds > 0)
+            learn_uid(f, &a->check->link->user, q->nodes[0]->holds[0]->uid);
+    } else if (reply->status == 0 && q->n_nodes == 0) {
+        f->status = -EIO;
+    } else if (reply->status == 0 && f->question == RELAY_PLACE) {
+        learn_place(f, q->nodes[0]);
+    } else if (reply->status == 0) {
+        learn_owners(a, q->nodes[0]);
+    }
+    answered(a->check);
+}
+
+static int ask(struct relay_asked *a, const struct relay_ask *question)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = question->question == RELAY_HOLD ? HF__QUERY__WHAT__TOKEN : HF__QUERY__WHAT__SHOW;
+    query.path = pack_binary(question->path);
+    query.token = question->token;
+    query.brief = question->question == RELAY_PLACE;
+    if (question->question == RELAY_OWNER) {
+        query.own = true;
+        query.owner = pack_binary(question->owner);
+        a->owner = xmalloc(question->owner.size + 1);
+        memcpy(a->owner, question->owner.data, question->owner.size);
+        a->owner[question->owner.size] = '\0';
+    }
+    return client_query(a->check->link->relay->fs->client, &query, ASK_MS, false, on_answer, a);
+}
+
+void relay_check_begin(struct relay_link *l, const struct relay_questions *questions)
+{
+    struct relay_check *k = xcalloc(1, sizeof *k);
+    l->n_refs++;
+    l->check = k;
+    k->link = l;
+    k->facts.n = questions->n;
+    k->facts.list = xcalloc(questions->n, sizeof *k->facts.list);
+    k->asked = xcalloc(questions->n, sizeof *k->asked);
+    for (size_t i = 0; i < questions->n; i++) {
+        const struct relay_ask *q = &questions->list[i];
+        struct relay_fact *f = &k->facts.list[i];
+        k->asked[i] = (struct relay_asked){.check = k, .fact = f};
+        f->question = q->question;
+        f->path = xmalloc(q->path.size + 1);
+        memcpy(f->path, q->path.size > 0 ? q->path.data : "", q->path.size);
+        f->path[q->path.size] = '\0';
+    }
+    k->n_open = 1; /* Until all are asked. */
+    for (size_t i = 0; i < questions->n; i++) {
+        int r = ask(&k->asked[i], &questions->list[i]);
+        k->facts.list[i].status = r;
+        k->n_open += r == 0;
+    }
+    answered(k);
+}

@@ -1,0 +1,318 @@
+#include "fs/proxy/permissions.h"
+
+#include "raftstore/base/duration.h"
+#include "raftstore/base/lock_name.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#define NOBODY "-" /* No owner's text of ours: those of hosts and processes are longer. */
+
+static const char cant_walk[] = "a directory above it is closed to you";
+
+/* ---- Modes -------------------------------------------------------------------------------- */
+
+bool relay_user_reads(const struct relay_user *u, const Hf__Node *node)
+{
+    if (node->type == WIRE_NODE_DIRECTORY)
+        return relay_user_may(u, node->uid, node->gid, node->perm, RELAY_READ);
+    if (node->file != NULL &&
+        !relay_user_may(u, node->file->uid, node->file->gid, node->file->perm, RELAY_READ))
+        return false;
+    for (size_t i = 0; i < node->n_holds; i++) {
+        const Hf__Hold *h = node->holds[i];
+        if (!relay_user_may(u, h->uid, h->gid, h->perm, RELAY_READ))
+            return false;
+    }
+    return true;
+}
+
+/* ---- Questions ---------------------------------------------------------------------------- */
+
+/* Has this owner's text our uid in the place where `holdfast` puts it? */
+static bool is_own_text(const struct relay_user *u, struct bytes owner)
+{
+    char end[16];
+    int n = snprintf(end, sizeof end, ":%u:", (unsigned)u->uid);
+    const char *text = owner.data;
+    if (n <= 0 || owner.size < (size_t)n + 16 ||
+        memcmp(text + owner.size - 16 - (size_t)n, end, (size_t)n) != 0)
+        return false;
+    for (size_t i = owner.size - 16; i < owner.size; i++)
+        if (strchr("0123456789abcdef", text[i]) == NULL || text[i] == '\0')
+            return false;
+    return true;
+}
+
+static void ask(struct relay_questions *q, struct relay_ask a)
+{
+    for (size_t i = 0; i < q->n; i++)
+        if (q->list[i].question == a.question && bytes_equal(q->list[i].path, a.path))
+            return;
+    if (q->n < RELAY_FACTS_MAX)
+        q->list[q->n++] = a;
+}
+
+/* The next directory on the way to a path, after the one with `size` bytes of it; SIZE_MAX = the root.
+ *
+ * Return: false: there is none between. */
+static bool next_directory(struct bytes path, size_t *size)
+{
+    if (path.size == 0)
+        return false;
+    if (*size == SIZE_MAX) {
+        *size = 0;
+        return true;
+    }
+    size_t from = *size == 0 ? 0 : *size + 1;
+    const char *slash = memchr((const char *)path.data + from, '/', path.size - from);
+    if (slash == NULL || slash == path.data) /* A leading slash would never advance `size`. */
+        return false;
+    *size = (size_t)(slash - (const char *)path.data);
+    return true;
+}
+
+static void ask_way(struct relay_questions *q, struct bytes path)
+{
+    for (size_t size = SIZE_MAX; next_directory(path, &size);)
+        ask(q, (struct relay_ask){.path = bytes_of(path.data, size)});
+}
+
+void relay_ask_query(const Hf__Query *query, struct relay_questions *ret)
+{
+    struct bytes path = pack_bytes(query->path);
+    ret->n = 0;
+    ask_way(ret, path);
+    if (query->what == HF__QUERY__WHAT__LIST)
+        ask(ret, (struct relay_ask){.path = path});
+}
+
+void relay_ask_command(const struct relay_user *u,
+                       const Hf__Command *c,
+                       struct relay_questions *ret)
+{
+    bool own = is_own_text(u, pack_bytes(c->owner));
+    ret->n = 0;
+    for (size_t i = 0; i < c->n_paths; i++) {
+        struct bytes path = pack_bytes(c->paths[i]);
+        if (c->op == WIRE_OP_ACQUIRE) {
+            ask_way(ret, path);
+            ask(ret, (struct relay_ask){.path = path});
+        }
+        if (c->op == WIRE_OP_CANCEL)
+            continue;
+        if (c->token != 0 && c->op != WIRE_OP_ACQUIRE)
+            ask(ret, (struct relay_ask){RELAY_HOLD, path, {0}, c->token});
+        else if (!own)
+            ask(ret, (struct relay_ask){RELAY_OWNER, path, pack_bytes(c->owner), 0});
+    }
+}
+
+/* ---- Judging ------------------------------------------------------------------------------ */
+
+static const struct relay_fact *
+fact_of(const struct relay_facts *facts, enum relay_question question, struct bytes path)
+{
+    for (size_t i = 0; i < facts->n; i++)
+        if (facts->list[i].question == question &&
+            bytes_equal(bytes_str(facts->list[i].path), path))
+            return &facts->list[i];
+    return NULL;
+}
+
+/* Is everything known?  What the cluster does not let the mount see, it lets nobody here. */
+static enum relay_verdict check_facts(const struct relay_facts *facts, const char **ret_why)
+{
+    enum relay_verdict verdict = RELAY_YES;
+    for (size_t i = 0; i < facts->n; i++) {
+        if (facts->list[i].status == -EACCES) {
+            *ret_why = "the cluster does not let this mount see it";
+            return RELAY_NO;
+        }
+        if (facts->list[i].status != 0)
+            verdict = RELAY_UNKNOWN;
+    }
+    return verdict;
+}
+
+/* Go down to a path.
+ *
+ * @ret_last: the last directory on the way that is there; NULL: none is known.
+ * @ret_whole: it is the path's own.
+ * Return: false: one is closed to him. */
+static bool walk(const struct relay_user *u,
+                 const struct relay_facts *facts,
+                 struct bytes path,
+                 const struct relay_fact **ret_last,
+                 bool *ret_whole)
+{
+    *ret_last = NULL;
+    *ret_whole = false;
+    for (size_t size = SIZE_MAX; next_directory(path, &size);) {
+        const struct relay_fact *f = fact_of(facts, RELAY_PLACE, bytes_of(path.data, size));
+        if (f == NULL || f->type != WIRE_NODE_DIRECTORY)
+            return *ret_last != NULL;
+        if (!relay_user_may(u, f->uid, f->gid, f->perm, RELAY_EXECUTE))
+            return false;
+        *ret_last = f;
+    }
+    *ret_whole = true;
+    return *ret_last != NULL;
+}
+
+static bool judge_path(const struct relay_user *u,
+                       const struct relay_facts *facts,
+                       const Hf__Command *c,
+                       struct bytes path,
+                       const char **ret_why)
+{
+    const struct relay_fact *directory, *file = fact_of(facts, RELAY_PLACE, path);
+    bool whole;
+    if (!walk(u, facts, path, &directory, &whole)) {
+        *ret_why = cant_walk;
+        return false;
+    }
+    bool tree = whole && lock_name_is_tree(path);
+    if (tree && (directory->perm & S_ISVTX) != 0 && u->uid != 0 && u->uid != directory->uid) {
+        *ret_why = "its directory has the sticky bit: only the owner can lock its tree";
+        return false;
+    }
+    if (relay_user_may(u, directory->uid, directory->gid, directory->perm, RELAY_WRITE))
+        return true;
+    bool opens = whole && !tree && c->ttl_ms == 0 && file != NULL && file->stands &&
+                 (relay_user_may(u, file->uid, file->gid, file->perm, RELAY_READ) ||
+                  relay_user_may(u, file->uid, file->gid, file->perm, RELAY_WRITE));
+    if (!opens)
+        *ret_why = "its directory is not writable for you";
+    return opens;
+}
+
+static bool judge_acquire(const struct relay_user *u,
+                          const struct relay_facts *facts,
+                          Hf__Command *c,
+                          const char **ret_why)
+{
+    const struct relay_fact *directory;
+    bool whole;
+    for (size_t i = 0; i < c->n_paths; i++) {
+        struct bytes path = pack_bytes(c->paths[i]);
+        const struct relay_fact *owner = fact_of(facts, RELAY_OWNER, path);
+        if (!judge_path(u, facts, c, path, ret_why))
+            return false;
+        if (owner != NULL && owner->is_there && !owner->is_own) {
+            *ret_why = "another user holds it, or waits for it, under this owner's name";
+            return false;
+        }
+    }
+    if (c->n_paths > 0 && walk(u, facts, pack_bytes(c->paths[0]), &directory, &whole) &&
+        (directory->perm & S_ISGID) != 0)
+        c->gid = directory->gid;
+    return true;
+}
+
+/* Of a hold that is there already. */
+static bool judge_hold(const struct relay_facts *facts, Hf__Command *c, const char **ret_why)
+{
+    static uint8_t nobody[] = NOBODY;
+    bool none = facts->n > 0;
+    for (size_t i = 0; i < facts->n; i++) {
+        const struct relay_fact *f = &facts->list[i];
+        none = none && !f->is_there;
+        if (f->is_there && !f->is_own) {
+            *ret_why = "another user holds it";
+            return false;
+        }
+    }
+    if (none) { /* The answer is that it isn't held, or what it was before, if this was asked before. */
+        c->owner = pack_binary(bytes_of(nobody, sizeof nobody - 1));
+        c->flags |= c->token != 0 ? WIRE_F_OWNER : 0;
+    }
+    return true;
+}
+
+/* File modes are checked along the path, so an ordinary user must name every target by a path in
+ * the tree.  That excludes identities, and the locks of removed files ("/removed/ID"). */
+static bool is_outside_tree(ProtobufCBinaryData path)
+{
+    return path.len > 0 && path.data[0] == '/';
+}
+
+static bool names_only_paths(const Hf__Command *c)
+{
+    for (size_t i = 0; i < c->n_paths; i++) {
+        if (is_outside_tree(c->paths[i]))
+            return false;
+    }
+    return (c->parent_id | c->parent2_id | c->file_id | c->replaced_token) == 0;
+}
+
+bool relay_offers_query(const Hf__Query *q)
+{
+    return q->base.n_unknown_fields == 0 && q->parent_id == 0 && q->file_id == 0 && !q->or_name &&
+           !is_outside_tree(q->path);
+}
+
+bool relay_offers(const Hf__Command *c, const char **ret_why)
+{
+    const uint32_t flags = WIRE_F_PARENTS | WIRE_F_ANYWHERE | WIRE_F_UNTOUCHED | WIRE_F_OWNER |
+                           WIRE_F_NO_LESS | WIRE_F_ANY;
+    size_t n_paths_max = (c->flags & WIRE_F_ANY) != 0 ? WIRE_POOL_MAX : WIRE_PATHS_MAX;
+    bool known = c->base.n_unknown_fields == 0 && (c->flags & ~flags) == 0 && names_only_paths(c) &&
+                 c->subject.len == 0;
+    *ret_why = "only root can do that through a mount";
+    switch (c->op) {
+    case WIRE_OP_SESSION_OPEN:
+    case WIRE_OP_SESSION_KEEPALIVE:
+    case WIRE_OP_SESSION_CLOSE:
+    case WIRE_OP_CANCEL:
+        return known;
+    case WIRE_OP_ACQUIRE:
+        return known && c->kind == WIRE_KIND_API && c->n_paths > 0 && c->n_paths <= n_paths_max;
+    case WIRE_OP_RENEW:
+    case WIRE_OP_RELEASE:
+    case WIRE_OP_CONVERT:
+    case WIRE_OP_NOTE:
+        return known && c->n_paths == 1;
+    default:
+        return false;
+    }
+}
+
+enum relay_verdict relay_judge_command(const struct relay_user *u,
+                                       const struct relay_facts *facts,
+                                       Hf__Command *c,
+                                       const char **ret_why)
+{
+    enum relay_verdict verdict = check_facts(facts, ret_why);
+    if (verdict != RELAY_YES || c->op == WIRE_OP_CANCEL)
+        return verdict;
+    bool yes = c->op == WIRE_OP_ACQUIRE ? judge_acquire(u, facts, c, ret_why)
+                                        : judge_hold(facts, c, ret_why);
+    return yes ? RELAY_YES : RELAY_NO;
+}
+
+enum relay_verdict relay_judge_query(const struct relay_user *u,
+                                     const struct relay_facts *facts,
+                                     const Hf__Query *q,
+                                     const char **ret_why)
+{
+    const struct relay_fact *last, *itself;
+    struct bytes path = pack_bytes(q->path);
+    bool whole;
+    enum relay_verdict verdict = check_facts(facts, ret_why);
+    if (verdict != RELAY_YES)
+        return verdict;
+    if (path.size > 0 && !walk(u, facts, path, &last, &whole)) {
+        *ret_why = cant_walk;
+        return RELAY_NO;
+    }
+    itself = q->what == HF__QUERY__WHAT__LIST ? fact_of(facts, RELAY_PLACE, path) : NULL;
+    if (itself != NULL && itself->type == WIRE_NODE_DIRECTORY &&
+        !relay_user_may(u, itself->uid, itself->gid, itself->perm, RELAY_READ | RELAY_EXECUTE)) {
+        *ret_why = "the directory is not readable for you";
+        return RELAY_NO;
+    }
+    return RELAY_YES;
+}

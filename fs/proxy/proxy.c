@@ -1,0 +1,152 @@
+#include "fs/proxy/proxy_internal.h"
+
+#include "fs/proxy/socket_dir.h"
+#include "raftstore/base/log.h"
+#include "raftstore/base/random.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#define SWEEP_MS    5000u
+#define GREETING_MS 10000u /* From connecting to the node's hello. */
+#define STUCK_MS    30000u /* Without reading anything. */
+
+static void on_prepare(uv_prepare_t *prepare)
+{
+    stream_hub_flush(&((struct relay *)prepare->data)->hub);
+}
+
+static void on_sweep(uv_timer_t *timer)
+{
+    struct relay *r = timer->data;
+    struct relay_link *l = LIST_FIRST(&r->links), *next;
+    uint64_t now = uv_now(r->hub.loop);
+    for (; l != NULL; l = next) {
+        next = LIST_NEXT(l, entry);
+        if ((!l->greeted && now - l->began_ms > GREETING_MS) ||
+            (l->stuck_ms != 0 && now - l->stuck_ms > STUCK_MS))
+            relay_link_close(l);
+    }
+    relay_sessions_sweep(r);
+}
+
+static void on_connection(uv_stream_t *server, int status)
+{
+    if (status == 0)
+        relay_link_accept(server->data, server);
+}
+
+static uint64_t descriptors_max(void)
+{
+    struct rlimit limit;
+    return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : UINT64_MAX;
+}
+
+/* Is it one of a comma list? */
+static bool has_word(const struct buf *list, const char *word)
+{
+    const char *at = (const char *)list->data, *end = at + list->size;
+    size_t size = strlen(word);
+    while (list->size > 0 && at < end) {
+        const char *comma = memchr(at, ',', (size_t)(end - at));
+        const char *stop = comma != NULL ? comma : end;
+        if (bytes_equal(bytes_of(at, (size_t)(stop - at)), bytes_of(word, size)))
+            return true;
+        at = stop + 1;
+    }
+    return false;
+}
+
+/* Take over the descriptor.  Return: 0 or a negative errno. */
+static int listen_on(struct relay *r, int fd)
+{
+    int status = uv_pipe_open(&r->server, fd);
+    if (status < 0) {
+        (void)close(fd);
+        return status;
+    }
+    return uv_listen((uv_stream_t *)&r->server, RELAY_BACKLOG, on_connection);
+}
+
+struct relay *relay_open(struct fs *fs, const struct relay_config *config)
+{
+    struct tls_context *tls = config->tls;
+    struct relay *r = xcalloc(1, sizeof *r);
+    r->fs = fs;
+    r->host = config->host;
+    r->on_session = config->on_session;
+    r->arg = config->arg;
+    relay_quota_init(&r->quota, descriptors_max());
+    r->is_open =
+        tls == NULL && !fs->options->is_local && strstr(fs->options->source, "unix:") == NULL;
+    r->read_only = has_word(&fs->options->fuse, "ro");
+    LIST_INIT(&r->links);
+    stream_hub_init(&r->hub, fs->loop);
+    stream_hub_set_tls(&r->hub, tls);
+    (void)uv_pipe_init(fs->loop, &r->server, 0); /* These three never fail. */
+    (void)uv_prepare_init(fs->loop, &r->prepare);
+    (void)uv_timer_init(fs->loop, &r->sweep);
+    r->server.data = r->prepare.data = r->sweep.data = r;
+    int status = listen_on(r, config->listen_fd);
+    if (status < 0) {
+        LOG_ERROR("cannot accept connections on the mount's socket", "path=%s error=%d",
+                  log_quote(bytes_str(config->path)), -status);
+        relay_close(r);
+        return r; /* To be freed when the loop has ended. */
+    }
+    (void)uv_prepare_start(&r->prepare, on_prepare);
+    (void)uv_timer_start(&r->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
+    fs->socket = config->path;
+    if (fs->life.socket_key[0] == '\0') { /* Programs go on with that of another daemon. */
+        (void)snprintf(fs->life.socket_key, sizeof fs->life.socket_key, "%016" PRIx64 "%016" PRIx64,
+                       random_system(), random_system());
+        saved_changed(&fs->saved, &fs->life.saved);
+    }
+    fs->socket_key = xstrdup(fs->life.socket_key);
+    relay_sessions_restore(r);
+    return r;
+}
+
+uint64_t relay_shortest_ttl_ms(const struct relay *r)
+{
+    uint64_t shortest = 0;
+    for (const struct relay_link *l = LIST_FIRST(&r->links); l != NULL; l = LIST_NEXT(l, entry))
+        if (l->session_ttl_ms != 0 && (shortest == 0 || l->session_ttl_ms < shortest))
+            shortest = l->session_ttl_ms;
+    return shortest;
+}
+
+void relay_set_tls(struct relay *r, struct tls_context *tls)
+{
+    if (r != NULL)
+        stream_hub_set_tls(&r->hub, tls);
+}
+
+void relay_close(struct relay *r)
+{
+    struct relay_link *l;
+    if (r == NULL || r->closed)
+        return;
+    r->closed = true;
+    r->fs->socket = NULL;
+    while ((l = LIST_FIRST(&r->links)) != NULL)
+        relay_link_close(l);
+    uv_close((uv_handle_t *)&r->server, NULL);
+    uv_close((uv_handle_t *)&r->prepare, NULL);
+    uv_close((uv_handle_t *)&r->sweep, NULL);
+}
+
+void relay_free(struct relay *r)
+{
+    if (r == NULL)
+        return;
+    relay_sessions_free(r);
+    stream_hub_deinit(&r->hub);
+    free(r->fs->socket_key);
+    r->fs->socket_key = NULL;
+    free(r);
+}

@@ -1,0 +1,66 @@
+#include "fs/proxy/quota.h"
+
+#include "raftstore/base/buf.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <uthash.h>
+
+struct relay_quota_user {
+    uid_t uid; /* Key. */
+    unsigned n;
+    UT_hash_handle hh;
+};
+
+void relay_quota_init(struct relay_quota *q, uint64_t descriptors_max)
+{
+    unsigned total = descriptors_max / 4 < RELAY_QUOTA_TOTAL_MAX ? (unsigned)(descriptors_max / 4)
+                                                                 : RELAY_QUOTA_TOTAL_MAX;
+    *q = (struct relay_quota){
+        .total_max = total,
+        .shared_max = total - total / 4,
+        .user_max = total / 2 < RELAY_QUOTA_USER_MAX ? total / 2 : RELAY_QUOTA_USER_MAX,
+    };
+}
+
+static char *refusal(const char *quota, unsigned limit, const char *remedy)
+{
+    return xasprintf("%s quota of %u connections to the mount's socket exceeded; %s", quota, limit,
+                     remedy);
+}
+
+char *relay_quota_acquire(struct relay_quota *q, uid_t uid)
+{
+    struct relay_quota_user *u;
+    HASH_FIND(hh, q->users, &uid, sizeof uid, u);
+    unsigned n = u != NULL ? u->n : 0;
+    if (n >= q->user_max)
+        return refusal("per-user", q->user_max, "run fewer holdfast commands concurrently");
+    if (n >= RELAY_QUOTA_RESERVED && q->n_shared >= q->shared_max)
+        return refusal("shared", q->shared_max, "run fewer holdfast commands concurrently");
+    if (q->n_total >= q->total_max)
+        return refusal("total", q->total_max, "retry later");
+    if (u == NULL) {
+        u = xcalloc(1, sizeof *u);
+        u->uid = uid;
+        HASH_ADD(hh, q->users, uid, sizeof uid, u);
+    }
+    q->n_shared += n >= RELAY_QUOTA_RESERVED;
+    q->n_total++;
+    u->n++;
+    return NULL;
+}
+
+void relay_quota_release(struct relay_quota *q, uid_t uid)
+{
+    struct relay_quota_user *u;
+    HASH_FIND(hh, q->users, &uid, sizeof uid, u);
+    assert(u != NULL);
+    u->n--;
+    q->n_total--;
+    q->n_shared -= u->n >= RELAY_QUOTA_RESERVED;
+    if (u->n == 0) {
+        HASH_DEL(q->users, u);
+        free(u);
+    }
+}

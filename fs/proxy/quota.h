@@ -1,0 +1,39 @@
+/* Limits on the connections to the mount's socket.
+ *
+ * Each connection takes two descriptors, and all connections together may take half of the
+ * descriptor limit.  One user may have half of the connections, up to RELAY_QUOTA_USER_MAX.  A
+ * quarter of the connections is reserved for the first RELAY_QUOTA_RESERVED of each user, so several
+ * busy users cannot exclude the others either.
+ *
+ * Whether a set of connections fits does not depend on their order.  All clients that were
+ * connected before a daemon restart therefore fit again. */
+#ifndef HOLDFAST_FS_PROXY_QUOTA_H
+#define HOLDFAST_FS_PROXY_QUOTA_H
+
+#include <stdint.h>
+#include <sys/types.h>
+
+#define RELAY_QUOTA_TOTAL_MAX 8192u
+#define RELAY_QUOTA_USER_MAX  1024u
+#define RELAY_QUOTA_RESERVED  8u
+
+struct relay_quota {
+    struct relay_quota_user *users; /* uthash: the users that have a connection. */
+    unsigned n_total;
+    unsigned n_shared; /* Connections beyond the reserved ones of each user. */
+    unsigned total_max;
+    unsigned shared_max;
+    unsigned user_max;
+};
+
+void relay_quota_init(struct relay_quota *q, uint64_t descriptors_max);
+
+/* Count a new connection.
+ *
+ * Return: NULL, or a message that names the exceeded quota.  The caller frees the message. */
+char *relay_quota_acquire(struct relay_quota *q, uid_t uid);
+
+/* Stop counting a connection that relay_quota_acquire() admitted. */
+void relay_quota_release(struct relay_quota *q, uid_t uid);
+
+#endif

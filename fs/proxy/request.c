@@ -1,0 +1,323 @@
+/* What a program asks for.  Commands and questions about paths of an ordinary user are judged one
+ * after the other, in the order in which they came; keepalives and the like pass them by. */
+#include "fs/proxy/proxy_internal.h"
+
+#include "fs/ops/rate_limit.h"
+#include "raftstore/wire/frame.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+static const char refused[] = "only root can do that through a mount";
+static const char too_many[] = "too many requests are in flight on this connection";
+
+static void forward(struct relay_link *l, struct bytes body)
+{
+    frame_add(stream_out(l->far), body);
+}
+
+/* The frame with this command in the place of its own. */
+static void
+forward_command(struct relay_link *l, const Hf__ClientFrame *frame, const Hf__Command *c)
+{
+    struct buf packed = BUF_INIT;
+    Hf__ClientFrame out = HF__CLIENT_FRAME__INIT;
+    pack_add(&packed, &c->base);
+    out.id = frame->id;
+    out.body_case = HF__CLIENT_FRAME__BODY_COMMAND;
+    out.command = pack_binary(bytes_of(packed.data, packed.size));
+    out.trace = frame->trace;
+    pack_add_frame(stream_out(l->far), &out.base);
+    buf_deinit(&packed);
+}
+
+/* A query whose answer is looked at. */
+static void
+forward_awaited(struct relay_link *l, Hf__ClientFrame *frame, enum relay_awaited_what what)
+{
+    uint64_t id = relay_await(l, frame->id, what, 0);
+    if (id == 0) {
+        relay_fail(l, frame->id, HF__FAILURE__CODE__BUSY, too_many);
+        return;
+    }
+    frame->id = id;
+    pack_add_frame(stream_out(l->far), &frame->base);
+}
+
+/* Who asks is what the kernel says, whatever the program does. */
+static void set_user(const struct relay_link *l, Hf__Command *c)
+{
+    const struct relay *r = l->relay;
+    if (c->op == WIRE_OP_SESSION_OPEN && (!l->user.is_owner || r->hub.tls != NULL))
+        c->host = pack_binary(bytes_str(r->host)); /* A mount's certificate speaks for that one. */
+    if (c->op != WIRE_OP_ACQUIRE)
+        return;
+    c->uid = l->user.uid;
+    c->gid = l->user.gid;
+    if (l->user.pid != 0)
+        c->pid = l->user.pid;
+    c->perm &= 0777u;
+}
+
+/* ---- Those that wait for their turn ------------------------------------------------------- */
+
+static void put_off(struct relay_link *l, struct bytes body)
+{
+    struct relay_request *q = xmalloc(sizeof *q + body.size);
+    q->size = body.size;
+    memcpy(q->body, body.data, body.size);
+    TAILQ_INSERT_TAIL(&l->requests, q, entry);
+    l->n_requests++;
+}
+
+static void drop_first(struct relay_link *l)
+{
+    struct relay_request *q = TAILQ_FIRST(&l->requests);
+    TAILQ_REMOVE(&l->requests, q, entry);
+    l->n_requests--;
+    free(q);
+}
+
+void relay_requests_clear(struct relay_link *l)
+{
+    while (!TAILQ_EMPTY(&l->requests))
+        drop_first(l);
+}
+
+/* It was judged: it goes on, or the program hears why not. */
+static void settle(struct relay_link *l,
+                   Hf__ClientFrame *frame,
+                   const Hf__Command *c,
+                   enum relay_verdict verdict,
+                   const char *why)
+{
+    if (verdict == RELAY_NO)
+        relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, why);
+    else if (verdict == RELAY_UNKNOWN && c == NULL)
+        relay_fail(l, frame->id, HF__FAILURE__CODE__NO_QUORUM,
+                   "the mount has no answer from the cluster");
+    else if (verdict == RELAY_UNKNOWN)
+        relay_fail(l, frame->id, HF__FAILURE__CODE__BUSY,
+                   "the mount has no answer from the cluster");
+    else if (c != NULL)
+        forward_command(l, frame, c);
+    else if (frame->body_case == HF__CLIENT_FRAME__BODY_SUBSCRIBE)
+        pack_add_frame(stream_out(l->far), &frame->base);
+    else
+        forward_awaited(l, frame,
+                        frame->query->what == HF__QUERY__WHAT__LIST ? RELAY_LIST : RELAY_SHOW);
+}
+
+/* What he must be allowed to ask.  What happens in the cluster is told by the file `.holdfast/events`,
+ * too: who can walk to that may follow it here. */
+static const Hf__Query *query_of(const Hf__ClientFrame *frame, Hf__Query *room)
+{
+    if (frame->body_case == HF__CLIENT_FRAME__BODY_QUERY)
+        return frame->query;
+    *room = (Hf__Query)HF__QUERY__INIT;
+    room->what = HF__QUERY__WHAT__SHOW;
+    room->path = pack_binary(bytes_str("events"));
+    return room;
+}
+
+/* Judge the first of those that wait.
+ *
+ * @facts: NULL: nothing is known yet.
+ * Return: false: it needs a check, which has begun. */
+static bool take_first(struct relay_link *l, const struct relay_facts *facts)
+{
+    static const struct relay_facts none;
+    const struct relay_request *q = TAILQ_FIRST(&l->requests);
+    struct relay_questions *questions = xcalloc(1, sizeof *questions);
+    struct arena arena;
+    Hf__Query room;
+    const char *why = "";
+    arena_init(&arena);
+    /* It was read before. */
+    Hf__ClientFrame *frame = (Hf__ClientFrame *)pack_parse(&arena, &hf__client_frame__descriptor,
+                                                           bytes_of(q->body, q->size));
+    Hf__Command *c = frame->body_case != HF__CLIENT_FRAME__BODY_COMMAND
+                         ? NULL
+                         : (Hf__Command *)pack_parse(&arena, &hf__command__descriptor,
+                                                     pack_bytes(frame->command));
+    if (c != NULL)
+        relay_ask_command(&l->user, c, questions);
+    else
+        relay_ask_query(query_of(frame, &room), questions);
+    bool known = facts != NULL || questions->n == 0;
+    if (!known) {
+        relay_check_begin(l, questions);
+    } else if (c != NULL) {
+        set_user(l, c);
+        enum relay_verdict verdict =
+            relay_judge_command(&l->user, facts != NULL ? facts : &none, c, &why);
+        settle(l, frame, c, verdict, why);
+    } else {
+        enum relay_verdict verdict = relay_judge_query(&l->user, facts != NULL ? facts : &none,
+                                                       query_of(frame, &room), &why);
+        settle(l, frame, NULL, verdict, why);
+    }
+    arena_deinit(&arena);
+    free(questions);
+    if (known)
+        drop_first(l);
+    return known;
+}
+
+void relay_requests_run(struct relay_link *l)
+{
+    while (!l->closed && l->check == NULL && !TAILQ_EMPTY(&l->requests))
+        if (!take_first(l, NULL))
+            break;
+}
+
+void relay_checked(struct relay_link *l, const struct relay_facts *facts)
+{
+    (void)take_first(l, facts);
+    relay_requests_run(l);
+    relay_link_pace(l);
+}
+
+/* ---- What comes --------------------------------------------------------------------------- */
+
+/* As a node answers for a session that is another's: which is nothing to tell. */
+static void no_session(struct relay_link *l, uint64_t id)
+{
+    Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
+    Hf__Result result = HF__RESULT__INIT;
+    result.code = WIRE_CODE_NO_SESSION;
+    frame.id = id;
+    frame.body_case = HF__NODE_FRAME__BODY_RESULT;
+    frame.result = &result;
+    pack_add_frame(stream_out(l->near), &frame.base);
+}
+
+static void open_session(struct relay_link *l, Hf__ClientFrame *frame, Hf__Command *c)
+{
+    uint64_t id = relay_await(l, frame->id, RELAY_OPEN, c->ttl_ms);
+    if (id == 0) {
+        relay_fail(l, frame->id, HF__FAILURE__CODE__BUSY, too_many);
+        return;
+    }
+    frame->id = id;
+    set_user(l, c);
+    forward_command(l, frame, c);
+}
+
+/* A client that has reconnected does not repeat its session's TTL, but the node's response has it. */
+static void keep_session(struct relay_link *l, Hf__ClientFrame *frame, const Hf__Command *c)
+{
+    uint64_t id = l->session_ttl_ms == 0 ? relay_await(l, frame->id, RELAY_KEEPALIVE, 0) : 0;
+    if (id != 0)
+        frame->id = id;
+    forward_command(l, frame, c);
+}
+
+static void
+on_command(struct relay_link *l, Hf__ClientFrame *frame, Hf__Command *c, struct bytes body)
+{
+    struct fs *fs = l->relay->fs;
+    const char *why;
+    if (c == NULL) {
+        relay_fail(l, frame->id, HF__FAILURE__CODE__BAD_REQUEST, "malformed request");
+        return;
+    }
+    if (c->op == WIRE_OP_ACQUIRE && !user_rate_allows(fs->rate, l->user.uid)) {
+        relay_fail(l, frame->id, HF__FAILURE__CODE__BUSY, "you ask for locks too often");
+        return;
+    }
+    if (c->op == WIRE_OP_ACQUIRE && l->relay->read_only) {
+        relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, "the mount is read-only");
+        return;
+    }
+    if (c->op == WIRE_OP_SESSION_OPEN && l->session_ttl_ms == 0)
+        relay_link_set_ttl(l, c->ttl_ms);
+    if (l->user.is_owner && c->op == WIRE_OP_SESSION_KEEPALIVE) {
+        keep_session(l, frame, c);
+    } else if (l->user.is_owner) {
+        set_user(l, c);
+        forward_command(l, frame, c);
+    } else if (!relay_offers(c, &why)) {
+        relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, why);
+    } else if (c->op == WIRE_OP_SESSION_OPEN) {
+        open_session(l, frame, c);
+    } else if (!relay_session_is_own(l->relay, c->session_id, l->user.uid)) {
+        no_session(l, frame->id);
+    } else if (c->op == WIRE_OP_SESSION_KEEPALIVE) {
+        keep_session(l, frame, c);
+    } else if (c->op == WIRE_OP_SESSION_CLOSE) {
+        forward(l, body);
+    } else {
+        put_off(l, body);
+    }
+}
+
+static void on_query(struct relay_link *l, Hf__ClientFrame *frame, struct bytes body)
+{
+    switch (frame->query->what) {
+    case HF__QUERY__WHAT__STATUS:
+    case HF__QUERY__WHAT__MEMBERS:
+    case HF__QUERY__WHAT__SESSIONS:
+    case HF__QUERY__WHAT__COUNTS:
+        forward(l, body);
+        break;
+    case HF__QUERY__WHAT__TOKEN:
+        forward_awaited(l, frame, RELAY_TOKEN);
+        break;
+    case HF__QUERY__WHAT__SHOW:
+    case HF__QUERY__WHAT__LIST:
+        if (relay_offers_query(frame->query))
+            put_off(l, body);
+        else
+            relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);
+        break;
+    default:
+        relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);
+        break;
+    }
+}
+
+static void on_subscribe(struct relay_link *l, const Hf__ClientFrame *frame, struct bytes body)
+{
+    const Hf__Subscribe *s = frame->subscribe;
+    if (s->session_id != 0 && !relay_session_is_own(l->relay, s->session_id, l->user.uid))
+        relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, "the session is another user's");
+    else if (s->n_prefixes > 0)
+        put_off(l, body);
+    else
+        forward(l, body);
+}
+
+static void
+dispatch(struct relay_link *l, Hf__ClientFrame *frame, struct arena *arena, struct bytes body)
+{
+    if (frame->body_case == HF__CLIENT_FRAME__BODY_COMMAND)
+        on_command(
+            l, frame,
+            (Hf__Command *)pack_parse(arena, &hf__command__descriptor, pack_bytes(frame->command)),
+            body);
+    else if (l->user.is_owner || frame->body_case == HF__CLIENT_FRAME__BODY_PING)
+        forward(l, body);
+    else if (frame->body_case == HF__CLIENT_FRAME__BODY_QUERY)
+        on_query(l, frame, body);
+    else if (frame->body_case == HF__CLIENT_FRAME__BODY_SUBSCRIBE)
+        on_subscribe(l, frame, body);
+    else
+        relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);
+}
+
+int relay_request(struct relay_link *l, struct bytes body)
+{
+    struct arena arena;
+    arena_init(&arena);
+    Hf__ClientFrame *frame =
+        (Hf__ClientFrame *)pack_parse(&arena, &hf__client_frame__descriptor, body);
+    int r = frame == NULL || frame->id == 0 || frame->id >= RELAY_IDS ? -EPROTO : 0;
+    if (r == 0)
+        dispatch(l, frame, &arena, body);
+    arena_deinit(&arena);
+    if (r == 0)
+        relay_requests_run(l);
+    return r;
+}

@@ -1,0 +1,193 @@
+/* Answers of the cluster that an ordinary user may not see as they are, and the sessions that he
+ * opened. */
+#include "fs/proxy/proxy_internal.h"
+
+#include "raftstore/wire/frame.h"
+#include "raftstore/wire/pack.h"
+
+#include "saved.pb-c.h"
+
+#define SESSION_REST_MS 60000u /* Beyond its ttl: longer than any clock is wrong by. */
+#define SESSIONS_MAX    65536u /* As many as a cluster has. */
+
+uint64_t
+relay_await(struct relay_link *l, uint64_t id, enum relay_awaited_what what, uint64_t ttl_ms)
+{
+    if (l->n_awaited == RELAY_AWAITED_MAX)
+        return 0;
+    uint64_t ours = RELAY_IDS + ++l->n_ids;
+    l->awaited[l->n_awaited++] = (struct relay_awaited){ours, id, what, ttl_ms};
+    return ours;
+}
+
+/* The first field of a NodeFrame; 0: it answers nothing. */
+static uint64_t id_of(struct bytes body)
+{
+    const uint8_t *p = body.data;
+    uint64_t id = 0;
+    if (body.size == 0 || p[0] != 1 << 3)
+        return 0;
+    for (size_t i = 1; i < body.size && i <= 10; i++) {
+        id |= (uint64_t)(p[i] & 0x7f) << (7 * (i - 1));
+        if (p[i] < 0x80)
+            return id;
+    }
+    return 0;
+}
+
+static bool take(struct relay_link *l, uint64_t id, struct relay_awaited *ret)
+{
+    for (unsigned i = 0; id != 0 && i < l->n_awaited; i++) {
+        if (l->awaited[i].id != id)
+            continue;
+        *ret = l->awaited[i];
+        l->awaited[i] = l->awaited[--l->n_awaited];
+        return true;
+    }
+    return false;
+}
+
+/* ---- Sessions ----------------------------------------------------------------------------- */
+
+static void pack_session(const struct saved *saved, struct buf *out)
+{
+    const struct relay_session *s = (const struct relay_session *)saved; /* Its first member. */
+    Saved__Session m = SAVED__SESSION__INIT;
+    m.id = s->id;
+    m.uid = s->uid;
+    m.ttl_ms = s->ttl_ms;
+    pack_add(out, &m.base);
+}
+
+/* @place: of its record; 0: it has none yet. */
+static void add_session(struct relay *r, uint64_t id, uid_t uid, uint64_t ttl_ms, uint64_t place)
+{
+    static const struct saved_type type = {.kind = SAVED_SESSION, .pack = pack_session};
+    struct relay_session *s = xcalloc(1, sizeof *s);
+    s->id = id;
+    s->uid = uid;
+    s->ttl_ms = ttl_ms;
+    s->restored = place != 0;
+    s->used_ms = uv_now(r->hub.loop);
+    HASH_ADD(hh, r->sessions, id, sizeof s->id, s);
+    saved_begin(&r->fs->saved, &s->saved, &type, place);
+}
+
+static void on_opened(struct relay_link *l, const Hf__Result *result, uint64_t ttl_ms)
+{
+    if (result->code == WIRE_CODE_OK && result->session_id != 0 &&
+        HASH_COUNT(l->relay->sessions) < SESSIONS_MAX)
+        add_session(l->relay, result->session_id, l->user.uid, ttl_ms, 0);
+    /* Of one that we don't know its owner hears that it is no more. */
+}
+
+static bool take_session(void *arg, const ProtobufCMessage *message, uint64_t place)
+{
+    const Saved__Session *m = (const Saved__Session *)message;
+    add_session(arg, m->id, m->uid, m->ttl_ms, place);
+    return true;
+}
+
+void relay_sessions_restore(struct relay *r)
+{
+    if (r->fs->saved.records != NULL)
+        saved_restore(&r->fs->saved, SAVED_SESSION, &saved__session__descriptor, take_session, r);
+}
+
+bool relay_has_restored_session(const struct relay *r, uid_t uid)
+{
+    for (const struct relay_session *s = r->sessions; s != NULL; s = s->hh.next)
+        if (s->restored && s->uid == uid)
+            return true;
+    return false;
+}
+
+bool relay_session_is_own(struct relay *r, uint64_t id, uid_t uid)
+{
+    struct relay_session *s;
+    HASH_FIND(hh, r->sessions, &id, sizeof id, s);
+    if (s == NULL || s->uid != uid)
+        return false;
+    s->used_ms = uv_now(r->hub.loop);
+    return true;
+}
+
+static void drop_session(struct relay *r, struct relay_session *s)
+{
+    HASH_DEL(r->sessions, s);
+    saved_end(&r->fs->saved, &s->saved);
+    free(s);
+}
+
+void relay_sessions_sweep(struct relay *r)
+{
+    struct relay_session *s, *next;
+    uint64_t now = uv_now(r->hub.loop);
+    HASH_ITER(hh, r->sessions, s, next)
+    {
+        if (now - s->used_ms > s->ttl_ms + SESSION_REST_MS)
+            drop_session(r, s);
+    }
+}
+
+void relay_sessions_free(struct relay *r)
+{
+    struct relay_session *s, *next;
+    HASH_ITER(hh, r->sessions, s, next)
+    {
+        drop_session(r, s);
+    }
+}
+
+/* ---- What may be read --------------------------------------------------------------------- */
+
+/* The name may be known, since its directory can be listed; who holds it may not. */
+static void blank(Hf__Node *node)
+{
+    node->n_holds = node->n_waiters = 0;
+    node->file = NULL;
+}
+
+/* Return: NULL: he may see what is left; else why not. */
+static const char *
+filter(const struct relay_user *u, enum relay_awaited_what what, Hf__QueryReply *q)
+{
+    for (size_t i = 0; i < q->n_nodes; i++) {
+        Hf__Node *node = q->nodes[i];
+        if (what == RELAY_TOKEN && (node->n_holds == 0 || node->holds[0]->uid != u->uid))
+            return "the hold with this token is another user's";
+        if (relay_user_reads(u, node))
+            continue;
+        if (what == RELAY_SHOW && node->type != WIRE_NODE_DIRECTORY)
+            return "the lock is not readable for you";
+        if (what == RELAY_LIST)
+            blank(node);
+    }
+    return NULL;
+}
+
+bool relay_answer(struct relay_link *l, struct bytes body)
+{
+    struct relay_awaited awaited;
+    struct arena arena;
+    if (l->n_awaited == 0 || !take(l, id_of(body), &awaited))
+        return false;
+    arena_init(&arena);
+    Hf__NodeFrame *frame = (Hf__NodeFrame *)pack_parse(&arena, &hf__node_frame__descriptor, body);
+    const char *why = frame == NULL ? "the node's answer can't be read" : NULL;
+    bool is_result = frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_RESULT;
+    if (is_result && awaited.what == RELAY_KEEPALIVE)
+        relay_link_set_ttl(l, frame->result->ttl_ms);
+    else if (is_result)
+        on_opened(l, frame->result, awaited.ttl_ms);
+    if (frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_QUERY)
+        why = filter(&l->user, awaited.what, frame->query);
+    if (why != NULL) {
+        relay_fail(l, awaited.own, HF__FAILURE__CODE__DENIED, why);
+    } else {
+        frame->id = awaited.own;
+        pack_add_frame(stream_out(l->near), &frame->base);
+    }
+    arena_deinit(&arena);
+    return true;
+}

@@ -1,0 +1,41 @@
+/* The mount's listening socket and the directory that contains it.
+ *
+ * The supervisor owns both, so a client that connects between two daemons waits in the backlog.  A
+ * lock on the directory marks it as in use.  The next mount on the same mount point reuses a
+ * directory that is not locked. */
+#ifndef HOLDFAST_FS_PROXY_SOCKET_DIR_H
+#define HOLDFAST_FS_PROXY_SOCKET_DIR_H
+
+#include <stdbool.h>
+
+#define RELAY_BACKLOG 4096 /* All clients reconnect concurrently after a daemon restart. */
+
+struct relay_place {
+    char *directory; /* Owned; NULL: none. */
+    char *socket;    /* Owned: the socket's path. */
+    int lock_fd;     /* The locked directory; -1: none. */
+    int listen_fd;   /* -1: none. */
+};
+
+/* Lock a directory and listen in it: below /run/holdfast for root, and below
+ * $XDG_RUNTIME_DIR/holdfast or the state directory for other users.
+ *
+ * If p->listen_fd is a socket that clients can still reach, it is kept together with its backlog.
+ * Otherwise it is closed.
+ *
+ * @mount: the absolute mount point.
+ * @allow_other: all users may connect, and not only the current one.
+ * @ret_message: set on failure; the caller frees it.
+ * Return: 0 or a negative errno. */
+int relay_place_take(struct relay_place *p,
+                     const char *mount,
+                     bool allow_other,
+                     char **ret_message);
+
+/* Unlock the directory for a successor.  The socket stays open. */
+void relay_place_unlock(struct relay_place *p);
+
+/* Close the socket.  If the directory is still locked, remove it. */
+void relay_place_leave(struct relay_place *p);
+
+#endif

@@ -1,0 +1,549 @@
+#include "fs/recovery/inflight.h"
+
+#include "fs/core/request_progress.h"
+#include "fs/recovery/inflight_slots.h"
+#include "fs/recovery/reply_replay.h"
+#include "fs/recovery/restore.h"
+#include "raftstore/base/clock.h"
+#include "raftstore/base/log.h"
+#include "raftstore/base/memory.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <linux/fuse.h>
+#include <stdlib.h>
+#include <unistd.h>
+#include <uthash.h>
+
+#define PAGE_BYTES 4096u
+#define MESSAGE_BYTES                                                                              \
+    (RECORDS_LANDING_BYTES - ASIDE_BYTES) /* More than libfuse lets the kernel send. */
+#define INNOCENT_NS   (5 * NS_PER_S)      /* Who has waited for so long has not killed anybody. */
+#define INTERRUPT_BIT UINT64_C(1)         /* FUSE_INT_REQ_BIT, which the kernel does not export. */
+
+/* Before the message in a record SAVED_REQUEST; never changes. */
+struct request_head {
+    uint32_t n_tries;       /* So often a daemon died of a fault while it was at hand, */
+    uint32_t n_kills;       /* and so often of SIGKILL, in a row. */
+    uint64_t since_boot_ns; /* When it was read. */
+};
+
+/* Has a record, and no answer yet. */
+struct waiting {
+    uint64_t unique;
+    uint64_t place;
+    struct request_head head;
+    uint8_t *message; /* Of another daemon's, until it is at hand: a copy, owned. */
+    size_t size;
+    bool suspect; /* It was at hand when that daemon died. */
+    UT_hash_handle hh;
+};
+
+struct answer {
+    uint64_t unique;
+    size_t offset; /* In `out`. */
+    size_t size;
+    uint64_t place; /* Of its record; 0: none yet. */
+    struct answer_gives gives;
+};
+
+struct inflight {
+    struct fs *fs;
+    struct records *records; /* NULL: nothing outlives us, and answers are written at once. */
+    int fd;
+    uint8_t *landing;   /* Where messages are read: of `records`, or `own`. */
+    uint8_t *own;       /* Owned; NULL: none. */
+    struct aside aside; /* Behind them. */
+    bool answered;      /* The message at hand. */
+    uint64_t forgotten; /* Place of SAVED_FORGOTTEN, */
+    uint64_t trial;     /* and of SAVED_TRIAL; 0: none. */
+    uint64_t tried;     /* Number of the request in there. */
+    struct waiting *waiting;
+    struct buf packed; /* Memory for one record. */
+    struct buf out;    /* Answers that are not written yet, */
+    struct answer *answers;
+    size_t n_answers;
+    size_t n_answers_alloc;
+    struct waiting **old; /* Of another daemon, by `unique`; owned, but not what it points to. */
+    size_t n_old;
+    size_t next_old;
+    bool forget_first; /* The landing has a FORGET that did not count. */
+};
+
+static struct fuse_in_header *at_hand(const struct inflight *in)
+{
+    return (struct fuse_in_header *)in->landing;
+}
+
+/* The kernel writes there while we are killed: then it must not need us to have a page. */
+static void touch(uint8_t *memory)
+{
+    for (size_t i = 0; i < RECORDS_LANDING_BYTES; i += PAGE_BYTES) {
+        volatile uint8_t *byte = memory + i;
+        *byte = *byte;
+    }
+}
+
+struct inflight *inflight_new(struct fs *fs, int fd)
+{
+    struct inflight *in = xcalloc(1, sizeof *in);
+    in->fs = fs;
+    in->fd = fd;
+    in->records = fs->saved.records;
+    if (in->records != NULL) {
+        in->landing = records_landing(in->records);
+        touch(in->landing);
+        aside_init(&in->aside, in->landing + MESSAGE_BYTES);
+    } else {
+        in->landing = in->own = xmalloc(MESSAGE_BYTES);
+    }
+    return in;
+}
+
+void inflight_free(struct inflight *in)
+{
+    struct waiting *w, *next;
+    if (in == NULL)
+        return;
+    HASH_ITER(hh, in->waiting, w, next)
+    {
+        HASH_DEL(in->waiting, w);
+        free(w->message);
+        free(w);
+    }
+    free(in->own);
+    buf_deinit(&in->packed);
+    buf_deinit(&in->out);
+    free(in->answers);
+    free(in->old);
+    free(in);
+}
+
+int inflight_read(struct inflight *in, struct bytes *ret)
+{
+    ssize_t n;
+    at_hand(in)->len = 0; /* What stood there has been dealt with. */
+    do
+        n = read(in->fd, in->landing, MESSAGE_BYTES);
+    while (n < 0 && (errno == EINTR || errno == ENOENT)); /* ENOENT: it was interrupted in time. */
+    if (n <= 0)
+        return n < 0 ? -errno : -ENODEV;
+    in->answered = false;
+    *ret = bytes_of(in->landing, (size_t)n);
+    return 0;
+}
+
+/* ---- Records of requests ---- */
+
+static bool is_forget(const struct fuse_in_header *head)
+{
+    return head->opcode == FUSE_FORGET || head->opcode == FUSE_BATCH_FORGET;
+}
+
+static bool wants_answer(const struct fuse_in_header *head)
+{
+    return !is_forget(head) && head->opcode != FUSE_INTERRUPT && head->opcode != FUSE_NOTIFY_REPLY;
+}
+
+static struct waiting *find(const struct inflight *in, uint64_t unique)
+{
+    struct waiting *w;
+    HASH_FIND(hh, in->waiting, &unique, sizeof unique, w);
+    return w;
+}
+
+static struct waiting *add(struct inflight *in, uint64_t unique)
+{
+    struct waiting *w = xcalloc(1, sizeof *w);
+    w->unique = unique;
+    w->head.since_boot_ns = clock_boot_ns(clock_system());
+    HASH_ADD(hh, in->waiting, unique, sizeof w->unique, w);
+    return w;
+}
+
+static void forget(struct inflight *in, struct waiting *w)
+{
+    assert(in->waiting != NULL); /* It is in there. */
+    HASH_DEL(in->waiting, w);
+    free(w->message);
+    free(w);
+}
+
+static void put_request(struct inflight *in, struct waiting *w, struct bytes message)
+{
+    in->packed.size = 0;
+    buf_add(&in->packed, &w->head, sizeof w->head);
+    buf_add(&in->packed, message.data, message.size);
+    records_put(in->records, &w->place, SAVED_REQUEST, bytes_of(in->packed.data, in->packed.size));
+}
+
+void inflight_done(struct inflight *in)
+{
+    struct fuse_in_header *head = at_hand(in);
+    if (in->records == NULL)
+        return;
+    if (is_forget(head))
+        records_put(in->records, &in->forgotten, SAVED_FORGOTTEN,
+                    bytes_of(&head->unique, sizeof head->unique));
+    else if (wants_answer(head) && !in->answered && find(in, head->unique) == NULL &&
+             !aside_put(&in->aside, head, clock_boot_ns(clock_system())))
+        put_request(in, add(in, head->unique), bytes_of(head, head->len));
+    inflight_settle(in);
+    head->len = 0;
+}
+
+bool inflight_waits(const struct inflight *in)
+{
+    return !in->answered && wants_answer(at_hand(in));
+}
+
+/* ---- Answers ---- */
+
+ssize_t inflight_answer(struct inflight *in, struct iovec *parts, int n)
+{
+    const struct fuse_out_header *head = parts[0].iov_base;
+    in->answered |= head->unique == at_hand(in)->unique;
+    if (in->records == NULL)
+        return writev(in->fd, parts, n);
+    if (in->n_answers == in->n_answers_alloc) {
+        in->n_answers_alloc = in->n_answers_alloc > 0 ? 2 * in->n_answers_alloc : 16;
+        in->answers = xrealloc(in->answers, in->n_answers_alloc * sizeof in->answers[0]);
+    }
+    struct answer *a = &in->answers[in->n_answers++];
+    *a = (struct answer){.unique = head->unique,
+                         .offset = in->out.size,
+                         .gives = {in->fs->told_lease, in->fs->told_locker}};
+    for (int i = 0; i < n; i++)
+        buf_add(&in->out, parts[i].iov_base, parts[i].iov_len);
+    a->size = in->out.size - a->offset;
+    half_done_end(in->fs, a->unique);
+    return (ssize_t)a->size;
+}
+
+/* It replaces the record of its request. */
+static void put_answer(struct inflight *in, struct answer *a)
+{
+    struct waiting *w = find(in, a->unique);
+    if (w != NULL) {
+        a->place = w->place;
+        forget(in, w);
+    }
+    in->packed.size = 0;
+    buf_add(&in->packed, &a->gives, sizeof a->gives);
+    buf_add(&in->packed, in->out.data + a->offset, a->size);
+    records_put(in->records, &a->place, SAVED_ANSWER, bytes_of(in->packed.data, in->packed.size));
+}
+
+static void end_request(struct inflight *in, uint64_t unique)
+{
+    struct waiting *w = find(in, unique);
+    aside_remove(&in->aside, unique);
+    if (w == NULL)
+        return;
+    records_remove(in->records, &w->place);
+    forget(in, w);
+}
+
+static void write_answer(struct inflight *in, struct answer *a)
+{
+    ssize_t n;
+    do
+        n = write(in->fd, in->out.data + a->offset, a->size);
+    while (n < 0 && errno == EINTR);
+    if (n < 0 && errno != ENOENT && errno != ENODEV) /* These two: nobody waits any more. */
+        LOG_ERROR("the kernel refuses an answer", "error=%d size=%zu", errno, a->size);
+    /* Counts with the next commit, which is early enough. */
+    records_remove(in->records, &a->place);
+    end_request(in, a->unique);
+}
+
+void inflight_settle(struct inflight *in)
+{
+    if (in->records == NULL)
+        return;
+    /* Where nothing was changed for them, another daemon can find the same answers by itself. */
+    bool needed = !saved_is_written(&in->fs->saved);
+    for (size_t i = 0; i < in->n_answers && needed; i++)
+        put_answer(in, &in->answers[i]);
+    fs_save(in->fs);
+    for (size_t i = 0; i < in->n_answers; i++)
+        write_answer(in, &in->answers[i]);
+    in->n_answers = 0;
+    in->out.size = 0;
+}
+
+void inflight_close(struct inflight *in)
+{
+    inflight_settle(in);
+    in->records = NULL;
+    in->fd = -1; /* libfuse closes it, and another file may get its number. */
+}
+
+/* ---- In the place of another daemon ---- */
+
+/* Does the kernel still wait for an answer?  An answer to an INTERRUPT of the request tells, whether there was one
+ * or not; with -EAGAIN it sends that INTERRUPT again. */
+static bool is_awaited(const struct inflight *in, uint64_t unique, int error)
+{
+    struct fuse_out_header head = {
+        .len = sizeof head, .error = error, .unique = unique | INTERRUPT_BIT};
+    return write(in->fd, &head, sizeof head) >= 0 || errno != ENOENT;
+}
+
+static bool is_message(const struct fuse_in_header *head, size_t size)
+{
+    return size >= sizeof *head && size <= MESSAGE_BYTES && head->len == size;
+}
+
+/* What the answer gives is taken back, and the refusal takes the answer's place, both in one batch: a daemon that comes
+ * after this one can't tell from the kernel whether that was done. */
+static void refuse(struct inflight *in,
+                   uint64_t *place,
+                   const struct answer_gives *gives,
+                   uint64_t unique,
+                   int error)
+{
+    const struct answer_gives nothing = {0};
+    struct fuse_out_header head = {.len = sizeof head, .error = -error, .unique = unique};
+    late_answer_undo(in->fs, gives, unique);
+    in->packed.size = 0;
+    buf_add(&in->packed, &nothing, sizeof nothing);
+    buf_add(&in->packed, &head, sizeof head);
+    records_put(in->records, place, SAVED_ANSWER, bytes_of(in->packed.data, in->packed.size));
+    fs_save(in->fs);
+    ssize_t n = write(in->fd, &head, sizeof head);
+    (void)n; /* Fails only if nobody waits any more. */
+}
+
+static int write_again(struct inflight *in, struct record r)
+{
+    struct answer_gives gives;
+    struct fuse_out_header head;
+    const uint8_t *p = r.content.data;
+    if (r.content.size < sizeof gives + sizeof head)
+        return -EBADMSG;
+    memcpy(&gives, p, sizeof gives);
+    memcpy(&head, p + sizeof gives, sizeof head);
+    int error = late_answer_error(in->fs, &gives);
+    if (error != 0) {
+        if (is_awaited(in, head.unique, 0)) /* Else the answer had arrived. */
+            refuse(in, &r.place, &gives, head.unique, error);
+    } else {
+        ssize_t n = write(in->fd, p + sizeof gives, r.content.size - sizeof gives);
+        (void)n; /* Fails if it had arrived. */
+    }
+    records_remove(in->records, &r.place);
+    return 0;
+}
+
+static int find_request(struct inflight *in, struct record r)
+{
+    const uint8_t *p = r.content.data;
+    const struct fuse_in_header *message = (const void *)(p + sizeof(struct request_head));
+    if (r.content.size < sizeof(struct request_head) ||
+        !is_message(message, r.content.size - sizeof(struct request_head)) ||
+        find(in, message->unique) != NULL)
+        return -EBADMSG;
+    struct waiting *w = add(in, message->unique);
+    memcpy(&w->head, p, sizeof w->head);
+    w->place = r.place;
+    w->size = message->len;
+    w->message = xmalloc(w->size);
+    memcpy(w->message, message, w->size);
+    return 0;
+}
+
+static int find_aside(struct inflight *in)
+{
+    const struct fuse_in_header *message;
+    uint64_t since_boot_ns;
+    for (unsigned i = 0; i < ASIDE_PLACES; i++) {
+        int r = aside_at(&in->aside, i, &message, &since_boot_ns);
+        if (r < 0)
+            return r;
+        if (message == NULL || find(in, message->unique) != NULL)
+            continue;
+        struct waiting *w = add(in, message->unique);
+        w->head.since_boot_ns = since_boot_ns;
+        w->size = message->len;
+        w->message = xmemdup(message, w->size);
+        put_request(in, w, bytes_of(w->message, w->size));
+    }
+    return 0;
+}
+
+static uint64_t number_in(struct record r)
+{
+    uint64_t number = 0;
+    if (r.content.size == sizeof number)
+        memcpy(&number, r.content.data, sizeof number);
+    return number;
+}
+
+static int find_all(struct inflight *in, uint64_t *ret_forgotten)
+{
+    struct record r = {0};
+    int error = 0;
+    while (error == 0 && records_next(in->records, r.place, &r)) {
+        if (r.kind == SAVED_ANSWER) {
+            error = write_again(in, r);
+        } else if (r.kind == SAVED_REQUEST) {
+            error = find_request(in, r);
+        } else if (r.kind == SAVED_FORGOTTEN) {
+            *ret_forgotten = number_in(r);
+            in->forgotten = r.place;
+        } else if (r.kind == SAVED_TRIAL) {
+            in->tried = number_in(r);
+            in->trial = r.place;
+        }
+    }
+    return error;
+}
+
+static void suspect(struct inflight *in, struct waiting *w, bool killed)
+{
+    w->suspect = true;
+    w->head.n_tries += !killed;
+    w->head.n_kills += killed;
+    put_request(in, w, bytes_of(w->message, w->size));
+}
+
+/* Those that a daemon has died without. */
+static void acquit(struct inflight *in)
+{
+    struct waiting *w, *next;
+    HASH_ITER(hh, in->waiting, w, next)
+    {
+        if (w->suspect || w->head.n_kills == 0)
+            continue;
+        w->head.n_kills = 0;
+        put_request(in, w, bytes_of(w->message, w->size));
+    }
+}
+
+/* What was at hand when the other daemon ended. */
+static void find_at_hand(struct inflight *in, uint64_t forgotten, bool killed)
+{
+    const struct fuse_in_header *head = at_hand(in);
+    if (!is_message(head, head->len))
+        return;
+    in->forget_first = is_forget(head) && head->unique != forgotten;
+    if (!wants_answer(head) || !is_awaited(in, head->unique, 0))
+        return;
+    struct waiting *w = find(in, head->unique);
+    if (w == NULL) {
+        w = add(in, head->unique);
+        w->size = head->len;
+        w->message = xmalloc(w->size);
+        memcpy(w->message, head, w->size);
+    }
+    suspect(in, w, killed);
+}
+
+/* The other daemon died while it tried this one. */
+static void find_tried(struct inflight *in, bool killed)
+{
+    struct waiting *w = in->trial != 0 ? find(in, in->tried) : NULL;
+    records_remove(in->records, &in->trial);
+    if (w == NULL || (at_hand(in)->len != 0 && at_hand(in)->unique == in->tried))
+        return; /* The second: find_at_hand() counts it. */
+    suspect(in, w, killed);
+}
+
+static int by_unique(const void *a, const void *b)
+{
+    const struct waiting *const *x = a, *const *y = b;
+    return ((*x)->unique > (*y)->unique) - ((*x)->unique < (*y)->unique);
+}
+
+int inflight_restore(struct inflight *in, bool killed)
+{
+    uint64_t forgotten = 0;
+    struct waiting *w, *next;
+    int r = find_all(in, &forgotten);
+    if (r == 0)
+        r = find_aside(in);
+    if (r < 0)
+        return r;
+    find_tried(in, killed);
+    find_at_hand(in, forgotten, killed);
+    acquit(in);
+    fs_save(in->fs);
+    aside_clear(&in->aside); /* They have records. */
+    if (!in->forget_first)
+        at_hand(in)->len = 0;
+    in->old = xcalloc(HASH_COUNT(in->waiting) + 1, sizeof(struct waiting *));
+    HASH_ITER(hh, in->waiting, w, next)
+    {
+        in->old[in->n_old++] = w;
+    }
+    qsort(in->old, in->n_old, sizeof in->old[0], by_unique);
+    return 0;
+}
+
+/* Return: it is over: nobody waits, or the daemon is not to try it again. */
+static bool is_settled(struct inflight *in, struct waiting *w)
+{
+    struct fuse_out_header head = {.len = sizeof head, .error = -EIO, .unique = w->unique};
+    if (is_awaited(in, w->unique, 0)) {
+        const struct fuse_in_header *message = (const struct fuse_in_header *)w->message;
+        if (w->head.n_tries < INFLIGHT_TRIES_MAX && w->head.n_kills < INFLIGHT_KILLS_MAX)
+            return false;
+        LOG_ERROR("a request fails with EIO, since the daemon has died of it",
+                  "times=%" PRIu32 " opcode=%" PRIu32 " pid=%" PRIu32 " uid=%" PRIu32,
+                  w->head.n_tries + w->head.n_kills, message->opcode, message->pid, message->uid);
+        ssize_t n = write(in->fd, &head, sizeof head);
+        (void)n; /* Fails only if nobody waits any more. */
+    }
+    records_remove(in->records, &w->place);
+    forget(in, w);
+    return true;
+}
+
+/* Interrupts that the other daemon had seen are to come again. */
+static void ask_for_interrupts(const struct inflight *in)
+{
+    for (const struct waiting *w = in->waiting; w != NULL; w = w->hh.next)
+        (void)is_awaited(in, w->unique, -EAGAIN);
+}
+
+static void try_alone(struct inflight *in, const struct waiting *w)
+{
+    in->tried = w->unique;
+    records_put(in->records, &in->trial, SAVED_TRIAL, bytes_of(&w->unique, sizeof w->unique));
+    fs_save(in->fs);
+}
+
+bool inflight_is_tried(const struct inflight *in)
+{
+    return in->trial != 0 && find(in, in->tried) != NULL;
+}
+
+bool inflight_next(struct inflight *in, bool careful, struct bytes *ret)
+{
+    uint64_t now = clock_boot_ns(clock_system());
+    records_remove(in->records, &in->trial); /* It did no harm. */
+    if (in->forget_first) {
+        in->forget_first = false;
+        *ret = bytes_of(in->landing, at_hand(in)->len);
+        return true;
+    }
+    while (in->next_old < in->n_old) {
+        struct waiting *w = in->old[in->next_old++];
+        if (is_settled(in, w))
+            continue;
+        if (careful && now - w->head.since_boot_ns < INNOCENT_NS)
+            try_alone(in, w);
+        memcpy(in->landing, w->message, w->size);
+        free(w->message);
+        w->message = NULL;
+        in->answered = false;
+        *ret = bytes_of(in->landing, w->size);
+        return true;
+    }
+    if (in->n_old > 0)
+        ask_for_interrupts(in);
+    in->n_old = in->next_old = 0;
+    return false;
+}

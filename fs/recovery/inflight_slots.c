@@ -1,0 +1,72 @@
+#include "fs/recovery/inflight_slots.h"
+
+#include <errno.h>
+#include <stdatomic.h>
+#include <string.h>
+
+struct aside_place {
+    _Atomic uint64_t
+        unique; /* 0: free.  Written last, as the daemon may be killed at any instruction. */
+    uint64_t since_boot_ns;
+    uint8_t message[ASIDE_BYTES / ASIDE_PLACES - 2 * sizeof(uint64_t)];
+};
+_Static_assert(sizeof(struct aside_place) * ASIDE_PLACES == ASIDE_BYTES, "they fill the memory");
+
+void aside_init(struct aside *a, void *memory)
+{
+    *a = (struct aside){.places = memory};
+}
+
+static struct aside_place *find(const struct aside *a, uint64_t unique)
+{
+    for (unsigned i = 0; i < ASIDE_PLACES; i++)
+        if (a->places[i].unique == unique)
+            return &a->places[i];
+    return NULL;
+}
+
+bool aside_put(struct aside *a, const struct fuse_in_header *message, uint64_t since_boot_ns)
+{
+    struct aside_place *p = a->n < ASIDE_PLACES ? find(a, 0) : NULL;
+    if (p == NULL || message->len > sizeof p->message)
+        return false;
+    p->since_boot_ns = since_boot_ns;
+    memcpy(p->message, message, message->len);
+    atomic_store_explicit(&p->unique, message->unique, memory_order_release);
+    a->n++;
+    return true;
+}
+
+void aside_remove(struct aside *a, uint64_t unique)
+{
+    struct aside_place *p = a->n > 0 && unique != 0 ? find(a, unique) : NULL;
+    if (p == NULL)
+        return;
+    atomic_store_explicit(&p->unique, 0, memory_order_release);
+    a->n--;
+}
+
+int aside_at(const struct aside *a,
+             unsigned i,
+             const struct fuse_in_header **ret_message,
+             uint64_t *ret_since_boot_ns)
+{
+    const struct aside_place *p = &a->places[i];
+    const struct fuse_in_header *message = (const struct fuse_in_header *)p->message;
+    *ret_message = NULL;
+    if (p->unique == 0)
+        return 0;
+    if (message->unique != p->unique || message->len < sizeof *message ||
+        message->len > sizeof p->message)
+        return -EBADMSG;
+    *ret_message = message;
+    *ret_since_boot_ns = p->since_boot_ns;
+    return 0;
+}
+
+void aside_clear(struct aside *a)
+{
+    for (unsigned i = 0; i < ASIDE_PLACES; i++)
+        atomic_store_explicit(&a->places[i].unique, 0, memory_order_release);
+    a->n = 0;
+}

@@ -1,0 +1,50 @@
+#include "fs/recovery/reply_replay.h"
+
+#include "fs/file/handle.h"
+#include "fs/flock/request.h"
+
+#include <errno.h>
+
+static struct locker *find_locker(const struct fs *fs, uint64_t number)
+{
+    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+        struct locker *l;
+        LIST_FOREACH(l, &f->lockers, in_file)
+        {
+            if (l->number == number)
+                return l;
+        }
+    }
+    return NULL;
+}
+
+int late_answer_error(struct fs *fs, const struct answer_gives *gives)
+{
+    const struct locker *l = gives->locker != 0 ? find_locker(fs, gives->locker) : NULL;
+    if (l != NULL && l->adopted != NULL)
+        return lease_is_live(l->adopted) ? 0 : ESTALE;
+    if (gives->locker != 0)
+        return l != NULL && !l->lost && client_session_live(fs->client) ? 0 : ESTALE;
+    struct lease *h = gives->lease != 0 ? leases_find(&fs->leases, gives->lease) : NULL;
+    if (gives->lease == 0 || (h != NULL && (h->left || lease_is_live(h))))
+        return 0;
+    return ETIMEDOUT; /* As if the cluster had answered too late. */
+}
+
+void late_answer_undo(struct fs *fs, const struct answer_gives *gives, uint64_t unique)
+{
+    struct locker *l = gives->locker != 0 ? find_locker(fs, gives->locker) : NULL;
+    if (l != NULL)
+        (void)locker_check(
+            l); /* It counts as told of its loss, so the cluster will not keep that lock for nobody. */
+    if (gives->lease == 0)
+        return;
+    struct handle *h = handle_find(fs, unique);
+    if (h != NULL) {
+        locking_release_handle(h);
+        handle_closed(h);
+        handle_unref(fs, h);
+    }
+    if (inode_get(&fs->inodes, inode_hold_number(gives->lease)) != NULL)
+        inode_forget(&fs->inodes, inode_hold_number(gives->lease), 1);
+}

@@ -1,0 +1,55 @@
+#include "fs/recovery/restore.h"
+
+#include "fs/control/control.h"
+#include "fs/core/grace_period.h"
+#include "fs/core/pending_commands.h"
+#include "fs/core/request_progress.h"
+#include "fs/file/dir_handle.h"
+#include "fs/file/handle.h"
+#include "fs/loss/lock_lost.h"
+#include "fs/loss/revalidate.h"
+#include "fs/recovery/restore_leases.h"
+#include "fs/recovery/restore_locks.h"
+#include "fs/recovery/unclaimed_commands.h"
+#include "fs/watch/inotify.h"
+#include "fs/watch/poller.h"
+#include "raftstore/base/log.h"
+
+void fs_save(struct fs *fs)
+{
+    if (fs->saved.records == NULL)
+        return;
+    mount_life_check(fs);
+    saved_write(&fs->saved);
+    if (!records_ok(fs->saved.records) && !fs->life.forgotten) {
+        fs->life.forgotten = true;
+        LOG_ERROR("the mount will end with its daemon: there is no memory for its state", "%s", "");
+    }
+}
+
+int fs_restore(struct fs *fs)
+{
+    /* Each of these may refer to what those before it have made, and what is lost is told in `.holdfast/events`. */
+    static int (*const parts[])(struct fs * fs) = {
+        mount_life_restore, half_done_restore, grace_restore,   control_restore,
+        inodes_restore,     leases_restore,    handles_restore, dir_handles_restore,
+        lockers_restore,    watchers_restore,
+    };
+    int r = 0;
+    for (size_t i = 0; r == 0 && i < sizeof parts / sizeof parts[0]; i++)
+        r = parts[i](fs);
+    if (r == 0)
+        inodes_restored(fs);
+    return r;
+}
+
+void fs_restored(struct fs *fs)
+{
+    poll_restored(fs);
+    control_restored(fs);
+    watchers_restored(fs);
+    path_events_restored(&fs->path_events);
+    inherited_settle(fs);
+    fs_on_gap(fs); /* Whoever believes in something is right, or is told. */
+    session_recheck(fs);
+}

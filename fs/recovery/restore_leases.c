@@ -1,0 +1,105 @@
+#include "fs/recovery/restore_leases.h"
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/pending_commands.h"
+#include "fs/lease/auto_renew.h"
+#include "fs/lease/lease_record.h"
+#include "fs/state/record_fields.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+struct found_lease {
+    const Saved__Lease *lease; /* In the arena. */
+    uint64_t place;
+};
+
+static int by_token(const void *a, const void *b)
+{
+    uint64_t x = ((const struct found_lease *)a)->lease->token,
+             y = ((const struct found_lease *)b)->lease->token;
+    return x < y ? -1 : x > y;
+}
+
+static bool is_whole(const Saved__Lease *m)
+{
+    return m->token != 0 && m->path.len > 0 && m->state <= LEASE_ENDED &&
+           m->n_heir_pids == m->n_heir_starts && memchr(m->path.data, '\0', m->path.len) == NULL &&
+           (m->state == LEASE_ENDED || m->until_boot_ns != 0);
+}
+
+static void take_in(struct lease_table *t, const struct found_lease *f)
+{
+    const Saved__Lease *m = f->lease;
+    struct client_lease_state state = {m->ttl_ms, m->until_boot_ns, m->stamp_ns, m->cap_boot_ns,
+                                       m->n_clusters};
+    char *path = xcalloc(1, m->path.len + 1);
+    memcpy(path, m->path.data, m->path.len);
+    struct lease *h = leases_add_again(t, path, m->token, (enum lease_state)m->state,
+                                       m->state != LEASE_ENDED ? &state : NULL);
+    free(path);
+    if (h == NULL)
+        return;
+    h->saved.place = f->place;
+    h->left = m->left;
+    h->lost = m->lost;
+    h->is_draft = m->is_draft;
+    h->file_id = m->file_id != 0 ? m->file_id : m->token;
+    h->is_published = m->is_published;
+    h->is_private = m->is_private;
+    h->grace_ms = m->grace_ms;
+    h->uid = m->uid;
+    h->moved_index = m->moved_index;
+    h->heirs = saved_heirs_take(m->heir_pids, m->n_heir_pids, m->heir_starts, &h->n_heirs);
+    if (h->state != LEASE_ENDED)
+        lease_keeper_restore(h, m);
+}
+
+int leases_restore(struct fs *fs)
+{
+    struct arena arena;
+    struct record r = {0};
+    struct found_lease *found = NULL;
+    size_t n = 0, n_alloc = 0;
+    inherited_begin(fs);
+    arena_init(&arena);
+    while (records_next(fs->saved.records, r.place, &r)) {
+        if (r.kind != SAVED_LEASE)
+            continue;
+        const Saved__Lease *m =
+            (const Saved__Lease *)pack_parse(&arena, &saved__lease__descriptor, r.content);
+        if (m == NULL || !is_whole(m)) {
+            uint64_t place = r.place;
+            LOG_ERROR("a lease is lost: its record can't be read", "bytes=%zu", r.content.size);
+            records_remove(fs->saved.records, &place);
+            continue;
+        }
+        if (n == n_alloc) {
+            n_alloc = n_alloc > 0 ? 2 * n_alloc : 64;
+            found = xrealloc(found, n_alloc * sizeof found[0]);
+        }
+        found[n++] = (struct found_lease){m, r.place};
+    }
+    if (n > 0)
+        qsort(found, n, sizeof found[0], by_token);
+    for (size_t i = 0; i < n; i++)
+        take_in(&fs->leases, &found[i]);
+    free(found);
+    arena_deinit(&arena);
+    return 0;
+}
+
+void leases_restored(struct fs *fs)
+{
+    struct lease *h, *next;
+    HASH_ITER(hh, fs->leases.by_token, h, next)
+    {
+        if (h->state == LEASE_RELEASING && !h->left)
+            cluster_release(fs, h->at->path, h->token);
+        else if (lease_is_live(h))
+            lease_keeper_restored(h);
+        lease_unref(h); /* As of leases_add_again(). */
+    }
+}

@@ -1,0 +1,164 @@
+#include "fs/recovery/restore_locks.h"
+#include "fs/flock/lock_owner_ranges.h"
+#include "fs/flock/lock_owner_record.h"
+#include "fs/flock/request.h"
+#include "fs/loss/lock_lost.h"
+#include "fs/recovery/restore_leases.h"
+#include "fs/state/record_fields.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+/* On its way from a record to a locker. */
+struct found_locker {
+    struct locker *locker;
+    uint64_t number;
+    uint64_t leans;  /* Number of another one; 0: none. */
+    bool is_unclear; /* Something that it refers to is not there. */
+};
+
+struct found_lockers {
+    struct found_locker *list; /* By number. */
+    size_t n;
+    size_t n_alloc;
+    struct range_records ranges;
+};
+
+static int by_number(const void *a, const void *b)
+{
+    uint64_t x = ((const struct found_locker *)a)->number,
+             y = ((const struct found_locker *)b)->number;
+    return x < y ? -1 : x > y;
+}
+
+static bool is_whole(const Saved__Locker *m)
+{
+    return m->number != 0 && m->kind <= LOCKER_FCNTL && m->path.len > 0 && m->text.len > 0 &&
+           memchr(m->path.data, '\0', m->path.len) == NULL &&
+           memchr(m->text.data, '\0', m->text.len) == NULL && m->n_heir_pids == m->n_heir_starts;
+}
+
+static char *text_of(ProtobufCBinaryData d)
+{
+    char *text = xcalloc(1, d.len + 1);
+    memcpy(text, d.data, d.len);
+    return text;
+}
+
+/* What it refers to, but for other lockers. */
+static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
+{
+    struct locker *l = f->locker;
+    struct handle *latest = m->latest != 0 ? handle_find(fs, m->latest) : NULL;
+    l->handle = m->handle != 0 ? handle_find(fs, m->handle) : NULL;
+    if (latest != NULL) /* Else it is closed. */
+        locker_through(l, latest);
+    struct lease *adopted = m->adopted != 0 ? leases_find(&fs->leases, m->adopted) : NULL;
+    if (adopted != NULL)
+        locker_adopt(l, adopted);
+    f->is_unclear =
+        (m->handle != 0 && l->handle == NULL) || (m->adopted != 0 && l->adopted == NULL);
+}
+
+/* Return: false if the saved ranges are corrupt. */
+static bool
+take_in(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lockers *all)
+{
+    char *path = text_of(m->path);
+    struct target target = {path, m->parent_id, m->file_id, false};
+    const struct handle *h = m->parent_id == 0 ? handle_find(fs, m->handle) : NULL;
+    if (h != NULL && strcmp(h->inode->path, path) == 0) /* Version 0.2.0 saved only the path. */
+        target = target_of_inode(h->inode);
+    struct locker *l = locker_add_again(fs, &target, (enum locker_kind)m->kind, m->kernel_owner);
+    struct found_locker f = {.locker = l, .number = m->number, .leans = m->leans};
+    free(path);
+    l->saved.place = place;
+    l->number = m->number;
+    locker_set_text(l, text_of(m->text));
+    l->token = m->token;
+    l->granted_file_id = m->granted_file_id;
+    l->is_of_file = m->of_file;
+    l->lost = m->lost;
+    l->told = m->told;
+    l->uid = m->uid;
+    l->process = saved_process_id(m->process);
+    l->heirs = saved_heirs_take(m->heir_pids, m->n_heir_pids, m->heir_starts, &l->n_heirs);
+    refer(fs, &f, m);
+    if (l->adopted == NULL)
+        l->ranges.counter = &fs->n_held[l->kind];
+    if (locker_ranges_restore(l, m, &all->ranges) < 0) {
+        locker_unref(l);
+        return false;
+    }
+    if (l->handle != NULL) {
+        locker_attach(l);
+        locker_ref(l); /* Until finish(). */
+    }
+    for (size_t i = 0; l->handle != NULL && i < m->n_orphans; i++)
+        locking_orphan_restore(l, m->orphans[i]);
+    if (all->n == all->n_alloc) {
+        all->n_alloc = all->n_alloc > 0 ? 2 * all->n_alloc : 64;
+        all->list = xrealloc(all->list, all->n_alloc * sizeof all->list[0]);
+    }
+    all->list[all->n++] = f;
+    return true;
+}
+
+/* Those that lean on another one. */
+static void lean_again(struct found_lockers *all)
+{
+    for (size_t i = 0; i < all->n; i++) {
+        struct found_locker *f = &all->list[i], key = {.number = f->leans};
+        if (f->leans == 0)
+            continue;
+        const struct found_locker *on = bsearch(&key, all->list, all->n, sizeof key, by_number);
+        if (on == NULL || on == f || on->locker->leaner != NULL || on->leans != 0)
+            f->is_unclear = true;
+        else
+            locker_lean(f->locker, on->locker);
+    }
+}
+
+/* Who believes in what can't be found out to be so is told. */
+static void finish(struct fs *fs, struct found_lockers *all)
+{
+    for (size_t i = 0; i < all->n; i++) {
+        if (all->list[i].is_unclear)
+            lock_lost(fs, all->list[i].locker);
+    }
+    for (size_t i = 0; i < all->n; i++)
+        locker_unref(all->list[i].locker);
+    free(all->list);
+}
+
+int lockers_restore(struct fs *fs)
+{
+    struct arena arena;
+    struct record r = {0};
+    struct found_lockers all = {0};
+    int error = range_records_load(fs, &all.ranges);
+    arena_init(&arena);
+    while (error == 0 && records_next(fs->saved.records, r.place, &r)) {
+        if (r.kind != SAVED_LOCKER)
+            continue;
+        const Saved__Locker *m =
+            (const Saved__Locker *)pack_parse(&arena, &saved__locker__descriptor, r.content);
+        if (m == NULL || !is_whole(m) || !take_in(fs, m, r.place, &all))
+            error = -EBADMSG;
+    }
+    arena_deinit(&arena);
+    free(all.ranges.list);
+    if (error < 0) { /* The holder of a corrupt record cannot be notified, so the mount fails. */
+        free(all.list);
+        return error;
+    }
+    if (all.n > 0)
+        qsort(all.list, all.n, sizeof all.list[0], by_number);
+    lean_again(&all);
+    finish(fs, &all);
+    leases_restored(fs);
+    lock_lost_restored(fs);
+    return 0;
+}

@@ -1,0 +1,60 @@
+#include "fs/recovery/unclaimed_commands.h"
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/pending_commands.h"
+#include "fs/flock/request.h"
+#include "fs/loss/lock_lost.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+/* It was for a request that the kernel does not repeat, though it has had no answer that we know of.  So nobody can
+ * tell what its locker has. */
+static void settle_lock(struct fs *fs, const char *path, const Hf__Command *command)
+{
+    struct locker *l = locker_with_text(fs, pack_bytes(command->owner));
+    if (l != NULL && !l->lost && (l->ranges.n > 0 || !TAILQ_EMPTY(&l->requests)))
+        lock_lost(fs, l);
+    else if (l != NULL && !l->lost)
+        locker_rename(l);
+    if (command->op == WIRE_OP_RELEASE)
+        locking_release_again(fs, path, command);
+}
+
+static void settle_lease(struct fs *fs, const char *path, const Hf__Command *command)
+{
+    struct lease *h = leases_find(&fs->leases, command->token);
+    bool ends = command->op == WIRE_OP_RELEASE || command->op == WIRE_OP_RENAME ||
+                (command->flags & WIRE_F_LEAVE) != 0;
+    if (h == NULL || !ends || h->state == LEASE_ENDED ||
+        (h->state == LEASE_RELEASING && !h->for_request && !h->left))
+        return; /* Or it is being released already. */
+    LOG_WARN("a lease is given up: nobody knows what its last request has done",
+             "path=%s token=%" PRIu64, log_quote(bytes_str(path)), h->token);
+    cluster_release(fs, path, h->token);
+}
+
+static void settle(struct fs *fs, const Hf__Command *command)
+{
+    if (command->op == WIRE_OP_RENEW)
+        return; /* A renewal does not change what a lock owner holds. */
+    char *path = pack_text(command->paths[0]);
+    if (inherited_is_lock(command) && command->owner.len > 0)
+        settle_lock(fs, path, command);
+    else if (command->token != 0)
+        settle_lease(fs, path, command);
+    free(path);
+}
+
+void inherited_settle(struct fs *fs)
+{
+    if (fs->inherited == NULL)
+        return;
+    inherited_end(fs); /* The client knows best what is left. */
+    inherited_begin(fs);
+    inherited_each_unclaimed(fs, settle);
+    inherited_end(fs);
+    client_settle(fs->client);
+}

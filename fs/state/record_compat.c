@@ -1,0 +1,55 @@
+#include "fs/state/record_compat.h"
+
+#include "fs/state/record.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/pack.h"
+
+#include "saved.pb-c.h"
+#include "saved_locks.pb-c.h"
+
+#include <errno.h>
+
+/* By kind; NULL: no message. */
+static const ProtobufCMessageDescriptor *const descriptors[] = {
+    [SAVED_MOUNT] = &saved__mount__descriptor,
+    [SAVED_REQUEST] = NULL,
+    [SAVED_ANSWER] = NULL,
+    [SAVED_INODE] = &saved__inode__descriptor,
+    [SAVED_HANDLE] = &saved__handle__descriptor,
+    [SAVED_DIRECTORY] = &saved__directory__descriptor,
+    [SAVED_LOCKER] = &saved__locker__descriptor,
+    [SAVED_LEASE] = &saved__lease__descriptor,
+    [SAVED_FROZEN] = &saved__frozen__descriptor,
+    [SAVED_FORGOTTEN] = NULL,
+    [SAVED_TRIAL] = NULL,
+    [SAVED_SESSION] = &saved__session__descriptor,
+    [SAVED_CONTROL_VIEW] = &saved__control_view__descriptor,
+    [SAVED_CONTROL_FILE] = &saved__control_file__descriptor,
+    [SAVED_CONTROL_EVENTS] = &saved__control_events__descriptor,
+    [SAVED_WATCHERS] = &saved__watchers__descriptor,
+    [SAVED_TOLD_PATH] = &saved__told_path__descriptor,
+    [SAVED_HALF_DONE] = &saved__half_done__descriptor,
+    [SAVED_PENDING_KILL] = &saved__pending_kill__descriptor,
+    [SAVED_RANGE] = &saved__locker_range__descriptor,
+};
+
+int saved_judge(const struct records *r)
+{
+    struct arena arena;
+    struct record at = {0};
+    int result = 0;
+    arena_init(&arena);
+    while (result == 0 && records_next(r, at.place, &at)) {
+        if (at.kind < SAVED_MOUNT)
+            continue;
+        bool known = at.kind < sizeof descriptors / sizeof descriptors[0];
+        if (!known || (descriptors[at.kind] != NULL &&
+                       pack_parse(&arena, descriptors[at.kind], at.content) == NULL)) {
+            LOG_ERROR("a record is not understood", "kind=%u size=%zu", at.kind, at.content.size);
+            result = -EBADMSG;
+        }
+        arena_reset(&arena);
+    }
+    arena_deinit(&arena);
+    return result;
+}

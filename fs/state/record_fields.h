@@ -1,0 +1,52 @@
+/* What several records have in common: fs/state/saved_locks.proto. */
+#ifndef HOLDFAST_FS_STATE_RECORD_FIELDS_H
+#define HOLDFAST_FS_STATE_RECORD_FIELDS_H
+
+#include "fs/sys/process.h"
+#include "raftstore/base/buf.h"
+
+#include "saved_locks.pb-c.h"
+
+/* As heir_pids and heir_starts of a message have them. */
+struct saved_heirs {
+    uint32_t pids[LINEAGE_MAX];
+    uint64_t starts[LINEAGE_MAX];
+};
+
+static inline void
+saved_heirs_fill(struct saved_heirs *out, const struct process_id *heirs, unsigned n)
+{
+    for (unsigned i = 0; i < n && i < LINEAGE_MAX; i++) {
+        out->pids[i] = heirs[i].pid;
+        out->starts[i] = heirs[i].start;
+    }
+}
+
+/* Return: n of them, to be freed; NULL: there are none. */
+static inline struct process_id *
+saved_heirs_take(const uint32_t *pids, size_t n_pids, const uint64_t *starts, unsigned *ret_n)
+{
+    *ret_n = n_pids < LINEAGE_MAX ? (unsigned)n_pids : LINEAGE_MAX;
+    if (*ret_n == 0)
+        return NULL;
+    struct process_id *heirs = xcalloc(*ret_n, sizeof heirs[0]);
+    for (unsigned i = 0; i < *ret_n; i++)
+        heirs[i] = (struct process_id){pids[i], starts[i]};
+    return heirs;
+}
+
+static inline Saved__Process saved_process(struct process_id id)
+{
+    Saved__Process out = SAVED__PROCESS__INIT;
+    out.pid = id.pid;
+    out.start = id.start;
+    return out;
+}
+
+/* @p: may be NULL. */
+static inline struct process_id saved_process_id(const Saved__Process *p)
+{
+    return p != NULL ? (struct process_id){p->pid, p->start} : (struct process_id){0, 0};
+}
+
+#endif

@@ -1,0 +1,245 @@
+#include "fs/supervisor/live_upgrade.h"
+
+#include "fs/state/record_compat.h"
+#include "raftstore/base/buf.h"
+#include "raftstore/base/log.h"
+#include "raftstore/base/notify.h"
+#include "raftstore/client/resume.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/sendfile.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define FIRST_FD 3 /* Of those that systemd passes on. */
+
+/* From a program of ours: "PID FUSE-FD RECORDS-FD HOW SOCKET-FD".  Version 0.2.0 neither writes
+ * nor reads the last field. */
+static const char variable[] = "HOLDFAST_HANDOVER";
+static const char how_check[] = "check", how_mount[] = "by-mount", how_plain[] = "plain";
+
+/* ---- Taking ---- */
+
+static bool is_own_pid(const char *text)
+{
+    return text != NULL && strtol(text, NULL, 10) == (long)getpid();
+}
+
+static void take_from_systemd(struct handover *ret)
+{
+    const char *n = getenv("LISTEN_FDS"), *names = getenv("LISTEN_FDNAMES");
+    if (!is_own_pid(getenv("LISTEN_PID")) || n == NULL || names == NULL)
+        return;
+    int end = FIRST_FD + (int)strtol(n, NULL, 10);
+    char *copy = xstrdup(names), *rest = copy, *name;
+    for (int fd = FIRST_FD; fd < end && (name = strsep(&rest, ":")) != NULL; fd++) {
+        if (strcmp(name, HANDOVER_MOUNT) == 0)
+            ret->fuse_fd = fd;
+        else if (strcmp(name, HANDOVER_STATE) == 0)
+            ret->records_fd = fd;
+    }
+    free(copy);
+}
+
+static void take_from_program(struct handover *ret)
+{
+    const char *text = getenv(variable);
+    char how[16];
+    int pid, fuse_fd, records_fd, socket_fd = -1;
+    if (!is_own_pid(text))
+        return;
+    /* NOLINTNEXTLINE(cert-err34-c): execute() wrote the numbers. */
+    if (sscanf(text, "%d %d %d %15s %d", &pid, &fuse_fd, &records_fd, how, &socket_fd) < 4)
+        return;
+    ret->socket_fd = socket_fd;
+    ret->fuse_fd = fuse_fd;
+    ret->records_fd = records_fd;
+    ret->by_program = true;
+    ret->is_check = strcmp(how, how_check) == 0;
+    ret->by_mount = strcmp(how, how_mount) == 0;
+}
+
+/* Has somebody unmounted it meanwhile? */
+static bool is_gone(int fuse_fd)
+{
+    struct pollfd p = {.fd = fuse_fd};
+    return poll(&p, 1, 0) != 0 && (p.revents & (POLLERR | POLLNVAL)) != 0;
+}
+
+void handover_take(struct handover *ret)
+{
+    static const char *const names[] = {"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES", variable};
+    *ret =
+        (struct handover){.fuse_fd = -1, .records_fd = -1, .socket_fd = -1, .predecessor_fd = -1};
+    take_from_systemd(ret);
+    take_from_program(ret);
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        (void)unsetenv(names[i]);
+    if (ret->fuse_fd >= 0 && (ret->records_fd < 0 || is_gone(ret->fuse_fd))) {
+        (void)close(ret->fuse_fd);
+        ret->fuse_fd = -1;
+    }
+    if (ret->socket_fd >= 0 && ret->fuse_fd < 0) {
+        (void)close(ret->socket_fd);
+        ret->socket_fd = -1;
+    }
+    if (ret->socket_fd >= 0)
+        (void)fcntl(ret->socket_fd, F_SETFD, FD_CLOEXEC);
+    if (ret->fuse_fd >= 0)
+        (void)fcntl(ret->fuse_fd, F_SETFD, FD_CLOEXEC); /* It is there. */
+    if (ret->records_fd >= 0)
+        (void)fcntl(ret->records_fd, F_SETFD, FD_CLOEXEC);
+}
+
+/* ---- Giving ---- */
+
+void handover_call_init(struct handover_call *c, char *const *argv, bool by_mount)
+{
+    char path[4096];
+    ssize_t n = readlink("/proc/self/exe", path, sizeof path - 1);
+    *c = (struct handover_call){
+        .directory = getcwd(NULL, 0), .directory_fd = -1, .argv = argv, .by_mount = by_mount};
+    if (n <= 0)
+        return;
+    path[n] = '\0';
+    c->program = xstrdup(path);
+}
+
+void handover_call_deinit(struct handover_call *c)
+{
+    free(c->program);
+    free(c->directory);
+    if (c->directory_fd >= 0)
+        (void)close(c->directory_fd);
+}
+
+void handover_call_set_mount(struct handover_call *c, const char *mount)
+{
+    size_t n = strlen(mount);
+    if (c->directory != NULL && strncmp(c->directory, mount, n) == 0 &&
+        (c->directory[n] == '\0' || c->directory[n] == '/'))
+        c->directory_fd = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
+}
+
+static int go_back(const struct handover_call *c)
+{
+    int r = c->directory_fd >= 0 ? fchdir(c->directory_fd) : chdir(c->directory);
+    return r < 0 ? -errno : 0;
+}
+
+/* @fuse_fd, @socket_fd: -1: none.  Return: only if it fails; negative errno. */
+static int
+execute(const struct handover_call *c, int fuse_fd, int records_fd, int socket_fd, const char *how)
+{
+    char text[80];
+    if (c->program == NULL || c->directory == NULL)
+        return -ENOENT;
+    if ((fuse_fd >= 0 && fcntl(fuse_fd, F_SETFD, 0) < 0) || fcntl(records_fd, F_SETFD, 0) < 0)
+        return -errno;
+    if (socket_fd >= 0 && fcntl(socket_fd, F_SETFD, 0) < 0)
+        return -errno;
+    int r = go_back(c);
+    if (r < 0)
+        return r;
+    (void)snprintf(text, sizeof text, "%d %d %d %s %d", (int)getpid(), fuse_fd, records_fd, how,
+                   socket_fd);
+    if (setenv(variable, text, 1) < 0)
+        return -errno;
+    (void)execv(c->program, c->argv);
+    return -errno;
+}
+
+static int wait_for_check(pid_t pid, uint64_t limit_ms)
+{
+    int status = -1, pid_fd = (int)syscall(SYS_pidfd_open, pid, 0);
+    struct pollfd p = {.fd = pid_fd, .events = POLLIN};
+    if (pid_fd < 0 || poll(&p, 1, (int)limit_ms) <= 0)
+        (void)kill(pid, SIGKILL);
+    while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    if (pid_fd >= 0)
+        (void)close(pid_fd);
+    return status;
+}
+
+bool handover_check(const struct handover_call *c, int records_fd, uint64_t limit_ms)
+{
+    pid_t pid = fork();
+    if (pid == 0) {
+        (void)execute(c, -1, records_fd, -1, how_check);
+        _exit(127);
+    }
+    int status =
+        pid > 0 ? wait_for_check(pid, limit_ms < HANDOVER_CHECK_MS ? limit_ms : HANDOVER_CHECK_MS)
+                : -1;
+    if (status != 0)
+        LOG_ERROR("the program that is installed can't go on with this mount",
+                  "program=%s status=%d",
+                  log_quote(bytes_str(c->program != NULL ? c->program : "")), status);
+    return status == 0;
+}
+
+/* Of a memfd.  Return: a descriptor; negative errno. */
+static int copy_memory(int fd)
+{
+    off_t at = 0;
+    struct stat st;
+    int copy = memfd_create("holdfast-check", MFD_CLOEXEC);
+    if (copy < 0 || fstat(fd, &st) < 0 || ftruncate(copy, st.st_size) < 0)
+        return -errno;
+    while (at < st.st_size) {
+        ssize_t n = sendfile(copy, fd, &at, (size_t)(st.st_size - at));
+        if (n <= 0)
+            return n < 0 ? -errno : -EIO;
+    }
+    return copy;
+}
+
+int handover_judge(int records_fd)
+{
+    struct records *records = NULL;
+    int r = copy_memory(records_fd); /* Opening them changes them. */
+    if (r >= 0)
+        r = records_open(r, &records);
+    if (r == 0)
+        r = client_check_records(records);
+    if (r == 0)
+        r = saved_judge(records);
+    if (r < 0)
+        LOG_ERROR("the mount's state is not understood", "error=\"%s\"", strerror(-r));
+    records_close(records);
+    return r;
+}
+
+int handover_execute(const struct handover_call *c, int fuse_fd, int records_fd, int socket_fd)
+{
+    int error = execute(c, fuse_fd, records_fd, socket_fd, c->by_mount ? how_mount : how_plain);
+    (void)unsetenv(variable);
+    (void)fcntl(fuse_fd, F_SETFD, FD_CLOEXEC);
+    (void)fcntl(records_fd, F_SETFD, FD_CLOEXEC);
+    if (socket_fd >= 0)
+        (void)fcntl(socket_fd, F_SETFD, FD_CLOEXEC);
+    (void)!chdir("/"); /* As before; it is there. */
+    return error;
+}
+
+void handover_store(int fuse_fd, int records_fd)
+{
+    notify_systemd_fd("FDSTORE=1\nFDNAME=" HANDOVER_MOUNT, fuse_fd);
+    notify_systemd_fd("FDSTORE=1\nFDNAME=" HANDOVER_STATE, records_fd);
+}
+
+void handover_unstore(void)
+{
+    notify_systemd("FDSTOREREMOVE=1\nFDNAME=" HANDOVER_MOUNT);
+    notify_systemd("FDSTOREREMOVE=1\nFDNAME=" HANDOVER_STATE);
+}

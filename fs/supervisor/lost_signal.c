@@ -1,0 +1,221 @@
+#include "fs/supervisor/lost_signal.h"
+
+#include "fs/lease/lease_table.h"
+#include "fs/state/record_fields.h"
+#include "raftstore/base/clock.h"
+#include "raftstore/base/log.h"
+#include "raftstore/client/deadline.h"
+#include "raftstore/client/resume.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+
+#define FINISH_POLL_MS 10
+
+enum holder_kind { HOLDER_SESSION, HOLDER_KEPT_LEASE, HOLDER_LEASE };
+
+struct holder {
+    uint64_t deadline_boot_ns;
+    uint64_t grace_ms;
+    enum holder_kind kind;
+    unsigned n_heirs;
+    struct process_id *heirs; /* Owned: the process that acquired, then its ancestors. */
+};
+
+struct scheduled_kill {
+    uint64_t due_boot_ns;
+    struct process_id process;
+};
+
+bool holders_expect_signal(const struct options *o)
+{
+    return o->lost_signal != 0 || o->lost_freeze;
+}
+
+static void add(struct holders *h,
+                enum holder_kind kind,
+                uint64_t deadline_boot_ns,
+                uint64_t grace_ms,
+                const uint32_t *pids,
+                const uint64_t *starts,
+                size_t n)
+{
+    if (n == 0)
+        return;
+    if (h->n == h->n_alloc) {
+        h->n_alloc = h->n_alloc > 0 ? 2 * h->n_alloc : 64;
+        h->list = xrealloc(h->list, h->n_alloc * sizeof h->list[0]);
+    }
+    struct holder *added = &h->list[h->n++];
+    *added =
+        (struct holder){.deadline_boot_ns = deadline_boot_ns, .grace_ms = grace_ms, .kind = kind};
+    added->heirs = saved_heirs_take(pids, n, starts, &added->n_heirs);
+}
+
+static void add_locker(struct holders *h, const Saved__Locker *m, uint64_t deadline_boot_ns)
+{
+    if (m != NULL && (m->n_ranges > 0 || m->range_records > 0) && m->adopted == 0 && !m->lost &&
+        m->n_heir_pids == m->n_heir_starts)
+        add(h, HOLDER_SESSION, deadline_boot_ns, h->options->grace_ms, m->heir_pids, m->heir_starts,
+            m->n_heir_pids);
+}
+
+static void add_lease(struct holders *h, const Saved__Lease *m)
+{
+    if (m == NULL || m->state != LEASE_LIVE || m->n_heir_pids != m->n_heir_starts)
+        return;
+    bool capped = m->cap_boot_ns != 0 && m->cap_boot_ns < m->until_boot_ns;
+    add(h, m->keeper != NULL || m->has_succession ? HOLDER_KEPT_LEASE : HOLDER_LEASE,
+        capped ? m->cap_boot_ns : m->until_boot_ns, m->grace_ms, m->heir_pids, m->heir_starts,
+        m->n_heir_pids);
+}
+
+/* Kills arrive almost in order, so the search for the position starts at the end. */
+static void schedule_kill(struct holders *h, struct process_id process, uint64_t due_boot_ns)
+{
+    if (h->n_kills == h->n_kills_alloc) {
+        h->n_kills_alloc = h->n_kills_alloc > 0 ? 2 * h->n_kills_alloc : 64;
+        h->kills = xrealloc(h->kills, h->n_kills_alloc * sizeof h->kills[0]);
+    }
+    size_t i = h->n_kills++;
+    for (; i > h->n_killed && h->kills[i - 1].due_boot_ns > due_boot_ns; i--)
+        h->kills[i] = h->kills[i - 1];
+    h->kills[i] = (struct scheduled_kill){due_boot_ns, process};
+}
+
+static void add_pending_kill(struct holders *h, const Saved__PendingKill *m)
+{
+    if (m != NULL)
+        schedule_kill(h, saved_process_id(m->process), m->end_boot_ns);
+}
+
+/* By deadline, and then by process, so that the session locks of one process are adjacent. */
+static int compare(const void *a, const void *b)
+{
+    const struct holder *x = a, *y = b;
+    if (x->deadline_boot_ns != y->deadline_boot_ns)
+        return x->deadline_boot_ns < y->deadline_boot_ns ? -1 : 1;
+    return (x->heirs[0].pid > y->heirs[0].pid) - (x->heirs[0].pid < y->heirs[0].pid);
+}
+
+void holders_load(struct holders *h, const struct options *o, const struct records *records)
+{
+    struct arena arena;
+    struct record r = {0};
+    holders_clear(h);
+    h->options = o;
+    if (!holders_expect_signal(o))
+        return;
+    uint64_t session_boot_ns = client_records_deadline_boot_ns(records);
+    arena_init(&arena);
+    while (records_next(records, r.place, &r)) {
+        if (r.kind == SAVED_LOCKER)
+            add_locker(h,
+                       (Saved__Locker *)pack_parse(&arena, &saved__locker__descriptor, r.content),
+                       session_boot_ns);
+        else if (r.kind == SAVED_LEASE)
+            add_lease(h, (Saved__Lease *)pack_parse(&arena, &saved__lease__descriptor, r.content));
+        else if (r.kind == SAVED_PENDING_KILL)
+            add_pending_kill(h, (Saved__PendingKill *)pack_parse(
+                                    &arena, &saved__pending_kill__descriptor, r.content));
+        arena_reset(&arena);
+    }
+    arena_deinit(&arena);
+    if (h->n > 0)
+        qsort(h->list, h->n, sizeof h->list[0], compare);
+}
+
+void holders_clear(struct holders *h)
+{
+    for (size_t i = 0; i < h->n; i++)
+        free(h->list[i].heirs);
+    free(h->list);
+    free(h->kills);
+    *h = (struct holders){0};
+}
+
+/* Signal the nearest living heir, as the daemon does (fs/loss/lock_lost.h). */
+static void signal_holder(struct holders *h, size_t index, bool mount_ends, uint64_t now_boot_ns)
+{
+    const struct holder *holder = &h->list[index];
+    int number = h->options->lost_signal;
+    if (h->options->lost_freeze) /* Only a session can be resumed. */
+        number = holder->kind == HOLDER_SESSION && !mount_ends ? SIGSTOP : SIGKILL;
+    if (index > 0 && holder->kind == HOLDER_SESSION && holder[-1].kind == HOLDER_SESSION &&
+        process_equal(holder->heirs[0], holder[-1].heirs[0]))
+        return;
+    for (unsigned i = 0; i < holder->n_heirs; i++) {
+        int r = process_signal(holder->heirs[i], number);
+        if (r == -ESRCH)
+            continue;
+        LOG_WARN("signal for a lock that was lost without a daemon", "pid=%u signal=%d result=%d",
+                 holder->heirs[i].pid, number, r);
+        if (h->options->grace_ms != 0 && number != SIGKILL)
+            schedule_kill(
+                h, holder->heirs[i],
+                deadline_grace_end(holder->deadline_boot_ns, now_boot_ns, holder->grace_ms));
+        return;
+    }
+}
+
+static uint64_t signal_due_boot_ns(const struct holders *h)
+{
+    return h->n_signaled < h->n ? h->list[h->n_signaled].deadline_boot_ns : UINT64_MAX;
+}
+
+static uint64_t kill_due_boot_ns(const struct holders *h)
+{
+    return h->n_killed < h->n_kills ? h->kills[h->n_killed].due_boot_ns : UINT64_MAX;
+}
+
+static void send_due_kills(struct holders *h, uint64_t now_boot_ns)
+{
+    while (kill_due_boot_ns(h) <= now_boot_ns) {
+        struct process_id process = h->kills[h->n_killed++].process;
+        int r = process_signal(process, SIGKILL);
+        if (r != -ESRCH)
+            LOG_WARN("grace period ended: killing the holder of a lost lock", "pid=%u result=%d",
+                     process.pid, r);
+    }
+}
+
+uint64_t holders_due_boot_ns(const struct holders *h)
+{
+    uint64_t signal_boot_ns = signal_due_boot_ns(h), kill_boot_ns = kill_due_boot_ns(h);
+    return signal_boot_ns < kill_boot_ns ? signal_boot_ns : kill_boot_ns;
+}
+
+void holders_signal_expired(struct holders *h, uint64_t now_boot_ns)
+{
+    while (signal_due_boot_ns(h) <= now_boot_ns)
+        signal_holder(h, h->n_signaled++, false, now_boot_ns);
+    send_due_kills(h, now_boot_ns);
+}
+
+void holders_signal_end(struct holders *h)
+{
+    uint64_t now_boot_ns = clock_boot_ns(clock_system());
+    for (size_t i = 0; i < h->n; i++) {
+        bool frozen = h->options->lost_freeze && h->list[i].kind == HOLDER_SESSION;
+        if (frozen || (i >= h->n_signaled && h->list[i].kind != HOLDER_LEASE))
+            signal_holder(h, i, true, now_boot_ns);
+    }
+}
+
+void holders_finish(struct holders *h)
+{
+    while (h->n_killed < h->n_kills) {
+        if (process_signal(h->kills[h->n_killed].process, 0) == -ESRCH) {
+            h->n_killed++;
+            continue;
+        }
+        uint64_t now_boot_ns = clock_boot_ns(clock_system()), due_boot_ns = kill_due_boot_ns(h);
+        uint64_t left_ms = due_boot_ns > now_boot_ns ? (due_boot_ns - now_boot_ns) / NS_PER_MS : 0;
+        (void)poll(NULL, 0, left_ms < FINISH_POLL_MS ? (int)left_ms : FINISH_POLL_MS);
+        send_due_kills(h, clock_boot_ns(clock_system()));
+    }
+    holders_clear(h);
+}

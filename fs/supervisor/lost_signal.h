@@ -1,0 +1,41 @@
+/* Sends the `lost=` signal, and KILL when `grace=` ends, while a mount has no daemon.
+ *
+ * The supervisor reads the holders and their deadlines from the records of a dead daemon, and
+ * discards them when the next daemon is ready.  That daemon finds the same deadlines expired, so a
+ * holder may receive the signal twice. */
+#ifndef HOLDFAST_FS_SUPERVISOR_LOST_SIGNAL_H
+#define HOLDFAST_FS_SUPERVISOR_LOST_SIGNAL_H
+
+#include "fs/config/options.h"
+#include "raftstore/base/records.h"
+
+struct holders {
+    const struct options *options;
+    struct holder *list; /* Owned; ordered by deadline. */
+    size_t n;
+    size_t n_alloc;
+    size_t n_signaled;            /* The first ones of the list. */
+    struct scheduled_kill *kills; /* Owned; ordered by time. */
+    size_t n_kills;
+    size_t n_kills_alloc;
+    size_t n_killed; /* The first ones of `kills`. */
+};
+
+/* Whether the mount has the option `lost=`.  Without it, the list stays empty. */
+bool holders_expect_signal(const struct options *o);
+
+/* Replace the list with the holders in records that no daemon is writing. */
+void holders_load(struct holders *h, const struct options *o, const struct records *records);
+void holders_clear(struct holders *h);
+
+/* Return: when holders_signal_expired() is due; UINT64_MAX: never. */
+uint64_t holders_due_boot_ns(const struct holders *h);
+void holders_signal_expired(struct holders *h, uint64_t now_boot_ns);
+
+/* The mount ends: signal the holders of all locks that it renewed. */
+void holders_signal_end(struct holders *h);
+
+/* Block until every signaled holder has exited or has been killed, then clear the list. */
+void holders_finish(struct holders *h);
+
+#endif

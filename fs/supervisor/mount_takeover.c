@@ -1,0 +1,216 @@
+#include "fs/supervisor/mount_takeover.h"
+
+#include "fs/sys/host.h"
+#include "raftstore/base/buf.h"
+#include "raftstore/base/log.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#define ANSWER_MS 5000 /* To kill a daemon takes less. */
+#define TRIES     50
+#define PAUSE_MS  100
+
+static const char ask[] = "ask", give[] = "give", ready[] = "ready";
+
+/* One packet, with descriptors.  Return: 0; negative errno. */
+static int send_packet(int socket, const char *word, const int *fds, size_t n)
+{
+    char space[CMSG_SPACE(2 * sizeof(int))] = {0};
+    struct iovec part = {(void *)(uintptr_t)word, strlen(word)};
+    struct msghdr head = {.msg_iov = &part, .msg_iovlen = 1};
+    if (n > 0) {
+        head.msg_control = space;
+        head.msg_controllen = CMSG_SPACE(n * sizeof *fds);
+        struct cmsghdr *c = CMSG_FIRSTHDR(&head);
+        c->cmsg_level = SOL_SOCKET;
+        c->cmsg_type = SCM_RIGHTS;
+        c->cmsg_len = CMSG_LEN(n * sizeof *fds);
+        memcpy(CMSG_DATA(c), fds, n * sizeof *fds);
+    }
+    return sendmsg(socket, &head, MSG_NOSIGNAL | MSG_DONTWAIT) < 0 ? -errno : 0;
+}
+
+/* What is there.  Return: is it this word, with `n` descriptors?  They are the caller's then. */
+static bool receive_packet(int socket, const char *word, int *ret_fds, size_t n)
+{
+    char text[16], space[CMSG_SPACE(2 * sizeof(int))] = {0};
+    int fds[2];
+    struct iovec part = {text, sizeof text};
+    struct msghdr head = {
+        .msg_iov = &part, .msg_iovlen = 1, .msg_control = space, .msg_controllen = sizeof space};
+    ssize_t size = recvmsg(socket, &head, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);
+    const struct cmsghdr *c = size > 0 ? CMSG_FIRSTHDR(&head) : NULL;
+    size_t n_got = 0;
+    if (c != NULL && c->cmsg_level == SOL_SOCKET && c->cmsg_type == SCM_RIGHTS) {
+        n_got = (c->cmsg_len - CMSG_LEN(0)) / sizeof fds[0];
+        memcpy(fds, CMSG_DATA(c), n_got * sizeof fds[0]);
+    }
+    if (n_got == n && size == (ssize_t)strlen(word) && memcmp(text, word, strlen(word)) == 0) {
+        if (n > 0)
+            memcpy(ret_fds, fds, n * sizeof fds[0]);
+        return true;
+    }
+    for (size_t i = 0; i < n_got; i++)
+        (void)close(fds[i]);
+    return false;
+}
+
+/* ---- The old program ---- */
+
+int succession_offer(void)
+{
+    int fds[2], there = -1;
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) == 0) {
+        there = dup3(fds[1], SUCCESSION_FD, O_CLOEXEC);
+        (void)close(fds[1]);
+        if (there == SUCCESSION_FD)
+            return fds[0];
+        (void)close(fds[0]);
+    }
+    LOG_WARN("no other program can take this mount over", "error=\"%s\"", strerror(errno));
+    return -1;
+}
+
+void succession_offer_socket(int offer_fd, int socket_fd)
+{
+    /* Without the offer, the successor creates a socket at the same path. */
+    if (offer_fd >= 0 && dup3(socket_fd, SUCCESSION_SOCKET_FD, O_CLOEXEC) < 0)
+        (void)close(SUCCESSION_SOCKET_FD);
+}
+
+void succession_forget(int offer_fd)
+{
+    if (offer_fd < 0)
+        return;
+    (void)close(offer_fd);
+    (void)close(SUCCESSION_FD);
+    (void)close(SUCCESSION_SOCKET_FD);
+}
+
+int succession_asked(int offer_fd)
+{
+    int fd;
+    return receive_packet(offer_fd, ask, &fd, 1) ? fd : -1;
+}
+
+int succession_give(int asker_fd, int fuse_fd, int records_fd)
+{
+    const int fds[] = {fuse_fd, records_fd};
+    return send_packet(asker_fd, give, fds, 2);
+}
+
+bool succession_is_done(int asker_fd)
+{
+    return receive_packet(asker_fd, ready, NULL, 0);
+}
+
+/* ---- The new one ---- */
+
+/* The keeper of a living mount; its daemon says who that is.  Return: a pidfd; negative errno. */
+static int find_keeper(const char *dir)
+{
+    char text[4096], name[32], comm[32] = "";
+    char *path = xasprintf("%s/.holdfast/status", dir);
+    int fd = open(path, O_RDONLY | O_CLOEXEC), error = errno;
+    ssize_t n = fd >= 0 ? read(fd, text, sizeof text - 1) : -1;
+    free(path);
+    if (fd < 0)
+        return -error;
+    (void)close(fd);
+    text[n > 0 ? n : 0] = '\0';
+    const char *line = strstr(text, "\npid=");
+    long pid = line != NULL ? strtol(line + strlen("\npid="), NULL, 10) : 0;
+    if (pid <= 0)
+        return -ESRCH;
+    int pid_fd = (int)syscall(SYS_pidfd_open, (pid_t)pid, 0);
+    (void)snprintf(name, sizeof name, "/proc/%ld/comm", pid);
+    fd = open(name, O_RDONLY | O_CLOEXEC);
+    n = fd >= 0 ? read(fd, comm, sizeof comm - 1) : -1;
+    if (fd >= 0)
+        (void)close(fd);
+    /* In another container the number may be somebody else's. */
+    if (pid_fd >= 0 && (n <= 0 || strcmp(comm, "mount.holdfast\n") != 0)) {
+        (void)close(pid_fd);
+        return -ESRCH;
+    }
+    return pid_fd >= 0 ? pid_fd : -ESRCH;
+}
+
+/* Return: a socket to it, with the question on its way; negative errno. */
+static int ask_keeper(int pid_fd)
+{
+    int fds[2], there = (int)syscall(SYS_pidfd_getfd, pid_fd, SUCCESSION_FD, 0);
+    if (there < 0)
+        return -errno;
+    int r = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) < 0 ? -errno : 0;
+    if (r == 0) {
+        r = send_packet(there, ask, &fds[1], 1);
+        (void)close(fds[1]);
+        if (r < 0)
+            (void)close(fds[0]);
+    }
+    (void)close(there);
+    return r < 0 ? r : fds[0];
+}
+
+/* Return: 0; -EAGAIN: it can't just now; another negative errno. */
+static int take_from(int pid_fd, struct handover *ret)
+{
+    int fd = ask_keeper(pid_fd), given[2];
+    if (fd < 0)
+        return fd;
+    struct pollfd p = {.fd = fd, .events = POLLIN};
+    int r = poll(&p, 1, ANSWER_MS) == 1 && receive_packet(fd, give, given, 2) ? 0 : -EAGAIN;
+    if (r == 0 && (r = handover_judge(given[1])) < 0) {
+        (void)close(given[0]);
+        (void)close(given[1]);
+    }
+    if (r < 0) {
+        (void)close(fd);
+        return r;
+    }
+    ret->fuse_fd = given[0];
+    ret->records_fd = given[1];
+    ret->socket_fd = (int)syscall(SYS_pidfd_getfd, pid_fd, SUCCESSION_SOCKET_FD, 0);
+    ret->predecessor_fd = fd;
+    return 0;
+}
+
+static int take(const char *dir, struct handover *ret)
+{
+    int pid_fd = find_keeper(dir);
+    if (pid_fd < 0)
+        return pid_fd;
+    int r = take_from(pid_fd, ret);
+    (void)close(pid_fd);
+    return r;
+}
+
+void succession_take(const char *dir, struct handover *ret)
+{
+    int r = -EAGAIN;
+    for (int i = 0; i < TRIES && r == -EAGAIN && host_is_holdfast(dir); i++) {
+        if (i > 0)
+            (void)poll(NULL, 0, PAUSE_MS);
+        r = take(dir, ret);
+    }
+    if (r == 0)
+        LOG_INFO("going on with the mount of another program", "dir=%s", log_quote(bytes_str(dir)));
+    else if (r != -ENOTCONN && r != -ECONNABORTED && host_is_holdfast(dir)) /* Else it is dead. */
+        LOG_WARN("the mount that is there can't be taken over", "dir=%s error=\"%s\"",
+                 log_quote(bytes_str(dir)), strerror(-r));
+}
+
+void succession_ready(struct handover *h)
+{
+    if (h->predecessor_fd >= 0)
+        (void)send_packet(h->predecessor_fd, ready, NULL, 0); /* It may have ended. */
+}

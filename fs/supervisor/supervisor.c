@@ -1,0 +1,632 @@
+#include "fs/supervisor/supervisor.h"
+
+#include "fs/proxy/socket_dir.h"
+#include "fs/supervisor/daemon_link.h"
+#include "fs/supervisor/lost_signal.h"
+#include "fs/supervisor/mount_takeover.h"
+#include "fs/supervisor/watchdog.h"
+#include "raftstore/base/clock.h"
+#include "raftstore/base/log.h"
+#include "raftstore/base/notify.h"
+#include "raftstore/client/resume.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define EXIT_FAILED   32  /* mount(8): mount failure. */
+#define REAP_MS       50  /* So long a dead daemon may take to let go of its files. */
+#define RESTLESS      4u  /* Deaths in a row, before one that dies at once is given a rest: */
+#define REST_FIRST_MS 10u /* It doubles. */
+#define REST_MAX_MS   500u
+#define FORK_PAUSE_MS 50 /* Where the machine, or a limit, allows no more processes just now. */
+
+struct mount_keeper {
+    const struct keeper_config *config;
+    int signal_fd;
+    int stat_fd;    /* keeper_link_stat() */
+    int records_fd; /* -1: none. */
+    int fuse_fd;    /* -1: not mounted, or given up. */
+    int link_fd;    /* To the daemon. */
+    int pid_fd;     /* Of the daemon; -1: the kernel has none. */
+    int offer_fd;   /* succession_offer(); -1: none. */
+    int asker_fd;   /* Of who asked for the mount; -1: nobody has. */
+    struct relay_place place;
+    struct watchdog watchdog;
+    enum watchdog_verdict stall; /* WATCHDOG_OK unless the watchdog killed this daemon. */
+    struct holders holders;      /* Empty while a daemon is ready. */
+    pid_t pid;
+    int end_signal;         /* That the mount is to end by; 0: none came. */
+    bool foreign;           /* Another program wrote the records. */
+    bool told;              /* on_ready() */
+    bool mounted;           /* There is a mount to go on with. */
+    bool ready;             /* The daemon at hand is. */
+    bool over;              /* Nobody is to go on. */
+    bool upgrade;           /* The program that is installed now is to go on. */
+    bool restart;           /* systemd is about to end us, to start us again, */
+    bool left;              /* and did: it has the mount's descriptors. */
+    uint64_t ready_boot_ns; /* When this daemon was ready. */
+    uint64_t until_boot_ns; /* Another one must be ready by then. */
+    unsigned n_deaths;      /* In a row, of daemons that died young. */
+    unsigned n_crashes;     /* In a row, by a fault. */
+    bool killed;            /* The last one was, by SIGKILL. */
+};
+
+static uint64_t now(void)
+{
+    return clock_boot_ns(clock_system());
+}
+
+static void close_fd(int *fd)
+{
+    if (*fd >= 0)
+        (void)close(*fd);
+    *fd = -1;
+}
+
+/* ---- Another daemon ---- */
+
+static int begin_signals(struct mount_keeper *k)
+{
+    sigset_t set;
+    /* Where it was ignored, a daemon's exit status would be lost. */
+    (void)signal(SIGCHLD, SIG_DFL);
+    (void)sigemptyset(&set); /* These fail only for numbers that are no signal's. */
+    (void)sigaddset(&set, SIGTERM);
+    (void)sigaddset(&set, SIGINT);
+    (void)sigaddset(&set, SIGHUP);
+    (void)sigaddset(&set, SIGUSR1);
+    (void)sigaddset(&set, SIGUSR2);
+    (void)sigaddset(&set, SIGCHLD);
+    if (sigprocmask(SIG_BLOCK, &set, NULL) < 0)
+        return -errno;
+    k->signal_fd = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
+    return k->signal_fd < 0 ? -errno : 0;
+}
+
+/* Without records the mount ends with its daemon, as if there was no keeper. */
+static void begin_records(struct mount_keeper *k)
+{
+    struct records *r;
+    int error = records_new(&r);
+    if (error == 0) {
+        k->records_fd = fcntl(records_fd(r), F_DUPFD_CLOEXEC, 0);
+        records_close(r);
+    }
+    if (k->records_fd < 0)
+        LOG_WARN("the mount will end with its daemon: there is no memory for its state", "error=%d",
+                 -error);
+}
+
+/* Listen, unless the socket is in place.  Without a socket, the mount itself still works. */
+static void ensure_socket(struct mount_keeper *k)
+{
+    char *message = NULL;
+    if (k->place.socket != NULL && access(k->place.socket, F_OK) == 0)
+        return;
+    if (relay_place_take(&k->place, k->config->dir, k->config->options->allow_other, &message) < 0)
+        LOG_WARN("no socket for holdfast(1): it has to reach the nodes itself", "why=%s",
+                 log_quote(bytes_str(message)));
+    free(message);
+    succession_offer_socket(k->offer_fd, k->place.listen_fd);
+}
+
+static void close_socket(struct mount_keeper *k)
+{
+    relay_place_leave(&k->place);
+    succession_offer_socket(k->offer_fd, -1);
+}
+
+/* In the child. */
+static int run_daemon(struct mount_keeper *k, int link_fd, pid_t keeper)
+{
+    struct keeper_link link;
+    struct inheritance i = {.link = &link,
+                            .fuse_fd = k->fuse_fd,
+                            .socket_fd = k->place.listen_fd,
+                            .socket_path = k->place.socket,
+                            .killed = k->killed,
+                            .n_crashes = k->n_crashes,
+                            .foreign = k->foreign};
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* Fails only for numbers that are no signal's. */
+    if (getppid() != keeper)
+        return EXIT_FAILED;
+    close_fd(&k->signal_fd);
+    close_fd(&k->link_fd);
+    close_fd(&k->pid_fd);
+    close_fd(&k->place.lock_fd); /* A dead daemon must not keep the directory locked. */
+    succession_forget(k->offer_fd);
+    holders_clear(&k->holders);
+    int r = k->records_fd >= 0 ? records_open(k->records_fd, &i.records) : 0;
+    if (r < 0 && k->fuse_fd >= 0) {
+        LOG_ERROR("the mount's state can't be read", "error=%d", -r);
+        return EXIT_FAILED;
+    }
+    keeper_link_open(&link, link_fd, k->stat_fd);
+    int status =
+        k->config->run(k->config->arg, &i); /* The link is closed by our end, not before. */
+    records_close(i.records);
+    relay_place_unlock(&k->place);
+    return status;
+}
+
+/* Return: 0 in the child, with its exit status; 1 in the keeper; negative errno. */
+static int start(struct mount_keeper *k, int *ret_status)
+{
+    int fds[2];
+    pid_t keeper = getpid();
+    ensure_socket(k);
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) < 0)
+        return -errno;
+    k->pid = fork();
+    if (k->pid < 0) {
+        int error = -errno;
+        (void)close(fds[0]);
+        (void)close(fds[1]);
+        return error;
+    }
+    if (k->pid == 0) {
+        (void)close(fds[0]);
+        *ret_status = run_daemon(k, fds[1], keeper);
+        return 0;
+    }
+    (void)close(fds[1]);
+    k->link_fd = fds[0];
+    k->pid_fd = (int)syscall(SYS_pidfd_open, k->pid, 0);
+    k->ready = false;
+    k->stall = WATCHDOG_OK;
+    watchdog_start(&k->watchdog, k->pid, holders_expect_signal(k->config->options),
+                   k->until_boot_ns, now());
+    if (k->end_signal != 0)
+        (void)kill(k->pid, k->end_signal);
+    return 1;
+}
+
+/* ---- While it lives ---- */
+
+static void on_ready(struct mount_keeper *k, const struct keeper_message *m)
+{
+    k->ready = m->number != 0;
+    k->ready_boot_ns = now();
+    if (!k->told)
+        k->config->on_ready(k->config->arg, k->ready, m->has_text ? m->text : NULL);
+    if (k->ready && k->foreign)
+        handover_unstore();
+    if (k->ready)
+        holders_clear(&k->holders);
+    k->foreign &= !k->ready;
+    k->told = true;
+    k->mounted |= k->ready;
+}
+
+/* Whoever waits for the mount gets an error when nobody has /dev/fuse any more; threads of dead daemons, too. */
+static void let_go(struct mount_keeper *k)
+{
+    holders_signal_end(&k->holders);
+    if (k->restart || k->foreign)
+        handover_unstore();
+    close_fd(&k->fuse_fd);
+    close_socket(k);
+    holders_finish(&k->holders);
+}
+
+/* Return: false: the daemon has died. */
+static bool receive(struct mount_keeper *k)
+{
+    struct keeper_message m;
+    int fd, r;
+    while ((r = keeper_link_receive(k->link_fd, &m, &fd)) > 0) {
+        if (m.type == KEEPER_MOUNTED && fd >= 0) {
+            close_fd(&k->fuse_fd);
+            k->fuse_fd = fd;
+        } else if (m.type == KEEPER_READY) {
+            on_ready(k, &m);
+        } else if (m.type == KEEPER_OVER) {
+            k->over = true;
+            watchdog_stop(&k->watchdog);
+            let_go(k);
+        } else if (m.type == KEEPER_HEARTBEAT && k->stall == WATCHDOG_OK) {
+            watchdog_heartbeat(&k->watchdog, m.number, m.deadline_boot_ns, now());
+        }
+    }
+    return r != 0;
+}
+
+/* Earlier daemons whose thread got out of the mount since; and as a container's first process we have everybody's. */
+static void reap_others(const struct mount_keeper *k)
+{
+    siginfo_t child = {0};
+    while (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0 && child.si_pid != 0 &&
+           child.si_pid != k->pid) {
+        (void)waitpid(child.si_pid, NULL, 0);
+        child.si_pid = 0;
+    }
+}
+
+/* The daemon has not been waited for, so its pid is its own. */
+static void on_signal(struct mount_keeper *k, int number)
+{
+    if (number == SIGCHLD) {
+        reap_others(k);
+    } else if (number == SIGUSR1) {
+        k->restart = k->ready && k->records_fd >= 0 && notify_is_wanted();
+        if (k->restart)
+            handover_store(k->fuse_fd, k->records_fd);
+    } else if (number == SIGUSR2) {
+        k->upgrade = k->records_fd >= 0;
+    } else if (number == SIGTERM && k->restart) {
+        k->left = true;
+        (void)kill(k->pid, SIGKILL);
+    } else {
+        (void)kill(k->pid, number);
+        if (number != SIGHUP)
+            k->end_signal = number;
+    }
+}
+
+static void take_signals(struct mount_keeper *k)
+{
+    struct signalfd_siginfo info;
+    while (read(k->signal_fd, &info, sizeof info) == (ssize_t)sizeof info)
+        on_signal(k, (int)info.ssi_signo);
+}
+
+/* For another daemon to be ready. */
+static uint64_t time_left_ms(const struct mount_keeper *k)
+{
+    uint64_t t = now();
+    return t < k->until_boot_ns ? (k->until_boot_ns - t) / NS_PER_MS + 1 : 0;
+}
+
+/* What is about to end does so with the program at hand: another one would not know of it. */
+static bool is_to_upgrade(const struct mount_keeper *k)
+{
+    return k->upgrade && !k->over && !k->restart && k->end_signal == 0;
+}
+
+/* What is about to begin, end or change is let finish: who asked will do so again. */
+static void on_asked(struct mount_keeper *k)
+{
+    int fd = succession_asked(k->offer_fd);
+    if (k->ready && !k->over && !k->restart && !k->upgrade && k->end_signal == 0 &&
+        k->records_fd >= 0 && k->asker_fd < 0 && fd >= 0) {
+        k->asker_fd = fd;
+        (void)kill(k->pid, SIGKILL);
+    } else {
+        close_fd(&fd);
+    }
+}
+
+/* Read the holders, and set the time limit for the next daemon: the deadline of the mount's session.
+ * The watchdog may kill a daemon just before that deadline, which must not end the mount.
+ *
+ * Return: 0, or a negative errno if the records cannot be read. */
+static int set_limit(struct mount_keeper *k)
+{
+    struct records *r = NULL;
+    int fd = fcntl(k->records_fd, F_DUPFD_CLOEXEC, 0);
+    int error = fd < 0 ? -errno : records_open(fd, &r);
+    if (error < 0) {
+        LOG_ERROR("the mount's state can't be read, the mount ends", "error=%d", -error);
+        close_fd(&fd);
+        return error;
+    }
+    uint64_t t = now(), deadline_boot_ns = client_records_deadline_boot_ns(r);
+    uint64_t patience_boot_ns = t + KEEPER_PATIENCE_MS * NS_PER_MS;
+    k->until_boot_ns = deadline_boot_ns;
+    if (deadline_boot_ns <= t || (k->stall != WATCHDOG_OK && deadline_boot_ns < patience_boot_ns))
+        k->until_boot_ns = patience_boot_ns;
+    holders_load(&k->holders, k->config->options, r);
+    records_close(r);
+    return 0;
+}
+
+/* A killed daemon exits only when it leaves the kernel, and no successor can start before that.  It
+ * no longer writes to the records, so its holders can be signaled in the meantime. */
+static void kill_stalled(struct mount_keeper *k)
+{
+    struct pollfd p = {.fd = k->link_fd};
+    (void)kill(k->pid, SIGKILL);
+    LOG_WARN("replacing a daemon that makes no progress", "pid=%d state=%s timeout_ms=%llu",
+             (int)k->pid, watchdog_verdict_name(k->stall),
+             (unsigned long long)k->watchdog.timeout_ms);
+    watchdog_stop(&k->watchdog);
+    if (poll(&p, 1, REAP_MS) == 0 && k->ready)
+        (void)set_limit(k);
+}
+
+/* Without records there can be no successor, so a stalled daemon is left alone. */
+static void check_progress(struct mount_keeper *k)
+{
+    enum watchdog_verdict verdict = watchdog_check(&k->watchdog, now());
+    if (verdict == WATCHDOG_OK || k->records_fd < 0)
+        return;
+    k->stall = verdict;
+    kill_stalled(k);
+}
+
+/* Return: a timeout for poll(2) that ends at the next check, signal or time limit. */
+static int poll_timeout_ms(const struct mount_keeper *k, bool limited)
+{
+    uint64_t t = now(), due = watchdog_due_boot_ns(&k->watchdog);
+    if (holders_due_boot_ns(&k->holders) < due)
+        due = holders_due_boot_ns(&k->holders);
+    if (limited && k->until_boot_ns < due)
+        due = k->until_boot_ns;
+    uint64_t ms = due > t ? (due - t) / NS_PER_MS + 1 : 0;
+    return ms < INT_MAX ? (int)ms : -1;
+}
+
+/* Return: false: no other daemon was ready in time. */
+static bool watch(struct mount_keeper *k)
+{
+    struct pollfd fds[] = {{.fd = k->link_fd, .events = POLLIN},
+                           {.fd = k->signal_fd, .events = POLLIN},
+                           {.fd = k->offer_fd, .events = POLLIN}};
+    for (;;) {
+        bool limited = k->until_boot_ns != 0 && !k->ready;
+        holders_signal_expired(&k->holders, now());
+        if (limited && time_left_ms(k) == 0)
+            return false;
+        if (poll(fds, 3, poll_timeout_ms(k, limited)) < 0 && errno != EINTR)
+            return false;
+        take_signals(k);
+        if (!receive(k))
+            return true;
+        if (is_to_upgrade(k) && k->ready)
+            (void)kill(k->pid, SIGKILL);
+        if ((fds[2].revents & POLLIN) != 0)
+            on_asked(k);
+        check_progress(k);
+    }
+}
+
+/* ---- Its death ---- */
+
+/* Its files are closed when it can be waited for; but perhaps a thread of it sits in the mount.
+ *
+ * Return: false: that is so. */
+static bool reap(struct mount_keeper *k, bool patient, int *ret_status)
+{
+    struct pollfd p = {.fd = k->pid_fd, .events = POLLIN};
+    (void)kill(k->pid, SIGKILL);
+    if (!patient && k->pid_fd >= 0)
+        (void)poll(&p, 1, REAP_MS);
+    pid_t pid;
+    do
+        pid = waitpid(k->pid, ret_status, patient ? 0 : WNOHANG);
+    while (pid < 0 && errno == EINTR);
+    close_fd(&k->pid_fd);
+    return pid == k->pid;
+}
+
+/* While a thread of it sits in the mount, there is nothing to wait for yet; but /proc tells how the others were ended.
+ *
+ * Return: as waitpid(2) has it; 0: unknown. */
+static int read_status(pid_t pid)
+{
+    char path[32], text[1024];
+    (void)snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t n = fd >= 0 ? read(fd, text, sizeof text - 1) : -1;
+    close_fd(&fd);
+    if (n <= 0)
+        return 0;
+    text[n] = '\0';
+    const char *last = strrchr(text, ' '); /* exit_code, of proc(5). */
+    return last != NULL ? (int)strtol(last, NULL, 10) : 0;
+}
+
+/* Is another one to be started at all? */
+static bool is_hopeless(struct mount_keeper *k)
+{
+    uint64_t t = now();
+    bool young = !k->ready || t - k->ready_boot_ns < KEEPER_YOUNG_MS * NS_PER_MS;
+    k->n_deaths = young ? k->n_deaths + 1 : 1;
+    if ((k->ready || k->until_boot_ns == 0) && set_limit(k) < 0)
+        return true;
+    return k->n_deaths > KEEPER_DEATHS_MAX || t >= k->until_boot_ns;
+}
+
+/* One that dies at once must not keep a processor busy. */
+static void rest(const struct mount_keeper *k)
+{
+    uint64_t ms = REST_FIRST_MS;
+    if (k->n_deaths <= RESTLESS)
+        return;
+    for (unsigned i = RESTLESS + 1; i < k->n_deaths && ms < REST_MAX_MS; i++)
+        ms *= 2;
+    (void)poll(NULL, 0, (int)ms);
+}
+
+/* End as the daemon did. */
+static int end(struct mount_keeper *k, bool reaped, int status)
+{
+    struct rlimit none = {0};
+    sigset_t all;
+    let_go(k);
+    if (!reaped)
+        (void)reap(k, true, &status);
+    if (WIFEXITED(status))
+        return WEXITSTATUS(status);
+    (void)setrlimit(RLIMIT_CORE, &none); /* It has left its own. */
+    (void)signal(WTERMSIG(status), SIG_DFL);
+    (void)sigfillset(&all);
+    (void)sigprocmask(SIG_UNBLOCK, &all, NULL);
+    (void)raise(WTERMSIG(status));
+    return EXIT_FAILED;
+}
+
+/* SIGKILL counts as a crash only if the daemon was stuck, which a request may have caused. */
+static void count_crash(struct mount_keeper *k, int status)
+{
+    k->killed = WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL && k->stall != WATCHDOG_STUCK;
+    if (k->ready && now() - k->ready_boot_ns >= KEEPER_SOUND_MS * NS_PER_MS)
+        k->n_crashes = 0;
+    k->n_crashes += !k->killed;
+}
+
+static void log_death(const struct mount_keeper *k, int status)
+{
+    const char *name = WIFSIGNALED(status) ? sigabbrev_np(WTERMSIG(status)) : NULL;
+    LOG_WARN("the daemon has died, another one goes on", "pid=%d signal=%s in_a_row=%u",
+             (int)k->pid, name != NULL ? name : "unknown", k->n_deaths);
+}
+
+/* One that ends by itself before it is ready may lack what comes back, as certificates do. */
+static bool is_end(const struct mount_keeper *k, bool reaped, int status)
+{
+    return k->over || !k->mounted || k->records_fd < 0 || k->fuse_fd < 0 ||
+           (k->ready && reaped && WIFEXITED(status));
+}
+
+/* Return: only if the old program goes on. */
+static void upgrade(struct mount_keeper *k)
+{
+    k->upgrade = false;
+    /* Most of the time is for who goes on then. */
+    if (!handover_check(k->config->call, k->records_fd, time_left_ms(k) / 3))
+        return;
+    int error = handover_execute(k->config->call, k->fuse_fd, k->records_fd, k->place.listen_fd);
+    LOG_ERROR("the program that is installed can't be executed", "error=%d", -error);
+}
+
+/* As start(), as long as there is a mount that may wait. */
+static int start_in_time(struct mount_keeper *k, int *ret_status)
+{
+    int r = start(k, ret_status);
+    if (r < 0 && k->mounted)
+        LOG_WARN("no daemon can be started yet", "error=%d", -r);
+    while (r < 0 && k->mounted && now() < k->until_boot_ns) {
+        (void)poll(NULL, 0, FORK_PAUSE_MS);
+        holders_signal_expired(&k->holders, now());
+        r = start(k, ret_status);
+    }
+    return r;
+}
+
+/* ---- Another program goes on ---- */
+
+/* Return: false: it has ended before it could, and we are to go on. */
+static bool pass_on(struct mount_keeper *k)
+{
+    struct pollfd p = {.fd = k->asker_fd, .events = POLLIN};
+    relay_place_unlock(&k->place);
+    int r = succession_give(k->asker_fd, k->fuse_fd, k->records_fd);
+    if (r < 0)
+        LOG_ERROR("the mount can't be passed on", "error=%d", -r);
+    while (r == 0 && poll(&p, 1, -1) < 0 && errno == EINTR) {
+    }
+    if (r == 0 && succession_is_done(k->asker_fd))
+        return true;
+    close_fd(&k->asker_fd);
+    return false;
+}
+
+/* Until somebody ends us, or the other program has ended: then who started us may do so again. */
+static int stay(struct mount_keeper *k)
+{
+    struct pollfd fds[] = {{.fd = k->asker_fd, .events = POLLIN},
+                           {.fd = k->signal_fd, .events = POLLIN}};
+    LOG_INFO("another program goes on with the mount", "%s", "");
+    close_fd(&k->fuse_fd);
+    close_fd(&k->records_fd);
+    close_socket(k);
+    while (k->end_signal == 0 && fds[0].revents == 0) {
+        struct signalfd_siginfo info;
+        (void)poll(fds, 2, -1);
+        while (read(k->signal_fd, &info, sizeof info) == (ssize_t)sizeof info) {
+            if (info.ssi_signo == SIGTERM || info.ssi_signo == SIGINT)
+                k->end_signal = (int)info.ssi_signo;
+            reap_others(k);
+        }
+    }
+    return 0;
+}
+
+static int keep(struct mount_keeper *k)
+{
+    int status = 0, r;
+    while ((r = start_in_time(k, &status)) > 0) {
+        bool died = watch(k);
+        if (!died)
+            LOG_ERROR("no other daemon was ready in time, the mount ends", "%s", "");
+        bool reaped = reap(k, false, &status);
+        close_fd(&k->link_fd);
+        if (k->left) {
+            LOG_INFO("the mount stays for the next start", "%s", "");
+            relay_place_unlock(&k->place);
+            return 0;
+        }
+        if (died && k->asker_fd >= 0 && !k->over && pass_on(k))
+            return stay(k);
+        if (!died || is_end(k, reaped, status))
+            return end(k, reaped, status);
+        if (is_hopeless(k)) {
+            LOG_ERROR("daemons die again and again, the mount ends", "times=%u", k->n_deaths);
+            return end(k, reaped, status);
+        }
+        if (!reaped)
+            status = read_status(k->pid);
+        log_death(k, status);
+        count_crash(k, status);
+        if (is_to_upgrade(k))
+            upgrade(k);
+        rest(k);
+    }
+    if (r == 0)
+        return status;
+    LOG_ERROR("no daemon can be started", "error=%d", -r);
+    let_go(k);
+    return EXIT_FAILED;
+}
+
+/* Go on with a mount of the program before. */
+static int begin_mounted(struct mount_keeper *k)
+{
+    k->mounted = k->foreign = k->killed = true;
+    int r = set_limit(k);
+    if (r < 0)
+        let_go(k);
+    return r;
+}
+
+int keeper_run(const struct keeper_config *config)
+{
+    struct mount_keeper k = {.config = config,
+                             .signal_fd = -1,
+                             .stat_fd = keeper_link_stat(),
+                             .records_fd = config->records_fd,
+                             .fuse_fd = config->fuse_fd,
+                             .link_fd = -1,
+                             .pid_fd = -1,
+                             .offer_fd = -1,
+                             .asker_fd = -1,
+                             .place = {.lock_fd = -1, .listen_fd = config->socket_fd}};
+    int r = begin_signals(&k);
+    if (r < 0) {
+        LOG_ERROR("signals can't be waited for", "error=%d", -r);
+        return EXIT_FAILED;
+    }
+    if (k.fuse_fd < 0)
+        begin_records(&k);
+    else if (begin_mounted(&k) < 0)
+        return EXIT_FAILED;
+    if (config->options->take_over)
+        k.offer_fd = succession_offer();
+    int status = keep(&k);
+    holders_clear(&k.holders);
+    return status;
+}

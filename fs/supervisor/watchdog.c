@@ -1,0 +1,128 @@
+#include "fs/supervisor/watchdog.h"
+
+#include "raftstore/base/clock.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+struct thread_sample {
+    char state; /* As in proc(5); '?': unknown, which counts as blocked. */
+    uint64_t cpu_ms;
+};
+
+static struct thread_sample sample_main_thread(pid_t pid)
+{
+    struct thread_sample unknown = {.state = '?'};
+    char path[64], text[1024], state;
+    unsigned long long user, system;
+    int parent;
+    (void)snprintf(path, sizeof path, "/proc/%d/task/%d/stat", (int)pid, (int)pid);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return unknown;
+    ssize_t n = read(fd, text, sizeof text - 1);
+    (void)close(fd);
+    text[n > 0 ? n : 0] = '\0';
+    const char *fields = strrchr(text, ')');
+    /* NOLINTNEXTLINE(cert-err34-c): the kernel wrote the numbers. */
+    if (fields == NULL || sscanf(fields, ") %c %d %*s %*s %*s %*s %*s %*s %*s %*s %*s %llu %llu",
+                                 &state, &parent, &user, &system) != 4)
+        return unknown;
+    if (parent != getpid()) /* This /proc belongs to another PID namespace. */
+        return unknown;
+    return (struct thread_sample){state, (user + system) * 1000 / (uint64_t)sysconf(_SC_CLK_TCK)};
+}
+
+uint64_t watchdog_timeout_ms(uint64_t deadline_boot_ns, uint64_t now_boot_ns)
+{
+    uint64_t ms =
+        deadline_boot_ns > now_boot_ns ? (deadline_boot_ns - now_boot_ns) / NS_PER_MS / 2 : 0;
+    if (ms < WATCHDOG_TIMEOUT_MIN_MS)
+        return WATCHDOG_TIMEOUT_MIN_MS;
+    return ms < WATCHDOG_TIMEOUT_MAX_MS ? ms : WATCHDOG_TIMEOUT_MAX_MS;
+}
+
+static uint64_t interval_ns(const struct watchdog *w)
+{
+    return w->timeout_ms * NS_PER_MS / WATCHDOG_CHECKS;
+}
+
+static void schedule_check(struct watchdog *w, uint64_t now_boot_ns)
+{
+    w->check_boot_ns = now_boot_ns + interval_ns(w);
+}
+
+void watchdog_start(struct watchdog *w,
+                    pid_t pid,
+                    bool holders_expect_signal,
+                    uint64_t ready_boot_ns,
+                    uint64_t now_boot_ns)
+{
+    *w = (struct watchdog){
+        .pid = pid, .holders_expect_signal = holders_expect_signal, .restoring = true};
+    if (ready_boot_ns != 0)
+        w->timeout_ms = watchdog_timeout_ms(ready_boot_ns, now_boot_ns);
+    schedule_check(w, now_boot_ns);
+}
+
+void watchdog_stop(struct watchdog *w)
+{
+    w->timeout_ms = 0;
+}
+
+void watchdog_heartbeat(struct watchdog *w,
+                        uint64_t timeout_ms,
+                        uint64_t deadline_boot_ns,
+                        uint64_t now_boot_ns)
+{
+    if (w->restoring)
+        w->restore_cpu_ms = sample_main_thread(w->pid).cpu_ms;
+    w->restoring = false;
+    w->timeout_ms = timeout_ms;
+    w->deadline_boot_ns = deadline_boot_ns;
+    w->n_missed = 0;
+    schedule_check(w, now_boot_ns);
+}
+
+uint64_t watchdog_due_boot_ns(const struct watchdog *w)
+{
+    return w->timeout_ms != 0 ? w->check_boot_ns : UINT64_MAX;
+}
+
+static enum watchdog_verdict check_runnable(const struct watchdog *w, uint64_t cpu_ms)
+{
+    uint64_t used_ms = cpu_ms - w->missed_cpu_ms;
+    if (used_ms >= w->timeout_ms && used_ms >= WATCHDOG_CPU_MIN_MS && used_ms >= w->restore_cpu_ms)
+        return WATCHDOG_STUCK;
+    /* A successor gets two intervals to start and to renew the locks. */
+    bool is_last_chance = w->check_boot_ns + interval_ns(w) >= w->deadline_boot_ns;
+    return w->holders_expect_signal && is_last_chance ? WATCHDOG_STARVED : WATCHDOG_OK;
+}
+
+enum watchdog_verdict watchdog_check(struct watchdog *w, uint64_t now_boot_ns)
+{
+    if (now_boot_ns < watchdog_due_boot_ns(w))
+        return WATCHDOG_OK;
+    schedule_check(w, now_boot_ns);
+    struct thread_sample sample = sample_main_thread(w->pid);
+    if (w->n_missed++ == 0)
+        w->missed_cpu_ms = sample.cpu_ms;
+    if (w->n_missed < WATCHDOG_CHECKS)
+        return WATCHDOG_OK;
+    if (sample.state == 'T' || sample.state == 't')
+        return WATCHDOG_STOPPED;
+    if (w->restoring)
+        return WATCHDOG_OK;
+    return sample.state == 'R' ? check_runnable(w, sample.cpu_ms) : WATCHDOG_STUCK;
+}
+
+const char *watchdog_verdict_name(enum watchdog_verdict verdict)
+{
+    static const char *const names[] = {[WATCHDOG_OK] = "ok",
+                                        [WATCHDOG_STOPPED] = "stopped",
+                                        [WATCHDOG_STUCK] = "stuck",
+                                        [WATCHDOG_STARVED] = "starved"};
+    return names[verdict];
+}

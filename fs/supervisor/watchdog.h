@@ -1,0 +1,72 @@
+/* The supervisor's check that its daemon makes progress.
+ *
+ * Each heartbeat (fs/daemon/heartbeat.h) carries the earliest deadline that depends on the daemon, and a
+ * timeout of half the time until then.  The watchdog divides the timeout into WATCHDOG_CHECKS
+ * intervals and counts intervals, not elapsed time.  A suspend, or a freeze that includes the
+ * supervisor, therefore costs the daemon at most one interval.
+ *
+ * After WATCHDOG_CHECKS intervals without a heartbeat, the state of the daemon's main thread decides:
+ *
+ * | state                           | verdict                                                    |
+ * |---------------------------------|------------------------------------------------------------|
+ * | stopped by a signal or debugger | replace it                                                 |
+ * | blocked                         | replace it                                                 |
+ * | running, with CPU time used     | replace it once it has used more than a restart would cost |
+ * | waiting for a CPU               | keep it, since a successor would be no faster; but replace |
+ * |                                 | it before the deadline if holders expect a `lost=` signal  |
+ *
+ * A daemon that is still restoring the mount's state sends no heartbeats.  It is replaced only if it
+ * is stopped; the supervisor's time limit covers the other cases. */
+#ifndef HOLDFAST_FS_SUPERVISOR_WATCHDOG_H
+#define HOLDFAST_FS_SUPERVISOR_WATCHDOG_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#define WATCHDOG_CHECKS         4u
+#define WATCHDOG_TIMEOUT_MIN_MS 100u
+#define WATCHDOG_TIMEOUT_MAX_MS 5000u
+#define WATCHDOG_CPU_MIN_MS     500u /* CPU time that one turn of the event loop may always take. */
+
+enum watchdog_verdict { WATCHDOG_OK, WATCHDOG_STOPPED, WATCHDOG_STUCK, WATCHDOG_STARVED };
+
+struct watchdog {
+    pid_t pid;
+    bool holders_expect_signal;
+    bool restoring;            /* No heartbeat has arrived yet. */
+    uint64_t timeout_ms;       /* 0: disarmed. */
+    uint64_t deadline_boot_ns; /* From the last heartbeat. */
+    uint64_t check_boot_ns;    /* When the next check is due. */
+    unsigned n_missed;         /* Checks since the last heartbeat. */
+    uint64_t missed_cpu_ms;    /* The daemon's CPU time at the first of them. */
+    uint64_t restore_cpu_ms;   /* Its CPU time at its first heartbeat. */
+};
+
+/* The timeout that suits a deadline. */
+uint64_t watchdog_timeout_ms(uint64_t deadline_boot_ns, uint64_t now_boot_ns);
+
+/* Watch a new daemon, a child of the caller.
+ *
+ * @ready_boot_ns: when it must be ready; 0: unlimited. */
+void watchdog_start(struct watchdog *w,
+                    pid_t pid,
+                    bool holders_expect_signal,
+                    uint64_t ready_boot_ns,
+                    uint64_t now_boot_ns);
+void watchdog_stop(struct watchdog *w);
+
+void watchdog_heartbeat(struct watchdog *w,
+                        uint64_t timeout_ms,
+                        uint64_t deadline_boot_ns,
+                        uint64_t now_boot_ns);
+
+/* Return: when watchdog_check() is due; UINT64_MAX: never. */
+uint64_t watchdog_due_boot_ns(const struct watchdog *w);
+
+/* Call after all pending heartbeats have been received.  An early call has no effect. */
+enum watchdog_verdict watchdog_check(struct watchdog *w, uint64_t now_boot_ns);
+
+const char *watchdog_verdict_name(enum watchdog_verdict verdict);
+
+#endif

@@ -1,0 +1,127 @@
+#include "fs/sys/mount_point.h"
+
+#include "fs/sys/host.h"
+#include "raftstore/base/log.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+/* Is it root's, and are all directories above it closed to others? */
+static bool is_lasting(const char *dir)
+{
+    struct stat st;
+    char *path = xstrdup(dir);
+    bool lasting = stat(path, &st) == 0 && st.st_uid == 0;
+    for (char *slash; lasting && (slash = strrchr(path, '/')) != NULL;) {
+        *slash = '\0';
+        lasting = stat(slash == path ? "/" : path, &st) == 0 && (st.st_mode & S_IWOTH) == 0;
+    }
+    free(path);
+    return lasting;
+}
+
+static unsigned count_entries(int fd)
+{
+    static const char *const usual[] = {".", "..", "lost+found"};
+    unsigned n = 0;
+    int copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    DIR *d = copy >= 0 ? fdopendir(copy) : NULL;
+    if (d == NULL) {
+        if (copy >= 0)
+            (void)close(copy);
+        return 0;
+    }
+    rewinddir(d); /* The copy shares its place. */
+    for (const struct dirent *e; (e = readdir(d)) != NULL;) {
+        bool is_usual = false;
+        for (size_t i = 0; i < sizeof usual / sizeof usual[0]; i++)
+            is_usual |= strcmp(e->d_name, usual[i]) == 0;
+        n += !is_usual;
+    }
+    (void)closedir(d);
+    return n;
+}
+
+/* Return: 0; negative errno. */
+static int make_immutable(int fd, const char *dir)
+{
+    int flags = 0; /* The kernel takes it for an int, whatever the request's name says. */
+    int r = ioctl(fd, FS_IOC_GETFLAGS, &flags);
+    if (r == 0 && (flags & FS_IMMUTABLE_FL) != 0)
+        return 0;
+    flags |= FS_IMMUTABLE_FL;
+    if (r == 0)
+        r = ioctl(fd, FS_IOC_SETFLAGS, &flags);
+    int error = r < 0 ? -errno : 0;
+    if (r == 0)
+        LOG_INFO("the bare mount point is immutable from now on", "dir=%s undo=\"chattr -i\"",
+                 log_quote(bytes_str(dir)));
+    else
+        LOG_INFO("the bare mount point can't be made immutable: who locks files there while "
+                 "nothing is mounted "
+                 "locks nobody out",
+                 "dir=%s error=\"%s\"", log_quote(bytes_str(dir)), strerror(-error));
+    return error;
+}
+
+/* Return: -1: it can't be opened, or may not.  What systemd mounts on demand would wait for the mount that we are to
+ * make; and nobody writes below it. */
+static int open_bare(const char *dir)
+{
+    struct statfs fs;
+    int path_fd = open(dir, O_PATH | O_NOFOLLOW | O_CLOEXEC), fd = -1;
+    if (path_fd >= 0 && fstatfs(path_fd, &fs) == 0 && fs.f_type != AUTOFS_SUPER_MAGIC)
+        fd = openat(path_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (path_fd >= 0)
+        (void)close(path_fd);
+    return fd;
+}
+
+int mount_point_prepare(const char *dir, enum guard_mode guard, unsigned *ret_hidden)
+{
+    int fd = open_bare(dir), r = 0;
+    *ret_hidden = 0;
+    if (fd < 0)
+        return 0; /* What is wrong with it the mount will tell. */
+    *ret_hidden = count_entries(fd);
+    if (*ret_hidden == 0 && (guard >= GUARD_ALWAYS || (guard == GUARD_LASTING && is_lasting(dir))))
+        r = make_immutable(fd, dir);
+    if (guard == GUARD_REQUIRED && count_entries(fd) > 0) /* Somebody was faster. */
+        r = -ENOTEMPTY;
+    (void)close(fd);
+    return guard == GUARD_REQUIRED ? r : 0;
+}
+
+int mount_point_remount(const char *dir, struct bytes options)
+{
+    static const struct {
+        const char *name;
+        unsigned long flag;
+    } flags[] = {
+        {"ro", MS_RDONLY},        {"noexec", MS_NOEXEC},   {"noatime", MS_NOATIME},
+        {"sync", MS_SYNCHRONOUS}, {"dirsync", MS_DIRSYNC},
+    };
+    unsigned long all = MS_REMOUNT | MS_NOSUID | MS_NODEV; /* These two libfuse always sets. */
+    if (!host_is_holdfast(dir))
+        return -ENOENT;
+    for (size_t at = 0; at < options.size;) {
+        const char *word = (const char *)options.data + at;
+        const char *comma = memchr(word, ',', options.size - at);
+        size_t n = comma != NULL ? (size_t)(comma - word) : options.size - at;
+        for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++)
+            if (strlen(flags[i].name) == n && memcmp(flags[i].name, word, n) == 0)
+                all |= flags[i].flag;
+        at += n + 1;
+    }
+    return mount("none", dir, NULL, all, NULL) == 0 ? 0 : -errno;
+}

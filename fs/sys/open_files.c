@@ -1,0 +1,44 @@
+#include "fs/sys/open_files.h"
+
+#include <dirent.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define LOOKS_MAX 1024u /* Descriptors that are looked at. */
+
+/* What the kernel appends to a link when nothing has that name any more, or it has forgotten what has: as when somebody
+ * else has locked a free file, and unlocked it. */
+#define DELETED " (deleted)"
+
+static bool ends_with(const char *text, size_t size, const char *name)
+{
+    size_t n = strlen(name);
+    return size > n && text[size - n - 1] == '/' && memcmp(text + size - n, name, n) == 0;
+}
+
+static bool is_link_to(const char *text, size_t size, const char *name)
+{
+    size_t n = sizeof DELETED - 1;
+    return ends_with(text, size, name) || (size > n && memcmp(text + size - n, DELETED, n) == 0 &&
+                                           ends_with(text, size - n, name));
+}
+
+bool open_files_has(uint32_t tid, const char *path)
+{
+    char name[64], target[PATH_MAX];
+    const char *slash = strrchr(path, '/'), *last = slash != NULL ? slash + 1 : path;
+    (void)snprintf(name, sizeof name, "/proc/%u/fd", tid);
+    DIR *d = tid != 0 ? opendir(name) : NULL;
+    const struct dirent *e;
+    bool found = false;
+    if (d == NULL)
+        return false;
+    for (unsigned n = 0; !found && n < LOOKS_MAX && (e = readdir(d)) != NULL; n++) {
+        ssize_t size = readlinkat(dirfd(d), e->d_name, target, sizeof target);
+        found = size > 0 && is_link_to(target, (size_t)size, last);
+    }
+    (void)closedir(d); /* Only read from. */
+    return found;
+}

@@ -1,0 +1,657 @@
+#include "fs/sys/process.h"
+
+#include "raftstore/base/buf.h"
+#include "raftstore/base/log.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/ioctl.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+#include <uthash.h>
+
+/* Each cached process costs a descriptor, so the cache uses at most an eighth of the limit. */
+#define TABLE_MAX     256u
+#define TABLE_DIVISOR 8u
+
+/* PIDFD_GET_INFO as the kernel's include/uapi/linux/pidfd.h has it since Linux 6.15; the headers of
+ * Debian are older. */
+struct pidfd_answer {
+    uint64_t mask; /* What is wanted, and what is there. */
+    uint64_t cgroup;
+    uint32_t pid, tgid, ppid;
+    uint32_t ruid, rgid, euid, egid, suid, sgid, fsuid, fsgid;
+    int32_t exit_code; /* As of waitpid(). */
+};
+_Static_assert(sizeof(struct pidfd_answer) == 64, "the kernel's first version has 64 bytes");
+
+#define PIDFD_WANT_EXIT (UINT64_C(1) << 3)
+#define PIDFD_ASK       _IOWR(0xff, 11, struct pidfd_answer)
+
+struct process_entry {
+    struct process_id id;     /* Key is id.pid. */
+    struct process_id parent; /* start 0: not looked at yet.  It changes only when that dies. */
+    uint32_t session;         /* Its session's id. */
+    bool reaper;              /* It adopts orphans, and is known for that by its name. */
+    bool init;                /* First process of a pid name space: a container's. */
+    int pidfd;                /* Readable after the exit.  Negative: the errno of pidfd_open(2). */
+    bool is_finished;         /* The process has exited, and the pidfd is closed. */
+    enum process_end end;     /* Valid if `is_finished`. */
+    unsigned n_refs;          /* The table's is one. */
+    UT_hash_handle hh;
+};
+
+struct process_table {
+    struct process_entry *by_pid; /* uthash. */
+    unsigned n_max;               /* The cache is emptied at this size. */
+    bool proc_is_ours;            /* /proc is known to belong to the daemon's PID namespace. */
+};
+
+/* A descriptor that is closed to make room for reading /proc when no other one is free.  It is
+ * global because the descriptor limit is. */
+static int spare_fd = -1;
+
+static void spare_open(void)
+{
+    if (spare_fd < 0)
+        spare_fd = eventfd(0, EFD_CLOEXEC);
+}
+
+static void spare_close(void)
+{
+    if (spare_fd >= 0)
+        (void)close(spare_fd);
+    spare_fd = -1;
+}
+
+unsigned process_descriptor_limit(void)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_cur > INT32_MAX)
+        return INT32_MAX;
+    return (unsigned)limit.rlim_cur;
+}
+
+#define NAME_SPACE_MACHINE 0xeffffffcu /* Inode of the machine's own pid name space. */
+
+uint64_t process_name_space(void)
+{
+    struct stat st;
+    if (stat("/proc/self/ns/pid", &st) < 0 || st.st_ino == NAME_SPACE_MACHINE)
+        return 0;
+    return st.st_ino;
+}
+
+struct process_table *process_table_new(void)
+{
+    struct process_table *t = xcalloc(1, sizeof *t);
+    spare_open();
+    return t;
+}
+
+static void process_entry_ref(struct process_entry *p)
+{
+    p->n_refs++;
+}
+
+void process_entry_unref(struct process_entry *p)
+{
+    if (--p->n_refs > 0)
+        return;
+    if (p->pidfd >= 0)
+        (void)close(p->pidfd);
+    free(p);
+}
+
+static void process_drop(struct process_table *t, struct process_entry *p)
+{
+    HASH_DEL(t->by_pid, p);
+    process_entry_unref(p);
+}
+
+static void process_drop_all(struct process_table *t)
+{
+    struct process_entry *p, *next;
+    HASH_ITER(hh, t->by_pid, p, next)
+    {
+        process_drop(t, p);
+    }
+}
+
+void process_table_free(struct process_table *t)
+{
+    if (t == NULL)
+        return;
+    process_drop_all(t);
+    spare_close();
+    free(t);
+}
+
+/* Make room; only where no entry is in use. */
+static void process_trim(struct process_table *t)
+{
+    if (HASH_COUNT(t->by_pid) >= t->n_max)
+        process_drop_all(t);
+}
+
+/* Return: the number of bytes read, or a negative errno. */
+static ssize_t read_file(const char *path, char *out, size_t size)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    ssize_t n = read(fd, out, size);
+    n = n < 0 ? -errno : n;
+    (void)close(fd);
+    return n;
+}
+
+/* Read a small file of /proc/PID as a string.
+ *
+ * Return: 0; -ESRCH if no process has this pid; -EACCES if /proc hides the process; another
+ * negative errno if the read failed, which implies nothing about the process. */
+static int read_proc(uint32_t pid, const char *name, char *out, size_t size)
+{
+    char path[64];
+    (void)snprintf(path, sizeof path, "/proc/%u/%s", pid, name);
+    ssize_t n = read_file(path, out, size - 1);
+    if (n == -EMFILE || n == -ENFILE) {
+        spare_close();
+        n = read_file(path, out, size - 1);
+    }
+    spare_open();
+    if (n > 0) {
+        out[n] = '\0';
+        return 0;
+    }
+    if (n == -ESRCH || (kill((pid_t)pid, 0) < 0 && errno == ESRCH))
+        return -ESRCH;
+    if (n == -ENOENT || n == -EACCES || n == -EPERM) /* hidepid=, or a security module. */
+        return -EACCES;
+    int error = n < 0 ? (int)-n : EIO;
+    LOG_WARN_LIMITED("cannot read /proc; check the daemon's descriptor and memory limits",
+                     "path=%s error=\"%s\"", path, strerror(error));
+    return -error;
+}
+
+/* What /proc/PID/stat tells. */
+struct stat_line {
+    char state;        /* Of the main thread; 'Z': it has ended. */
+    uint32_t parent;   /* ppid. */
+    uint32_t session;  /* session. */
+    uint64_t start;    /* starttime. */
+    int n_threads;     /* num_threads, which includes a main thread that has exited. */
+    int exit_code;     /* exit_code: of a zombie, as of waitpid(). */
+    char name[16 + 1]; /* comm. */
+};
+
+/* Field numbers as in proc(5); the name is field 2. */
+#define STAT_N_THREADS 20u
+#define STAT_EXIT_CODE 52u
+
+/* A field behind the name.  Return: 0 where the kernel has none. */
+static int stat_number(const char *behind_name, unsigned field)
+{
+    const char *at = behind_name;
+    for (unsigned i = 3; i < field && at != NULL; i++)
+        at = strchr(at + 1, ' ');
+    return at != NULL ? (int)strtol(at, NULL, 10) : 0;
+}
+
+/* Return: as read_proc(). */
+static int read_stat(uint32_t pid, struct stat_line *ret)
+{
+    char text[1024];
+    int r = read_proc(pid, "stat", text, sizeof text);
+    if (r < 0)
+        return r;
+    /* The name may hold anything, so the last ')' ends it. */
+    char *name = strchr(text, '('), *end = strrchr(text, ')');
+    if (name == NULL || end == NULL || end < name)
+        return -EIO;
+    struct stat_line s = {0};
+    size_t name_size = (size_t)(end - name - 1);
+    memcpy(s.name, name + 1, name_size < 16 ? name_size : 16);
+    unsigned long long start;
+    if (sscanf(end + 1,
+               " %c %u %*d %u %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %*d %*d %llu",
+               &s.state, &s.parent, &s.session, &start) != 4)
+        return -EIO;
+    s.start = start;
+    s.exit_code = stat_number(end + 1, STAT_EXIT_CODE);
+    s.n_threads = stat_number(end + 1, STAT_N_THREADS);
+    *ret = s;
+    return 0;
+}
+
+/* A number behind "KEY:" in /proc/PID/status; the last one of the line. */
+static bool status_number(const char *text, const char *key, uint32_t *ret)
+{
+    const char *line = strstr(text, key);
+    if (line == NULL)
+        return false;
+    line += strlen(key);
+    const char *end = strchrnul(line, '\n');
+    const char *last = line;
+    for (const char *p = line; p < end; p++)
+        if (*p == '\t' || *p == ' ')
+            last = p + 1;
+    char *stop;
+    unsigned long value = strtoul(last, &stop, 10);
+    if (stop == last || value > UINT32_MAX)
+        return false;
+    *ret = (uint32_t)value;
+    return true;
+}
+
+/* The kernel shows nobody who is a child subreaper.  These are the usual programs that ask for that
+ * duty, or have it as the first process of a container. */
+static bool is_reaper(const char *name)
+{
+    static const char *const reapers[] = {
+        "systemd",
+        "init",
+        "tini",
+        "dumb-init",
+        "docker-init",
+        "catatonit",
+        "containerd-shim",
+        "containerd-shim-",
+        "conmon",
+        "s6-svscan",
+        "runsvdir",
+        "supervisord",
+    };
+    for (size_t i = 0; i < sizeof reapers / sizeof reapers[0]; i++)
+        if (strncmp(name, reapers[i], 15) == 0) /* comm is cut at 15 bytes. */
+            return true;
+    return false;
+}
+
+/* What /proc/PID/status reports. */
+struct status_lines {
+    uint32_t leader; /* Tgid: the process that the thread belongs to. */
+    bool is_init;    /* Its pid in the innermost namespace is 1. */
+};
+
+/* Return: as read_proc(). */
+static int read_status(uint32_t tid, struct status_lines *ret)
+{
+    char text[4096];
+    uint32_t inner;
+    int r = read_proc(tid, "status", text, sizeof text);
+    if (r < 0)
+        return r;
+    ret->is_init = status_number(text, "\nNSpid:", &inner) && inner == 1;
+    return status_number(text, "\nTgid:", &ret->leader) ? 0 : -EIO;
+}
+
+/* Return: a pidfd (close-on-exec); -ESRCH if no process has this pid; another negative errno. */
+static int open_pidfd(uint32_t pid)
+{
+    int fd = (int)syscall(SYS_pidfd_open, (pid_t)pid, 0u);
+    if (fd >= 0)
+        return fd;
+    int error = errno;
+    if (error == ESRCH || error == EINVAL || error == ENOENT) /* The last two: pid is a thread. */
+        return -ESRCH;
+    LOG_WARN_LIMITED("cannot open a pidfd; check the daemon's descriptor and memory limits",
+                     "pid=%u error=\"%s\"", pid, strerror(error));
+    return -error;
+}
+
+enum liveness { RUNNING, EXITED, UNKNOWN };
+
+static enum liveness pidfd_liveness(int pidfd)
+{
+    struct pollfd p = {.fd = pidfd, .events = POLLIN};
+    int n = pidfd >= 0 ? poll(&p, 1, 0) : -1;
+    return n < 0 ? UNKNOWN : n > 0 ? EXITED : RUNNING;
+}
+
+/* Read /proc/PID/stat of a running process.  If the pidfd was opened earlier and the process still
+ * runs afterwards, the data cannot belong to another process with the same pid.
+ *
+ * @pidfd: negative if none could be opened.
+ * Return: as read_proc(); -ESRCH also for a zombie. */
+static int read_running(uint32_t pid, int pidfd, struct stat_line *ret)
+{
+    int r = read_stat(pid, ret);
+    enum liveness liveness = pidfd_liveness(pidfd);
+    /* The state is that of the main thread, which may exit before the other threads. */
+    if (r == 0 && liveness == UNKNOWN && (ret->state == 'Z' || ret->state == 'X') &&
+        ret->n_threads <= 1)
+        liveness = EXITED;
+    return liveness == EXITED ? -ESRCH : r;
+}
+
+/* Add a running process to the table.  An entry without a pidfd is valid for one lookup only.
+ *
+ * Return: as read_running(); -ESRCH also if `pid` is not the main thread. */
+static int process_read(struct process_table *t, uint32_t pid, struct process_entry **ret)
+{
+    struct stat_line s;
+    struct status_lines status;
+    int fd = open_pidfd(pid);
+    if (fd == -ESRCH)
+        return fd;
+    /* If descriptors are short, the next process_trim() frees those of the cache. */
+    unsigned share = fd < 0 ? 0 : process_descriptor_limit() / TABLE_DIVISOR;
+    t->n_max = share < TABLE_MAX ? share : TABLE_MAX;
+    int status_error = read_status(pid, &status);
+    int r = read_running(pid, fd, &s);
+    if (r == 0)
+        r = status_error == 0 && status.leader != pid ? -ESRCH : status_error;
+    if (r < 0) {
+        if (fd >= 0)
+            (void)close(fd);
+        return r;
+    }
+    struct process_entry *p = xcalloc(1, sizeof *p);
+    p->id = (struct process_id){pid, s.start};
+    p->parent.pid = s.parent;
+    p->session = s.session;
+    p->reaper = is_reaper(s.name);
+    p->init = status.is_init;
+    p->pidfd = fd;
+    p->n_refs = 1;
+    HASH_ADD(hh, t->by_pid, id.pid, sizeof p->id.pid, p);
+    *ret = p;
+    return 0;
+}
+
+/* Find the running process with this pid.  Return: as process_read(). */
+static int process_get(struct process_table *t, uint32_t pid, struct process_entry **ret)
+{
+    struct process_entry *p;
+    HASH_FIND(hh, t->by_pid, &pid, sizeof pid, p);
+    if (p != NULL && pidfd_liveness(p->pidfd) == RUNNING) {
+        *ret = p;
+        return 0;
+    }
+    if (p != NULL)
+        process_drop(t, p);
+    return process_read(t, pid, ret);
+}
+
+/* Like process_get(), but -ESRCH also if another process has reused the pid. */
+static int process_find(struct process_table *t, struct process_id id, struct process_entry **ret)
+{
+    process_trim(t);
+    int r = id.pid != 0 ? process_get(t, id.pid, ret) : -ESRCH;
+    return r == 0 && !process_equal((*ret)->id, id) ? -ESRCH : r;
+}
+
+/* Return: 0; -ESRCH if /proc is missing or belongs to another PID namespace; another negative
+ * errno. */
+static int check_proc(struct process_table *t)
+{
+    char own[16], self[16] = "";
+    if (t->proc_is_ours)
+        return 0;
+    if (readlink("/proc/self", self, sizeof self - 1) < 0)
+        return errno == ENOENT ? -ESRCH : -errno;
+    (void)snprintf(own, sizeof own, "%d", (int)getpid());
+    t->proc_is_ours = strcmp(self, own) == 0;
+    return t->proc_is_ours ? 0 : -ESRCH;
+}
+
+/* Return: as read_running(); -ESRCH also for a thread outside the daemon's PID namespace. */
+static int find_thread(struct process_table *t, uint32_t tid, struct process_entry **ret)
+{
+    struct status_lines status;
+    int r = tid != 0 ? check_proc(t) : -ESRCH;
+    if (r < 0)
+        return r;
+    process_trim(t);
+    r = process_get(t, tid, ret);
+    if (r != -ESRCH)
+        return r;
+    r = read_status(tid, &status);
+    if (r < 0)
+        return r;
+    return status.leader != tid ? process_get(t, status.leader, ret) : -ESRCH;
+}
+
+struct process_id process_of_thread(struct process_table *t, uint32_t tid)
+{
+    struct process_entry *p;
+    return find_thread(t, tid, &p) == 0 ? p->id : (struct process_id){0, 0};
+}
+
+/* Find the parent of `*p`.  A cached parent is valid while it runs, because the kernel reparents a
+ * child only when its parent exits.  In that case `*p` is replaced by a fresh entry.
+ *
+ * Return: as read_proc(); -ESRCH also if the parent is outside the daemon's PID namespace. */
+static int
+process_parent(struct process_table *t, struct process_entry **p, struct process_entry **ret)
+{
+    for (int attempt = 0; attempt < 3 && (*p)->parent.pid != 0; attempt++) {
+        struct process_entry *child = *p, *parent;
+        int r = process_get(t, child->parent.pid, &parent);
+        if (r < 0 && r != -ESRCH)
+            return r;
+        bool known = child->parent.start != 0;
+        /* A parent that is younger than its child has a recycled pid. */
+        if (r == 0 && (known ? parent->id.start == child->parent.start
+                             : parent->id.start <= child->id.start)) {
+            child->parent.start = parent->id.start;
+            *ret = parent;
+            return 0;
+        }
+        struct process_id id = child->id;
+        process_drop(t, child);
+        r = process_read(t, id.pid, p);
+        if (r < 0 || !process_equal((*p)->id, id))
+            return r < 0 ? r : -ESRCH;
+    }
+    return -ESRCH;
+}
+
+/* Did the parent adopt it, as far as can be told?  Then it is no heir. */
+static bool is_adopted(const struct process_entry *p, const struct process_entry *parent)
+{
+    if (parent->reaper)
+        return true;
+    if (p->session == parent->session)
+        return false; /* Also where a script is the first process of its container. */
+    /* A session's leader may have been started so by its parent.  But a container's first process
+     * gets all orphans, and who starts a container has nothing to do with what is locked in it.
+     * Everybody else has lost the parent that it was born to. */
+    return parent->init || p->init || p->session != p->id.pid;
+}
+
+/* The table's entry of just that process, alive or not. */
+static struct process_entry *process_recall(const struct process_table *t, struct process_id id)
+{
+    struct process_entry *p;
+    HASH_FIND(hh, t->by_pid, &id.pid, sizeof id.pid, p);
+    return p != NULL && process_equal(p->id, id) ? p : NULL;
+}
+
+/* What the table has, if all of them live: a single question to the kernel tells.
+ *
+ * Return: false: it has to be found out. */
+static bool recall_lineage(const struct process_table *t, struct process_id id, struct lineage *l)
+{
+    struct pollfd all[LINEAGE_MAX];
+    bool heirs_end = false, whole = false;
+    l->n = l->n_heirs = 0;
+    for (struct process_entry *p = process_recall(t, id), *parent; p != NULL && !whole;
+         p = parent) {
+        if (p->pidfd < 0)
+            return false;
+        all[l->n] = (struct pollfd){.fd = p->pidfd, .events = POLLIN};
+        l->ids[l->n++] = p->id;
+        if (!heirs_end)
+            l->n_heirs = l->n;
+        parent = process_recall(t, p->parent);
+        heirs_end = heirs_end || (parent != NULL && is_adopted(p, parent));
+        whole = p->parent.pid == 0 || l->n == LINEAGE_MAX;
+    }
+    return whole && poll(all, l->n, 0) == 0;
+}
+
+/* A failed read fails the whole lineage, because a truncated one would release a kept lease when a
+ * helper exits although its script still runs.
+ *
+ * Return: as read_running(). */
+static int read_lineage(struct process_table *t, struct process_id id, struct lineage *l)
+{
+    struct process_entry *p, *parent;
+    bool heirs_end = false;
+    if (recall_lineage(t, id, l))
+        return 0;
+    l->n = l->n_heirs = 0;
+    int r = process_find(t, id, &p);
+    if (r < 0)
+        return r;
+    while (l->n < LINEAGE_MAX) {
+        l->ids[l->n++] = p->id;
+        if (!heirs_end)
+            l->n_heirs = l->n;
+        r = process_parent(t, &p, &parent);
+        if (r == -ESRCH || r == -EACCES)
+            break;
+        if (r < 0) {
+            l->n = l->n_heirs = 0;
+            return r;
+        }
+        heirs_end = heirs_end || is_adopted(p, parent);
+        p = parent;
+    }
+    return 0;
+}
+
+bool process_lineage(struct process_table *t, struct process_id id, struct lineage *ret_lineage)
+{
+    return read_lineage(t, id, ret_lineage) == 0;
+}
+
+int process_identify(struct process_table *t, uint32_t tid, struct lineage *ret_lineage)
+{
+    struct process_entry *p;
+    ret_lineage->n = ret_lineage->n_heirs = 0;
+    int r = find_thread(t, tid, &p);
+    if (r == 0)
+        r = read_lineage(t, p->id, ret_lineage);
+    return r == -ESRCH ? 0 : r;
+}
+
+bool process_alive(struct process_table *t, struct process_id id)
+{
+    struct process_entry *p;
+    return process_find(t, id, &p) != -ESRCH;
+}
+
+int process_entry_get(struct process_table *t, struct process_id id, struct process_entry **ret)
+{
+    struct process_entry *p = process_recall(t, id);
+    if (p == NULL || (p->pidfd < 0 && !p->is_finished)) {
+        int r = process_find(t, id, &p);
+        if (r < 0 || p->pidfd < 0)
+            return r < 0 ? r : p->pidfd;
+    }
+    process_entry_ref(p);
+    *ret = p;
+    return 0;
+}
+
+int process_entry_pidfd(const struct process_entry *p)
+{
+    return p->pidfd;
+}
+
+bool process_entry_ended(const struct process_entry *p)
+{
+    return p->is_finished || pidfd_liveness(p->pidfd) == EXITED;
+}
+
+struct process_job process_job_of(struct process_id id)
+{
+    pid_t group = getpgid((pid_t)id.pid), session = getsid((pid_t)id.pid);
+    return (struct process_job){group > 0 ? (uint32_t)group : 0,
+                                session > 0 ? (uint32_t)session : 0};
+}
+
+/* Its parent has fetched its status already. */
+static bool reaped_status(int pidfd, int *ret)
+{
+    struct pidfd_answer answer = {.mask = PIDFD_WANT_EXIT};
+    if (ioctl(pidfd, PIDFD_ASK, &answer) < 0 || (answer.mask & PIDFD_WANT_EXIT) == 0)
+        return false;
+    *ret = answer.exit_code;
+    return true;
+}
+
+/* It has not. */
+static bool zombie_status(struct process_id id, int *ret)
+{
+    struct stat_line s;
+    if (read_stat(id.pid, &s) < 0 || s.start != id.start || s.state != 'Z')
+        return false;
+    *ret = s.exit_code;
+    return true;
+}
+
+static enum process_end end_of(int status)
+{
+    if (WIFSIGNALED(status))
+        return PROCESS_KILLED;
+    return WEXITSTATUS(status) == 0 ? PROCESS_ENDED_WELL : PROCESS_FAILED;
+}
+
+enum process_end process_entry_end(const struct process_entry *p)
+{
+    int status = 0;
+    if (p->is_finished)
+        return p->end;
+    /* The third look is for who was reaped between the first two. */
+    if (!reaped_status(p->pidfd, &status) && !zombie_status(p->id, &status) &&
+        !reaped_status(p->pidfd, &status))
+        return PROCESS_ENDED_WELL;
+    return end_of(status);
+}
+
+void process_entry_finish(struct process_entry *p)
+{
+    if (p->is_finished)
+        return;
+    p->end = process_entry_end(p);
+    p->is_finished = true;
+    (void)close(p->pidfd);
+    p->pidfd = -ESRCH;
+}
+
+enum process_end process_end_of(struct process_id id)
+{
+    int status = 0;
+    return zombie_status(id, &status) ? end_of(status) : PROCESS_ENDED_WELL;
+}
+
+int process_signal(struct process_id id, int number)
+{
+    struct stat_line s;
+    int fd = id.pid == 0 ? -ESRCH : open_pidfd(id.pid);
+    if (fd == -ESRCH)
+        return fd;
+    int r = read_running(id.pid, fd, &s);
+    if (r == 0 && s.start != id.start)
+        r = -ESRCH;
+    /* Without a pidfd, the check of the start time just above is what guards against pid reuse. */
+    if (r == 0 && (fd >= 0 ? syscall(SYS_pidfd_send_signal, fd, number, NULL, 0u)
+                           : kill((pid_t)id.pid, number)) < 0)
+        r = -errno;
+    if (fd >= 0)
+        (void)close(fd);
+    return r;
+}

@@ -1,0 +1,81 @@
+/* Detects the exit of the processes that leases are kept for, and of their ancestors.
+ *
+ * A watch normally waits on a pidfd, which reports the exit immediately and preserves the exit
+ * status.  All leases share one watch per process, and its pidfd is closed at the exit.
+ *
+ * Watches use at most a third of the daemon's descriptors, because the mount's socket may use half.
+ * Each pidfd is charged to the user who first needed it, and a user may hold at most twice as many
+ * as remain free.  Every user therefore leaves some to the next.
+ *
+ * process_watches_admit() lets the mount refuse a lease beyond that share.  A lease that is already
+ * granted must be renewed regardless, so a watch that gets no pidfd checks /proc periodically. */
+#ifndef HOLDFAST_FS_SYS_PROCESS_WATCH_H
+#define HOLDFAST_FS_SYS_PROCESS_WATCH_H
+
+#include "fs/sys/process.h"
+
+#include <bsd/sys/queue.h>
+#include <sys/types.h>
+#include <uthash.h>
+#include <uv.h>
+
+struct process_watch {
+    struct process_id id;
+    TAILQ_HEAD(, lease) leases; /* Kept for this process; maintained by fs/lease/auto_renew.c. */
+
+    /* Private. */
+    uint64_t key[2]; /* `id` without padding. */
+    struct process_watches *all;
+    uid_t uid;
+    unsigned n_refs;
+    enum { WATCH_PIDFD, WATCH_PERIODIC, WATCH_EXITED } state;
+    struct process_entry *entry;         /* WATCH_PIDFD: with a reference. */
+    uv_poll_t *poll;                     /* WATCH_PIDFD. */
+    TAILQ_ENTRY(process_watch) periodic; /* WATCH_PERIODIC. */
+    enum process_end end;                /* WATCH_EXITED. */
+    UT_hash_handle hh;
+};
+
+/* Owns no memory or handle once the last watch is released. */
+struct process_watches {
+    uv_loop_t *loop;
+    struct process_table *processes;
+    void (*on_exit)(struct process_watch *w);
+    struct process_watch *by_process; /* uthash. */
+    struct watch_user *users;         /* uthash: the users that hold pidfds. */
+    unsigned n_pidfds;
+    TAILQ_HEAD(, process_watch) periodic; /* In the order of their next check. */
+    unsigned n_periodic;
+    uv_timer_t *timer; /* NULL while `periodic` is empty. */
+};
+
+/* @on_exit: called from the event loop.  It may release the watch. */
+void process_watches_init(struct process_watches *all,
+                          uv_loop_t *loop,
+                          struct process_table *processes,
+                          void (*on_exit)(struct process_watch *w));
+
+/* Check that a user can get pidfds for these processes.  Nothing is reserved.
+ *
+ * Return: 0; -EDQUOT if that exceeds the user's share; -EMFILE, -ENFILE or -ENOMEM. */
+int process_watches_admit(struct process_watches *all,
+                          uid_t uid,
+                          const struct process_id *ids,
+                          unsigned n);
+
+/* Find or create the watch of a process.  This cannot fail.
+ *
+ * Return: with a reference; NULL if the process has exited and its exit status was not recorded. */
+struct process_watch *
+process_watch_get(struct process_watches *all, struct process_id id, uid_t uid);
+
+void process_watch_ref(struct process_watch *w);
+void process_watch_unref(struct process_watch *w); /* NULL is ignored. */
+
+/* This may return true before `on_exit` is called. */
+bool process_watch_has_exited(const struct process_watch *w);
+
+/* Return how the process ended.  Valid only after its exit. */
+enum process_end process_watch_end(const struct process_watch *w);
+
+#endif

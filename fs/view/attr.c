@@ -1,0 +1,259 @@
+#include "fs/view/attr.h"
+
+#include "fs/flock/lock_owner.h"
+#include "raftstore/base/lock_name.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+
+static bool is_releasing(const struct fs *fs, const Hf__Hold *hold)
+{
+    return hold->session_bound && lockers_release(fs, pack_bytes(hold->owner));
+}
+
+/* Does a lease that the cluster still shows count for nothing here?  Not while somebody waits to hear that it is
+ * released: others may see it held until then. */
+static bool is_gone(const struct lease *h)
+{
+    return h->state == LEASE_RELEASING && (!h->for_request || h->left);
+}
+
+const Hf__Hold *attr_hold(const struct fs *fs, const Hf__Node *node)
+{
+    for (size_t i = 0; i < node->n_holds; i++) {
+        const Hf__Hold *shown = node->holds[i];
+        const struct lease *h = leases_find(&fs->leases, shown->token);
+        if (h != NULL ? !is_gone(h) : !is_releasing(fs, shown))
+            return shown;
+    }
+    return NULL;
+}
+
+mode_t attr_type_of_kind(uint32_t kind)
+{
+    return kind == WIRE_KIND_MKDIR || kind == WIRE_KIND_DIRECTORY ? S_IFDIR
+           : kind == WIRE_KIND_SYMLINK                            ? S_IFLNK
+                                                                  : S_IFREG;
+}
+
+uint64_t attr_file_number(const Hf__Hold *hold)
+{
+    return inode_hold_number(hold->file_token != 0 ? hold->file_token : hold->token);
+}
+
+void attr_update_hold(struct inode *inode, const Hf__Hold *hold)
+{
+    inode->uid = hold->uid;
+    inode->gid = hold->gid;
+    inode->perm = hold->perm & 0777u; /* A lock is never setuid, setgid or sticky. */
+    inode->changed_ns = hold->renewed_wall_ms * NS_PER_MS;
+    inode->time_ns = hold->mtime_ns != 0 ? hold->mtime_ns : inode->changed_ns;
+    inode_changed(inode);
+    if (inode->kind != INODE_HOLD)
+        return;
+    inode->type = attr_type_of_kind(hold->kind);
+    inode->file = attr_file_number(hold);
+    inode->n_links = inode->type == S_IFDIR ? 2 : hold->n_links > 1 ? hold->n_links : 1;
+    inode->size = inode->type == S_IFLNK ? (off_t)hold->note.len : 0;
+}
+
+/* By a lease, whose text the file is: then it is no file of its own yet. */
+static bool is_held(const Hf__Node *node, uint64_t token)
+{
+    for (size_t i = 0; i < node->n_holds; i++) {
+        if (node->holds[i]->token == token)
+            return true;
+    }
+    return false;
+}
+
+void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node)
+{
+    const Hf__File *f = node->file;
+    if (f == NULL)
+        return;
+    bool is_leased = inode->kind == INODE_HOLD && is_held(node, inode->id);
+    /* On a default mount a lease is a lock of the name, and what it contains ends with it. */
+    if (!is_leased || fs->options->files || f->hold_token == 0)
+        bind_inode_to_file(fs, inode, f->id);
+    inode->is_leased = is_leased;
+    inode_changed(inode);
+    if (inode->kind == INODE_FREE)
+        inode->type = f->symlink ? S_IFLNK : S_IFREG;
+    inode->n_links = f->n_links;
+    inode_show_file(inode, f->id);
+    inode->uid = f->uid;
+    inode->gid = f->gid;
+    inode->perm = f->perm & 0777u;
+    inode->time_ns = f->mtime_ns;
+    inode->changed_ns = f->changed_wall_ms * NS_PER_MS;
+    /* What is held shows a report instead of its text, whose size nobody knows before. */
+    inode->size = fs->options->files || node->n_holds == 0 ? (off_t)f->size : 0;
+}
+
+void attr_update_directory(struct inode *inode, const Hf__Node *node, uint64_t asked_mono_ns)
+{
+    if (asked_mono_ns < inode->asked_mono_ns)
+        return;
+    inode->asked_mono_ns = asked_mono_ns;
+    inode->uid = node->uid;
+    inode->gid = node->gid;
+    inode->perm = node->perm & 07777u;
+    inode->changed_ns = node->changed_wall_ms * NS_PER_MS;
+    inode->time_ns = node->mtime_ns != 0 ? node->mtime_ns : inode->changed_ns;
+    inode_changed(inode);
+}
+
+void attr_inode(const struct inode *inode, struct stat *ret_stat)
+{
+    struct stat st = {0};
+    st.st_ino = inode_st_ino(inode);
+    st.st_mode = inode->perm | inode->type;
+    st.st_nlink = inode->n_links;
+    st.st_uid = inode->uid;
+    st.st_gid = inode->gid;
+    st.st_blksize = 4096;
+    st.st_size = inode->size;
+    st.st_mtim.tv_sec = (time_t)(inode->time_ns / NS_PER_S);
+    st.st_mtim.tv_nsec = (long)(inode->time_ns % NS_PER_S);
+    st.st_atim = st.st_mtim;
+    st.st_ctim.tv_sec = (time_t)(inode->changed_ns / NS_PER_S);
+    st.st_ctim.tv_nsec = (long)(inode->changed_ns % NS_PER_S);
+    *ret_stat = st;
+}
+
+bool attr_inode_locked(struct fs *fs, const struct inode *inode, struct stat *ret_stat)
+{
+    if (inode->kind != INODE_HOLD || inode->file_id != 0 || !lockers_on_inode(fs, inode))
+        return false;
+    struct target name = target_of_inode(inode);
+    attr_inode(lock_file_find(fs, &name)->inode, ret_stat);
+    return true;
+}
+
+double attr_directory_fresh_s(const struct fs *fs, const struct inode *inode)
+{
+    uint64_t until = inode->asked_mono_ns + fs->options->dircache_ms * NS_PER_MS;
+    uint64_t now = clock_mono_ns(clock_system());
+    return inode->asked_mono_ns != 0 && now < until ? (double)(until - now) / NS_PER_S : 0;
+}
+
+double attr_timeout_s(const struct fs *fs, const struct inode *inode)
+{
+    if (inode->kind == INODE_DIRECTORY)
+        return attr_directory_fresh_s(fs, inode);
+    if (inode->kind == INODE_FREE && inode->file_id == 0 && fs->options->files)
+        return 0; /* A file can appear at any moment. */
+    /* fstat(2) and lseek(2) must see at once what another host does to an open file. */
+    return inode->file_id != 0 && inode->n_open > 0 ? 0 : ATTR_LOCK_TIMEOUT_S;
+}
+
+struct inode *attr_file_inode(
+    struct fs *fs, struct inode *directory, const char *path, uint64_t file_id, uint64_t index)
+{
+    struct inode *inode = inode_of_file(&fs->inodes, file_id);
+    if (inode != NULL) {
+        inode_ref(inode);
+        inode_found(&fs->inodes, inode, directory, path);
+        return inode;
+    }
+    inode = inode_name(&fs->inodes, directory, path);
+    if (index < inode->granted_index) { /* The file left the name before the name was locked. */
+        inode_unref(&fs->inodes, inode);
+        inode = inode_new_free(&fs->inodes, directory, path);
+    }
+    bind_inode_to_file(fs, inode, file_id);
+    return inode;
+}
+
+/* Does the lease stand for the name, or is it only held on a file that has its own inode? */
+static bool is_shown_as_lease(struct fs *fs, const Hf__Hold *hold, const Hf__File *file)
+{
+    const struct inode *known = inode_get(&fs->inodes, inode_hold_number(hold->token));
+    uint64_t file_id = file != NULL ? file->id : 0;
+    if (hold->session_bound || (known != NULL && known->file_id != 0 && known->file_id != file_id))
+        return false;
+    return file == NULL || !fs->options->files ||
+           inode_hold_number(file_id) == attr_file_number(hold);
+}
+
+static struct inode *
+lease_inode(struct fs *fs, struct inode *directory, const char *path, const Hf__Hold *hold)
+{
+    struct inode *inode = inode_hold(&fs->inodes, hold->token, path);
+    const struct lease *own = leases_find(&fs->leases, hold->token);
+    struct process_id process;
+    if (own == NULL || strcmp(own->at->path, path) == 0) /* Else the mount has newer news. */
+        inode_found(&fs->inodes, inode, directory, path);
+    inode->is_local = own != NULL || owner_parse(&fs->namer, pack_bytes(hold->owner), &process);
+    return inode;
+}
+
+/* A reply has the current path of the name, and so of its directory. */
+static void follow_directory(struct fs *fs, struct inode *directory, char *path)
+{
+    char *slash = strrchr(path, '/');
+    if (directory == NULL || slash == NULL)
+        return;
+    *slash = '\0';
+    inode_moved(&fs->inodes, directory, path);
+    *slash = '/';
+}
+
+int attr_entry(struct fs *fs,
+               struct inode *directory,
+               const Hf__QueryReply *reply,
+               uint64_t asked_mono_ns,
+               struct fuse_entry_param *ret_entry,
+               struct inode **ret_inode)
+{
+    const Hf__Node *node = reply->nodes[0];
+    const Hf__Hold *hold = attr_hold(fs, node);
+    char path[WIRE_PATH_BYTES_MAX + 1];
+    struct inode *inode;
+    if (node->path.len >= sizeof path)
+        return -ENOENT;
+    if (node->path.len > 0)
+        memcpy(path, node->path.data, node->path.len);
+    path[node->path.len] = '\0';
+    follow_directory(fs, directory, path);
+    if (hold == NULL && node->type == WIRE_NODE_DIRECTORY) {
+        inode = inode_directory(&fs->inodes, node->directory_id, path);
+        inode_found(&fs->inodes, inode, directory, path);
+        attr_update_directory(inode, node, asked_mono_ns);
+    } else if (hold != NULL && is_shown_as_lease(fs, hold, node->file)) {
+        inode = lease_inode(fs, directory, path, hold);
+    } else if (node->file != NULL) {
+        inode = attr_file_inode(fs, directory, path, node->file->id, reply->index);
+    } else if (hold != NULL) {
+        inode = inode_name(&fs->inodes, directory, path);
+    } else {
+        return -ENOENT;
+    }
+    if (hold != NULL)
+        attr_update_hold(inode, hold);
+    attr_update_file(fs, inode, node);
+    if (hold != NULL && hold->kind == WIRE_KIND_DIRECTORY && inode->kind == INODE_HOLD)
+        inode_set_draft(&fs->inodes, inode);
+    inode->is_name_lock = node->file == NULL || (hold != NULL && !hold->follows);
+    inode->state = attr_lock_state(NULL, node);
+    inode_changed(inode);
+    struct fuse_entry_param e = {.ino = inode->number};
+    attr_inode(inode, &e.attr);
+    e.attr_timeout = attr_timeout_s(fs, inode);
+    *ret_entry = e;
+    *ret_inode = inode;
+    return 0;
+}
+
+uint64_t attr_lock_state(const struct handle *h, const Hf__Node *node)
+{
+    uint64_t state = 0;
+    for (size_t i = 0; i < node->n_holds; i++) {
+        const Hf__Hold *hold = node->holds[i];
+        if (h == NULL || !handle_owns(h, hold->token, pack_bytes(hold->owner)))
+            state += (hold->token * 4 + hold->mode) * UINT64_C(0x9e3779b97f4a7c15);
+    }
+    return state;
+}

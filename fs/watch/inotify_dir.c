@@ -1,0 +1,289 @@
+/* What directory watchers hear of, with -o dirwatch: see inotify.h. */
+#include "fs/watch/inotify_internal.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/flock/lock_owner.h"
+#include "fs/view/attr.h"
+#include "raftstore/base/buf.h"
+#include "raftstore/base/log.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include "saved.pb-c.h"
+
+#include <stdlib.h>
+
+/* A path with locks that hang on others' sessions, or can have several holders, or with a file that
+ * stays. */
+struct crowded_path {
+    struct saved saved; /* The first. */
+    char *path;         /* Key; owned. */
+    bool is_new;        /* Something was written there: is it a file that nobody was told of yet? */
+    uint32_t uid;       /* Of whoever wrote it. */
+    bool asking;
+    bool ask_again;
+    bool failed; /* The last look had no answer. */
+    UT_hash_handle hh;
+};
+
+static void on_crowd(void *arg, const struct client_reply *reply);
+
+struct crowd_look {
+    struct fs *fs;
+    char *path; /* Owned. */
+};
+
+static void pack(const struct saved *s, struct buf *out)
+{
+    const struct crowded_path *c = (const struct crowded_path *)s;
+    Saved__ToldPath m = SAVED__TOLD_PATH__INIT;
+    m.path = pack_binary(bytes_str(c->path));
+    m.is_new = c->is_new;
+    m.uid = c->uid;
+    pack_add(out, &m.base);
+}
+
+static const struct saved_type type = {.kind = SAVED_TOLD_PATH, .pack = pack};
+
+static void crowd_free(struct watchers *w, struct crowded_path *c)
+{
+    HASH_DEL(w->crowds, c);
+    saved_end(&w->fs->saved, &c->saved);
+    free(c->path);
+    free(c);
+}
+
+static struct crowded_path *crowd_find(struct watchers *w, const char *path)
+{
+    struct crowded_path *c;
+    HASH_FIND_STR(w->crowds, path, c);
+    return c;
+}
+
+static struct crowded_path *crowd_add(struct watchers *w, const char *path)
+{
+    struct crowded_path *c = xcalloc(1, sizeof *c);
+    c->path = xstrdup(path);
+    HASH_ADD_KEYPTR(hh, w->crowds, c->path, strlen(c->path), c);
+    saved_begin(&w->fs->saved, &c->saved, &type, 0);
+    return c;
+}
+
+/* Is anybody left? */
+static void crowd_look(struct fs *fs, struct crowded_path *c)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    c->ask_again = c->asking;
+    if (c->asking || fs->failed)
+        return;
+    struct crowd_look *l = xcalloc(1, sizeof *l);
+    l->fs = fs;
+    l->path = xstrdup(c->path);
+    query.what = HF__QUERY__WHAT__SHOW;
+    query.path = pack_binary(bytes_str(c->path));
+    query.brief = true;
+    if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_crowd, l) == 0) {
+        c->asking = true;
+        c->failed = false;
+        return;
+    }
+    c->failed = true;
+    path_events_again(&fs->path_events, &fs->watchers->all);
+    free(l->path);
+    free(l);
+}
+
+/* Has the kernel seen this file? */
+static bool is_known(const struct fs *fs, const char *path, const Hf__File *file)
+{
+    const struct inode *i = inode_free_lock_at(&fs->inodes, path);
+    return i != NULL && i->n_lookups > 0 && file != NULL && i->file_id == file->id;
+}
+
+/* Return: false: there is nothing to be followed at this path (any more). */
+static bool crowd_tell(struct fs *fs, struct crowded_path *c, const Hf__Node *node)
+{
+    bool none = node->holds_total == 0 && node->n_holds == 0 && node->file == NULL;
+    bool tells = watchers_directory_is_known(fs, c->path);
+    if (c->is_new) {
+        if (none || (node->file != NULL && node->file->hold_token != 0))
+            return false; /* It came and went; or it is a lease's, which is told of by itself. */
+        c->is_new = false;
+        saved_changed(&fs->saved, &c->saved);
+        if (tells && !is_known(fs, c->path, node->file))
+            notifier_created(fs->notifier, c->path, INODE_FREE_BIT, S_IFREG, c->uid);
+    } else if (none && tells) {
+        notifier_deleted(fs->notifier, c->path, INODE_FREE_BIT, S_IFREG);
+    }
+    return !none;
+}
+
+static void on_crowd(void *arg, const struct client_reply *reply)
+{
+    struct crowd_look *l = arg;
+    struct fs *fs = l->fs;
+    struct watchers *w = fs->watchers;
+    struct crowded_path *c = crowd_find(w, l->path);
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    if (c != NULL && !w->closed) {
+        c->asking = false;
+        c->failed = node == NULL;
+        if (c->ask_again) {
+            crowd_look(fs, c);
+        } else if (c->failed) {
+            path_events_again(&fs->path_events, &w->all);
+        } else if (!crowd_tell(fs, c, node)) {
+            crowd_free(w, c);
+        }
+    }
+    free(l->path);
+    free(l);
+}
+
+/* Does a lock of this mount, or a file that was seen here, make the path a file already? */
+static bool stands_here(struct fs *fs, const char *path)
+{
+    const struct inode *i = inode_free_lock_at(&fs->inodes, path);
+    const struct lock_file *f = lock_file_at(fs, path);
+    const struct locker *l;
+    if (i != NULL && i->n_lookups > 0 && i->file_id != 0)
+        return true;
+    if (f == NULL)
+        return false;
+    LIST_FOREACH(l, &f->lockers, in_file)
+    {
+        if (locker_holds(l))
+            return true;
+    }
+    return false;
+}
+
+static void crowd_event(struct fs *fs, const Hf__Event *e, const char *path)
+{
+    struct watchers *w = fs->watchers;
+    struct crowded_path *c = crowd_find(w, path);
+    if (c == NULL) {
+        c = crowd_add(w, path);
+        if (e->type == WIRE_EFFECT_GRANTED && !stands_here(fs, path) &&
+            watchers_directory_is_known(fs, path))
+            notifier_created(fs->notifier, path, INODE_FREE_BIT, S_IFREG, e->uid);
+    }
+    if (e->type == WIRE_EFFECT_ENDED)
+        crowd_look(fs, c);
+}
+
+/* A file that another one takes the place of was removed before: who watches the directory is told
+ * of both. */
+static void file_event(struct fs *fs, const Hf__Event *e, const char *path)
+{
+    struct crowded_path *c = crowd_find(fs->watchers, path);
+    if (e->type == WIRE_EFFECT_REMOVED) {
+        const struct inode *i = inode_free_lock_at(&fs->inodes, path);
+        /* The number of its lease, if it ended with one: that end is told only once. */
+        uint64_t number = i != NULL ? i->number : inode_hold_number(e->token);
+        watchers_tell_deleted(fs, number, path, S_IFREG);
+    } else if (c == NULL) {
+        c = crowd_add(fs->watchers, path);
+        c->is_new = true;
+        c->uid = e->uid;
+    } else if (!c->is_new) {
+        return; /* It has changed. */
+    }
+    if (c != NULL) {
+        c->is_new = true;
+        saved_changed(&fs->saved, &c->saved);
+        crowd_look(fs, c);
+    }
+}
+
+static bool is_crowd(const Hf__Event *e)
+{
+    return e->deadline_ns == 0 || e->mode != WIRE_MODE_EXCLUSIVE || e->limit != 0 ||
+           e->start != 0 || e->end_inverted != 0;
+}
+
+static void lease_event(struct fs *fs, const Hf__Event *e, const char *path)
+{
+    uint64_t number = inode_hold_number(e->token);
+    mode_t mode = attr_type_of_kind(e->kind);
+    if (e->type == WIRE_EFFECT_ENDED) {
+        watchers_tell_deleted(fs, number, path, mode);
+    } else if (e->type == WIRE_EFFECT_GRANTED) {
+        if (watchers_directory_is_known(fs, path))
+            notifier_created(fs->notifier, path, number, mode, e->uid);
+    } else if (e->type == WIRE_EFFECT_RENAMED) {
+        char *to = pack_text(e->path2);
+        struct inode *i = watchers_inode(fs, number);
+        if (i != NULL)
+            inode_moved(&fs->inodes, i, to);
+        if (watchers_directory_is_known(fs, path) && watchers_directory_is_known(fs, to))
+            notifier_renamed(fs->notifier, path, to, number, mode);
+        free(to);
+    }
+}
+
+void watchers_on_everything(struct follower *f, const Hf__Event *e)
+{
+    struct watchers *w = (struct watchers *)((char *)f - offsetof(struct watchers, all));
+    struct fs *fs = w->fs;
+    bool is_file = cluster_event_is_of_file(e);
+    bool changes = e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_ENDED ||
+                   e->type == WIRE_EFFECT_RENAMED || is_file;
+    if (!changes || (is_file ? cluster_did_to_file(fs, e) : watchers_is_ours(fs, e)))
+        return; /* Its kernel has seen it, or watchers_on_own_event() tells. */
+    char *path = pack_text(e->path);
+    if (is_file)
+        file_event(fs, e, path);
+    else if (is_crowd(e))
+        crowd_event(fs, e, path);
+    else
+        lease_event(fs, e, path);
+    free(path);
+}
+
+void watchers_on_everything_news(struct follower *f, enum path_events_news news, uint64_t index)
+{
+    struct watchers *w = (struct watchers *)((char *)f - offsetof(struct watchers, all));
+    struct crowded_path *c, *next;
+    (void)index;
+    if (news == PATH_EVENTS_GAP)
+        LOG_WARN("events were missed: directory watchers were not told of all", "paths=%u",
+                 (unsigned)HASH_COUNT(w->crowds));
+    HASH_ITER(hh, w->crowds, c, next)
+    {
+        if (news == PATH_EVENTS_GAP || c->failed)
+            crowd_look(w->fs, c);
+    }
+}
+
+static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
+{
+    struct watchers *w = arg;
+    const Saved__ToldPath *m = (const Saved__ToldPath *)message;
+    char *path = pack_text(m->path);
+    bool good = crowd_find(w, path) == NULL;
+    if (good) {
+        struct crowded_path *c = crowd_add(w, path);
+        c->saved.place = place;
+        c->is_new = m->is_new;
+        c->uid = m->uid;
+        c->failed = true; /* To be looked at as soon as its events come. */
+    }
+    free(path);
+    return good;
+}
+
+void watchers_restore_crowds(struct watchers *w)
+{
+    saved_restore(&w->fs->saved, SAVED_TOLD_PATH, &saved__told_path__descriptor, take, w);
+}
+
+void watchers_free_crowds(struct watchers *w)
+{
+    struct crowded_path *c, *next;
+    HASH_ITER(hh, w->crowds, c, next)
+    {
+        crowd_free(w, c);
+    }
+}

@@ -1,0 +1,374 @@
+#include "fs/watch/poller.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "fs/core/target.h"
+#include "fs/flock/lock_owner.h"
+#include "fs/view/attr.h"
+#include "raftstore/base/buf.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <sys/uio.h>
+
+#define LEASE_LOOK_MIN_MS 20u
+
+struct poller {
+    struct handle *handle;
+    LIST_ENTRY(poller) link; /* Of fs.pollers. */
+    struct follower follower;
+    struct fuse_pollhandle *wake; /* NULL: nobody ever waited. */
+    uv_timer_t *timer;            /* Looks for the lease's jeopardy; NULL: no lease. */
+    bool in_jeopardy;             /* The lease was, when it was looked at last. */
+    bool asking;                  /* A look at the lock is under way. */
+    bool ask_again;               /* And another one is wanted behind it. */
+    uint64_t asked_index;         /* h->seen_index, when it was asked. */
+};
+
+/* ---- What is known ---- */
+
+/* Does somebody wait for what this descriptor holds? */
+static bool is_wanted(const struct handle *h, const Hf__Node *node)
+{
+    for (size_t i = 0; i < node->n_holds; i++) {
+        const Hf__Hold *held = node->holds[i];
+        if (!handle_owns(h, held->token, pack_bytes(held->owner)))
+            continue;
+        for (size_t k = 0; k < node->n_waiters; k++) {
+            const Hf__Waiter *w = node->waiters[k];
+            bool overlap = w->start <= UINT64_MAX - held->end_inverted &&
+                           held->start <= UINT64_MAX - w->end_inverted;
+            bool exclusive = w->mode == WIRE_MODE_EXCLUSIVE || held->mode == WIRE_MODE_EXCLUSIVE;
+            if (overlap && exclusive && !handle_owns(h, 0, pack_bytes(w->owner)))
+                return true;
+        }
+    }
+    return false;
+}
+
+static bool holds_by_session(const struct handle *h)
+{
+    return locker_of_handle(h) != NULL;
+}
+
+static bool lease_in_jeopardy(const struct handle *h)
+{
+    return h->lease != NULL && h->lease->state == LEASE_LIVE &&
+           clock_boot_ns(clock_system()) >= client_lease_jeopardy_boot_ns(h->lease->deadline);
+}
+
+/* A descriptor that requested a lock polls for waiters, and need never read the file. */
+static bool is_unread(const struct handle *h)
+{
+    return h->reading != POLL_READING_DONE && !h->was_locked;
+}
+
+static unsigned events_of(const struct poller *p)
+{
+    const struct handle *h = p->handle;
+    unsigned events = POLLOUT | POLLWRNORM;
+    if (handle_lost(h))
+        return events | POLLERR | POLLHUP;
+    if (h->has_news || h->wanted || is_unread(h))
+        events |= POLLIN | POLLRDNORM;
+    if (lease_in_jeopardy(h) || (holds_by_session(h) && client_session_jeopardy(h->fs->client)))
+        events |= POLLPRI;
+    return events;
+}
+
+static void wake(struct poller *p)
+{
+    if (p->wake != NULL && !p->handle->fs->closed)
+        (void)fuse_lowlevel_notify_poll(p->wake); /* Fails only when the mount is gone. */
+}
+
+/* ---- Looking at the lock ---- */
+
+static void look(struct poller *p);
+
+static void on_look(void *arg, const struct client_reply *reply)
+{
+    struct handle *h = arg;
+    struct poller *p = h->poller;
+    struct fs *fs = h->fs;
+    bool answered = reply->status == 0 && reply->query != NULL && reply->query->n_nodes > 0;
+    if (p == NULL) { /* Closed meanwhile. */
+        handle_unref(fs, h);
+        return;
+    }
+    p->asking = false;
+    /* Logs grow: this is another one, of a cluster that was made anew. */
+    if (answered && reply->query->index < p->asked_index) {
+        h->seen_index = h->news_index = 0;
+        handle_changed(h);
+    }
+    if (answered && reply->query->index >= h->seen_index) {
+        const Hf__Node *node = reply->query->nodes[0];
+        bool wanted = is_wanted(h, node);
+        bool news = (wanted && !h->wanted) || (!h->has_news && attr_lock_state(h, node) != h->seen);
+        h->wanted = wanted;
+        h->has_news = h->has_news || attr_lock_state(h, node) != h->seen;
+        handle_changed(h);
+        if (news)
+            wake(p);
+    }
+    if (p->ask_again)
+        look(p);
+    else if (!answered)
+        path_events_again(&fs->path_events, &p->follower);
+    handle_unref(fs, h);
+}
+
+static void look(struct poller *p)
+{
+    struct handle *h = p->handle;
+    struct fs *fs = h->fs;
+    Hf__Query query = HF__QUERY__INIT;
+    p->ask_again = p->asking;
+    if (p->asking || fs->failed || fs->closed)
+        return;
+    query.what = HF__QUERY__WHAT__SHOW;
+    struct target target = target_of_inode(h->inode);
+    target_query(fs, &target, &query);
+    query.or_name = !h->is_of_file;
+    query.brief = h->lease == NULL && !holds_by_session(h);
+    if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_look, h) < 0) {
+        path_events_again(&fs->path_events, &p->follower);
+        return;
+    }
+    p->asking = true;
+    p->asked_index = h->seen_index;
+    handle_ref(h);
+}
+
+static void on_news(struct follower *f, enum path_events_news news, uint64_t index)
+{
+    (void)news; /* Whichever: something may have passed us by. */
+    (void)index;
+    look((struct poller *)((char *)f - offsetof(struct poller, follower)));
+}
+
+static bool is_change(uint32_t type)
+{
+    return type == WIRE_EFFECT_GRANTED || type == WIRE_EFFECT_ENDED ||
+           type == WIRE_EFFECT_CONVERTED || type == WIRE_EFFECT_NOTED ||
+           type == WIRE_EFFECT_RENAMED || type == WIRE_EFFECT_FILE || type == WIRE_EFFECT_REMOVED;
+}
+
+static void on_event(struct follower *f, const Hf__Event *e)
+{
+    struct poller *p = (struct poller *)((char *)f - offsetof(struct poller, follower));
+    struct handle *h = p->handle;
+    bool own = handle_owns(h, e->token, pack_bytes(e->owner)) || cluster_did_to_file(h->fs, e);
+    if (own && e->type == WIRE_EFFECT_WANTED) {
+        h->wanted = true;
+        wake(p);
+    } else if (own && e->type == WIRE_EFFECT_ENDED) {
+        h->wanted = false;
+        wake(p); /* Perhaps it is lost. */
+    } else if (own && e->type == WIRE_EFFECT_RENAMED) {
+        wake(p); /* Who asks again is told what happens to its new name. */
+    } else if (!own && is_change(e->type) && e->index > h->seen_index) {
+        h->has_news = true;
+        h->news_index = e->index;
+        wake(p);
+    }
+    handle_changed(h);
+    if (h->wanted && (e->type == WIRE_EFFECT_REFUSED || e->type == WIRE_EFFECT_GRANTED))
+        look(p); /* One waits no longer. */
+}
+
+void poll_on_read(struct handle *h, const Hf__Node *node, uint64_t index)
+{
+    if (index < h->seen_index)
+        return;
+    h->seen = attr_lock_state(h, node);
+    h->seen_index = index;
+    handle_changed(h);
+    if (h->news_index <= index)
+        h->has_news = false;
+}
+
+void poll_on_open(struct handle *h, int flags)
+{
+    h->reading = (flags & O_ACCMODE) != O_WRONLY ? POLL_READING_OPENED : POLL_READING_DONE;
+}
+
+void poll_on_slice(struct handle *h, size_t size, off_t off)
+{
+    if (h->reading == POLL_READING_DONE)
+        return;
+    bool is_eof = (uint64_t)off >= h->report.size;
+    /* A caller that polls before each read also polls before the read that returns 0 bytes, so a
+     * short read ends the pass only for other callers. */
+    bool is_last = h->reading == POLL_READING_OPENED && (uint64_t)off + size > h->report.size;
+    /* A caller that rereads the start after each POLLIN may never reach the end, and would spin. */
+    bool is_rewound = off == 0 && h->has_report;
+    if (is_eof || is_last || is_rewound) {
+        h->reading = POLL_READING_DONE;
+        handle_changed(h);
+    }
+}
+
+/* ---- Jeopardy and loss ---- */
+
+static void on_timer(uv_timer_t *timer);
+
+/* When to look at the lease next. */
+static void set_timer(struct poller *p)
+{
+    const struct lease *l = p->handle->lease;
+    if (l == NULL || l->state != LEASE_LIVE || p->handle->fs->closed)
+        return;
+    if (p->timer == NULL) {
+        p->timer = xcalloc(1, sizeof *p->timer);
+        (void)uv_timer_init(p->handle->fs->loop, p->timer); /* Never fails. */
+        p->timer->data = p;
+    }
+    uint64_t now = clock_boot_ns(clock_system());
+    uint64_t at = client_lease_jeopardy_boot_ns(l->deadline);
+    /* In jeopardy: is it over?  The next one is news again. */
+    uint64_t ms = at > now ? (at - now) / NS_PER_MS + 1 : LEASE_LOOK_MIN_MS;
+    (void)uv_timer_start(p->timer, on_timer, ms, 0);
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct poller *p = timer->data;
+    bool was = p->in_jeopardy;
+    p->in_jeopardy = lease_in_jeopardy(p->handle);
+    if (p->in_jeopardy && !was)
+        wake(p);
+    set_timer(p);
+}
+
+void poll_wake(struct handle *h)
+{
+    if (h != NULL && h->poller != NULL)
+        wake(h->poller);
+}
+
+void poll_wake_lease(struct fs *fs, const struct lease *l)
+{
+    struct poller *p;
+    LIST_FOREACH(p, &fs->pollers, link)
+    {
+        if (p->handle->lease == l)
+            wake(p);
+    }
+}
+
+void poll_wake_session(struct fs *fs)
+{
+    struct poller *p;
+    LIST_FOREACH(p, &fs->pollers, link)
+    {
+        if (holds_by_session(p->handle))
+            wake(p);
+    }
+}
+
+/* libfuse has no function for it, where it was another process that it gave the handle to. */
+void poll_wake_number(const struct fs *fs, uint64_t number)
+{
+    struct fuse_notify_poll_wakeup_out body = {.kh = number};
+    struct fuse_out_header head = {.len = sizeof head + sizeof body, .error = FUSE_NOTIFY_POLL};
+    struct iovec parts[] = {{&head, sizeof head}, {&body, sizeof body}};
+    if (number == 0)
+        return;
+    ssize_t n = writev(fuse_session_fd(fs->session), parts, 2);
+    (void)n; /* Fails only when the mount is gone. */
+}
+
+/* ---- The kernel asks ---- */
+
+static void on_timer_closed(uv_handle_t *timer)
+{
+    free(timer);
+}
+
+static void stop_timer(struct poller *p)
+{
+    if (p->timer != NULL)
+        uv_close((uv_handle_t *)p->timer, on_timer_closed);
+    p->timer = NULL;
+}
+
+static void poll_free(struct handle *h)
+{
+    struct poller *p = h->poller;
+    h->poller = NULL;
+    LIST_REMOVE(p, link);
+    path_events_stop(&h->fs->path_events, &p->follower);
+    if (p->wake != NULL)
+        fuse_pollhandle_destroy(p->wake);
+    stop_timer(p);
+    free(p);
+}
+
+static struct poller *poller_new(struct handle *h)
+{
+    struct poller *p = xcalloc(1, sizeof *p);
+    p->handle = h;
+    p->follower.on_event = on_event;
+    p->follower.on_news = on_news;
+    LIST_INSERT_HEAD(&h->fs->pollers, p, link);
+    h->free_poller = poll_free;
+    h->poller = p;
+    set_timer(p);
+    return p;
+}
+
+void poll_close(struct fs *fs)
+{
+    struct poller *p;
+    LIST_FOREACH(p, &fs->pollers, link)
+    {
+        stop_timer(p);
+    }
+}
+
+/* Follow the path; its name may be another one than the last time. */
+static struct poller *begin(struct handle *h)
+{
+    struct path_events *events = &h->fs->path_events;
+    struct poller *p = h->poller != NULL ? h->poller : poller_new(h);
+    const char *followed = follower_path(&p->follower);
+    if (followed == NULL || strcmp(followed, h->inode->path) != 0) {
+        path_events_stop(events, &p->follower);
+        path_events_start(events, &p->follower, h->inode->path);
+    }
+    return p;
+}
+
+void poll_restored(struct fs *fs)
+{
+    struct handle *h;
+    LIST_FOREACH(h, &fs->handles, link)
+    {
+        if (h->poll_number == 0)
+            continue;
+        (void)begin(h); /* Before the first event comes. */
+        poll_wake_number(fs, h->poll_number);
+    }
+}
+
+unsigned poll_events(struct handle *h, struct fuse_pollhandle *wake_by)
+{
+    struct poller *p = begin(h);
+    if (h->reading == POLL_READING_OPENED) {
+        h->reading = POLL_READING_POLLED;
+        handle_changed(h);
+    }
+    if (wake_by != NULL) {
+        if (p->wake != NULL)
+            fuse_pollhandle_destroy(p->wake);
+        p->wake = wake_by;
+        h->poll_number = h->fs->poll_number;
+        handle_changed(h);
+    }
+    return events_of(p);
+}
