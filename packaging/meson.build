@@ -18,7 +18,7 @@ install_symlink(
   pointing_to: 'mount.holdfast.8',
 )
 
-# What is made from the table of commands, tools/cli/commands.c.
+# What is made from the table of commands, tools/cli/help/commands.c.
 holdfast_page = custom_target(
   'holdfast.1',
   input: 'man/holdfast.1.in',

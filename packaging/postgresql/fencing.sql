@@ -25,7 +25,7 @@ LANGUAGE sql IMMUTABLE STRICT AS $$
     SELECT regexp_replace(lock, '/$', '/.holdfast')
 $$;
 
--- The name of the setting that has the token for a lock.  tools/cli/pgoptions.c makes the same names.
+-- The name of the setting that has the token for a lock.  tools/cli/run/pgoptions.c makes the same names.
 CREATE OR REPLACE FUNCTION holdfast.setting_of(lock text) RETURNS text
 LANGUAGE sql STABLE STRICT AS $$
     SELECT 'holdfast.token_' || string_agg(

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "tests/unit/support.h"
-#include "tools/cli/survey.h"
+#include "tools/cli/status/query_nodes.h"
 
 #include <stdio.h>
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "tools/cli/run.h"
+#include "tools/cli/run/run.h"
 
 #include <errno.h>
 #include <signal.h>

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "tools/cli/cells.h"
-#include "tools/cli/cli.h"
+#include "tools/cli/core/cli.h"
+#include "tools/cli/term/text_width.h"
 
 #include <errno.h>
 #include <locale.h>

@@ -8,10 +8,10 @@
 
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
-#include "tools/cli/board.h"
-#include "tools/cli/cells.h"
-#include "tools/cli/keys.h"
-#include "tools/cli/top_view.h"
+#include "tools/cli/term/keys.h"
+#include "tools/cli/term/text_width.h"
+#include "tools/cli/top/model.h"
+#include "tools/cli/top/view.h"
 
 #include <locale.h>
 #include <stdio.h>

@@ -16,7 +16,7 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/tls/authority.h"
-#include "tools/cli/admission.h"
+#include "tools/cli/setup/admission.h"
 
 static char base[64];
 

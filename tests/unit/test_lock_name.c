@@ -11,7 +11,7 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/lock/lock.h"
-#include "tools/cli/cli.h"
+#include "tools/cli/core/cli.h"
 #include "tools/gateway/lockid.h"
 
 #include <stdlib.h>

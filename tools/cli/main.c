@@ -1,6 +1,6 @@
 /* holdfast: look at a cluster's locks, take and free them, and run the cluster. */
-#include "commands.h"
-#include "machine.h"
+#include "tools/cli/help/commands.h"
+#include "tools/cli/setup/host.h"
 
 #include "raftstore/base/stdio_fds.h"
 #include "raftstore/base/version.h"

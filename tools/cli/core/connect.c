@@ -1,0 +1,274 @@
+/* From a mount to its cluster, and the client on its loop. */
+#include "tools/cli/core/cli.h"
+#include "tools/cli/core/paths.h"
+
+#include "raftstore/base/version.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define CLOSE_GRACE_MS   1000
+#define XATTR_CLUSTER    "user.holdfast.cluster"
+#define XATTR_PATH       "user.holdfast.path"
+#define XATTR_SOCKET     "user.holdfast.socket"
+#define XATTR_SOCKET_KEY "user.holdfast.socket_key"
+#define RELAY_MS         4000 /* The mount may have to try several nodes. */
+#define DEFAULT_MOUNT    "/locks"
+
+/* ---- Finding the cluster --------------------------------------------------------------- */
+
+char *cli_cluster_of(const char *directory)
+{
+    char value[4096];
+    ssize_t n = getxattr(directory, XATTR_CLUSTER, value, sizeof value - 1);
+    if (n <= 0)
+        return NULL;
+    value[n] = '\0';
+    return xstrdup(value);
+}
+
+char *cli_name_below(const char *directory, const char *rest, size_t *ret_above)
+{
+    char above[PATH_MAX];
+    struct buf name = BUF_INIT;
+    ssize_t n = getxattr(directory, XATTR_PATH, above, sizeof above);
+    if (n > 0) { /* Else it is the root; an older mount answers for no other directory. */
+        buf_add(&name, above, (size_t)n);
+        if (rest[0] != '\0')
+            buf_add(&name, "/", 1);
+    }
+    if (ret_above != NULL)
+        *ret_above = name.size;
+    buf_add(&name, rest, strlen(rest) + 1);
+    return (char *)name.data;
+}
+
+static char *read_xattr(const char *directory, const char *name)
+{
+    char value[PATH_MAX];
+    ssize_t n = getxattr(directory, name, value, sizeof value - 1);
+    if (n <= 0)
+        return NULL;
+    value[n] = '\0';
+    return xstrdup(value);
+}
+
+static void forget_socket(struct cli *cli)
+{
+    free(cli->socket);
+    free(cli->socket_key);
+    cli->socket = cli->socket_key = NULL;
+}
+
+void cli_use_mount(struct cli *cli, const char *directory)
+{
+    forget_socket(cli);
+    if (cli->tls_dir != NULL)
+        return;
+    cli->socket = read_xattr(directory, XATTR_SOCKET);
+    cli->socket_key = read_xattr(directory, XATTR_SOCKET_KEY);
+    if (cli->socket != NULL && cli->socket_key != NULL && access(cli->socket, W_OK) == 0)
+        return;
+    if (cli->socket != NULL && errno == ENOENT && cli->socket_away == NULL)
+        cli->socket_away = xstrdup(cli->socket);
+    forget_socket(cli);
+}
+
+static int find_cluster(struct cli *cli)
+{
+    const char *mount = cli->mount != NULL ? cli->mount : DEFAULT_MOUNT;
+    if (cli->cluster != NULL)
+        return EXIT_DONE;
+    cli->cluster = cli_cluster_of(mount);
+    if (cli->cluster != NULL) {
+        cli->found = mount;
+        cli_use_mount(cli, mount);
+        return EXIT_DONE;
+    }
+    if (errno == ENODATA || errno == ENOTSUP || errno == ENOENT)
+        return cli_fail(
+            EXIT_AWAY,
+            "%s is no Holdfast mount; name the cluster with --cluster HOST:PORT,... or a "
+            "mount with --mount DIR",
+            mount);
+    return cli_fail(EXIT_AWAY, "the mount %s does not answer: %s", mount, strerror(errno));
+}
+
+/* ---- The loop -------------------------------------------------------------------------- */
+
+static void on_signal(uv_signal_t *handle, int number)
+{
+    struct cli *cli = handle->data;
+    (void)number;
+    cli->interrupted = true;
+    uv_stop(&cli->loop);
+}
+
+static void watch_signals(struct cli *cli)
+{
+    static const int numbers[] = {SIGINT, SIGTERM};
+    for (unsigned i = 0; i < 2; i++) {
+        (void)uv_signal_init(&cli->loop, &cli->signals[i]);
+        cli->signals[i].data = cli;
+        (void)uv_signal_start(&cli->signals[i], on_signal, numbers[i]);
+        uv_unref((uv_handle_t *)&cli->signals[i]);
+    }
+}
+
+int cli_load_tls(struct cli *cli)
+{
+    char *sentence = NULL;
+    if (cli->tls_dir == NULL || cli->tls != NULL)
+        return EXIT_DONE;
+    int code = EXIT_DONE;
+    if (tls_context_load(cli->tls_dir, &cli->tls, &sentence) < 0)
+        code = cli_fail(EXIT_USAGE, "%s", sentence);
+    else if (tls_context_check_time(cli->tls, (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S),
+                                    &sentence) < 0)
+        code = cli_fail(EXIT_NOT_ALLOWED, "%s/tls.crt: %s", cli->tls_dir, sentence);
+    free(sentence);
+    return code;
+}
+
+struct client_config cli_client_config(struct cli *cli)
+{
+    struct client_config config = {.loop = &cli->loop, .tls = cli->tls};
+    config.relay = cli->socket;
+    config.relay_key = cli->socket_key;
+    config.connect_timeout_ms = cli->socket != NULL ? RELAY_MS : 0;
+    return config;
+}
+
+/* Through a mount: first whichever node that knows, then those of its source, also without it. */
+static char *addresses_of(const struct cli *cli)
+{
+    unsigned n = 1;
+    for (const char *p = cli->cluster; *p != '\0'; p++)
+        n += *p == ',';
+    if (cli->socket == NULL)
+        return xstrdup(cli->cluster);
+    return n < CLIENT_ADDRESSES_MAX ? xasprintf("unix:%s,%s", cli->socket, cli->cluster)
+                                    : xasprintf("unix:%s", cli->socket);
+}
+
+/* A machine's own cluster knows its root by these, where `holdfast cluster` has set it up. */
+static int use_root_tls(struct cli *cli)
+{
+    if (cli->tls_dir != NULL || cli->socket != NULL ||
+        access(MACHINE_ROOT_TLS "/tls.key", R_OK) < 0)
+        return EXIT_DONE;
+    cli->tls_dir = MACHINE_ROOT_TLS;
+    return cli_load_tls(cli);
+}
+
+int cli_connect(struct cli *cli, bool with_session)
+{
+    bool is_own = cli->cluster == NULL; /* Nobody named another one. */
+    int code = cli_load_tls(cli);
+    if (code == EXIT_DONE)
+        code = find_cluster(cli);
+    if (!cli->by_mount)
+        forget_socket(cli);
+    if (code == EXIT_DONE && is_own)
+        code = use_root_tls(cli);
+    if (code != EXIT_DONE)
+        return code;
+    char agent[VERSION_AGENT_BYTES], *addresses = addresses_of(cli);
+    struct client_config config = cli_client_config(cli);
+    config.addresses = addresses;
+    config.spans = cli->spans;
+    config.trace = trace_is_set(&cli->trace) ? &cli->trace : NULL;
+    config.agent = version_agent("holdfast", agent);
+    if (with_session)
+        config.session_ttl_ms = cli->session_ttl_ms != 0 ? cli->session_ttl_ms : CLI_SESSION_TTL_MS;
+    config.grace_ms = cli->grace_ms;
+    config.events_session = with_session && cli->on_event != NULL;
+    /* A mount's socket refuses WIRE_F_SAME_TIME from ordinary users. */
+    config.renewals_touch = true;
+    config.on_session = cli->on_session;
+    config.on_event = cli->on_event;
+    config.on_gap = cli->on_gap;
+    config.on_watch = cli->on_watch;
+    config.arg = cli->watch_arg;
+    int rc = client_new(&config, &cli->client);
+    free(addresses);
+    if (rc == -EINVAL)
+        return cli_fail(EXIT_USAGE,
+                        "'%s' is no list of addresses: HOST:PORT, [IPV6]:PORT or unix:/PATH, with "
+                        "commas between",
+                        cli->cluster);
+    if (rc < 0)
+        return cli_fail(EXIT_AWAY, "can't start: %s", strerror(-rc));
+    cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
+    if (!cli->own_signals)
+        watch_signals(cli);
+    return EXIT_DONE;
+}
+
+static void on_client_gone(void *arg)
+{
+    ((struct cli *)arg)->client_gone = true;
+}
+
+void cli_disconnect(struct cli *cli)
+{
+    free(cli->socket_away);
+    cli->socket_away = NULL;
+    if (cli->client == NULL) {
+        forget_socket(cli);
+        return;
+    }
+    client_close(cli->client, CLOSE_GRACE_MS, on_client_gone, cli);
+    while (!cli->client_gone)
+        (void)uv_run(&cli->loop, UV_RUN_ONCE);
+    cli->client = NULL;
+    cli->client_gone = false; /* There may be another one. */
+    for (unsigned i = 0; i < 2 && !cli->own_signals; i++)
+        uv_close((uv_handle_t *)&cli->signals[i], NULL);
+    (void)uv_run(&cli->loop, UV_RUN_DEFAULT);
+    forget_socket(cli);
+}
+
+uint64_t cli_left_ms(const struct cli *cli)
+{
+    uint64_t now = clock_mono_ns(clock_system());
+    return now < cli->end_mono_ns ? (cli->end_mono_ns - now) / NS_PER_MS : 0;
+}
+
+bool cli_is_refused(const struct cli *cli)
+{
+    return cli->client != NULL && client_info(cli->client).refused_by_all;
+}
+
+bool cli_run(struct cli *cli, const bool *done)
+{
+    while (!*done && !cli->interrupted && !cli_is_refused(cli))
+        (void)uv_run(&cli->loop, UV_RUN_ONCE);
+    return *done;
+}
+
+static void on_slept(uv_timer_t *timer)
+{
+    *(bool *)timer->data = true;
+}
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+    free(handle);
+}
+
+void cli_sleep(struct cli *cli, uint64_t ms)
+{
+    uv_timer_t *timer = xcalloc(1, sizeof *timer);
+    bool done = false;
+    (void)uv_timer_init(&cli->loop, timer);
+    timer->data = &done;
+    uv_update_time(&cli->loop);
+    (void)uv_timer_start(timer, on_slept, ms, 0);
+    (void)cli_run(cli, &done);
+    uv_close((uv_handle_t *)timer, on_timer_closed);
+}

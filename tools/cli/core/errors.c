@@ -1,0 +1,102 @@
+/* Why nothing came of a request: a sentence, and the exit code that fits. */
+#include "tools/cli/core/cli.h"
+
+#include "raftstore/base/lock_name.h"
+
+#include <errno.h>
+
+static int fail_timeout(struct cli *cli, const char *what)
+{
+    struct client_info info = client_info(cli->client);
+    if (!info.connected)
+        return cli_fail(
+            EXIT_AWAY, "%s: no node of %s answers%s%s%s%s%s", what, cli->cluster,
+            info.error[0] != '\0' ? "; the last one tried was " : "", info.error,
+            cli->socket_away != NULL ? "; the mount could be asked, but its socket " : "",
+            cli->socket_away != NULL ? cli->socket_away : "",
+            cli->socket_away != NULL ? " is not to be seen here: in a container, bind the "
+                                       "directory /run/holdfast, too"
+                                     : "");
+    if (info.leader_id == 0)
+        return cli_fail(EXIT_AWAY,
+                        "%s: the cluster has no leader (%s answers, but a majority of the nodes is "
+                        "needed)",
+                        what, info.address);
+    char why[CLIENT_REASON_BYTES];
+    client_reason(cli->client, why, sizeof why);
+    return cli_fail(EXIT_TIMED_OUT, "%s: no answer within %llu ms%s%s", what,
+                    (unsigned long long)cli->timeout_ms, why[0] != '\0' ? "; " : "", why);
+}
+
+int cli_fail_status(struct cli *cli, int status, const char *what, const char *text)
+{
+    if (text == NULL)
+        text = cli->query_text;
+    switch (status) {
+    case -EINTR:
+        return cli_fail(EXIT_SIGNAL, "%s: interrupted", what);
+    case -ETIMEDOUT:
+        return fail_timeout(cli, what);
+    case -EBUSY:
+        return cli_fail(EXIT_TIMED_OUT, "%s: the cluster is too busy; try again later", what);
+    case -EPERM:
+        return cli_fail(EXIT_REFUSED, "%s: refused: %s", what,
+                        text[0] != '\0' ? text : "not allowed");
+    case -EACCES:
+        return cli_fail(EXIT_NOT_ALLOWED, "%s: not authorised: %s", what, text);
+    case -EOPNOTSUPP:
+        return cli_fail(EXIT_REFUSED, "%s: %s (holdfast status shows each node's version)", what,
+                        text);
+    case -ECONNRESET:
+        return cli_fail(EXIT_TIMED_OUT, "%s: %s", what, text);
+    default:
+        return cli_fail(EXIT_REFUSED, "%s: %s%s%s", what, strerror(-status),
+                        text[0] != '\0' ? ": " : "", text);
+    }
+}
+
+int cli_fail_code(const struct cli_result *r, const char *what, const char *path)
+{
+    switch (r->code) {
+    case WIRE_CODE_CONFLICT:
+        return cli_fail(EXIT_REFUSED, "%s is held by %s", path,
+                        r->holder[0] != '\0' ? r->holder : "nobody, but others wait for it");
+    case WIRE_CODE_TIMEOUT:
+        return cli_fail(EXIT_TIMED_OUT, "%s did not become free in time", path);
+    case WIRE_CODE_NOT_HELD:
+        return cli_fail(EXIT_REFUSED, "%s: %s is not held", what, path);
+    case WIRE_CODE_NOT_OWNER:
+        if (strcmp(what, "acquire") == 0)
+            return cli_fail(EXIT_REFUSED,
+                            "acquire %s: another user holds it under the same owner name; choose a "
+                            "different --owner",
+                            path);
+        return cli_fail(EXIT_REFUSED, "%s: %s is held, but not by that owner or token", what, path);
+    case WIRE_CODE_NOT_DIR:
+        return cli_fail(EXIT_REFUSED, "%s: a part of %s is a lock, not a directory", what, path);
+    case WIRE_CODE_IS_DIR:
+        return cli_fail(EXIT_REFUSED, "%s: %s is a directory", what, path);
+    case WIRE_CODE_DELAYED:
+        return cli_fail(EXIT_REFUSED,
+                        "%s is free, but in the lock-delay of a holder that expired; try later",
+                        path);
+    case WIRE_CODE_LIMIT:
+        return cli_fail(EXIT_REFUSED, "%s %s: %s", what, path, r->text);
+    case WIRE_CODE_INVALID:
+        if (lock_name_is_tree(bytes_str(path)))
+            return cli_fail(
+                EXIT_USAGE,
+                "%s: the lock of a tree has no limit, and needs a cluster of level 3 (see "
+                "holdfast status)",
+                what);
+        return cli_fail(EXIT_USAGE, "%s: the cluster calls this malformed", what);
+    case WIRE_CODE_NO_SESSION:
+    case WIRE_CODE_SESSION_ENDED:
+        return cli_fail(EXIT_TIMED_OUT,
+                        "%s: the cluster did not answer for so long that whether it was done is "
+                        "not known",
+                        what);
+    default:
+        return cli_fail(EXIT_REFUSED, "%s %s: %s", what, path, wire_code_name(r->code));
+    }
+}

@@ -1,0 +1,112 @@
+/* Names of locks as arguments: by themselves, or through a mount. */
+#include "tools/cli/core/cli.h"
+
+#include "raftstore/base/lock_name.h"
+
+#include <limits.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+bool cli_path_valid(const char *path)
+{
+    struct bytes name = bytes_str(path);
+    return lock_name_check(name) == LOCK_NAME_FINE ||
+           (lock_name_is_tree(name) && lock_name_tree(name).size > 0); /* Not that of everything. */
+}
+
+char *cli_without_slash(char *word)
+{
+    for (size_t n = strlen(word); n > 1 && word[n - 1] == '/'; n--)
+        word[n - 1] = '\0';
+    return word;
+}
+
+/* "/locks/a/b": the longest leading directory that is on a mount says what the rest is called. */
+static int through_mount(struct cli *cli, const char *argument, char **ret_path)
+{
+    char directory[PATH_MAX];
+    size_t n = strlen(argument);
+    if (n >= sizeof directory)
+        return cli_fail(EXIT_USAGE, "the path is too long");
+    memcpy(directory, argument, n + 1);
+    for (char *slash = directory + n; slash != NULL; slash = strrchr(directory, '/')) {
+        *slash = '\0';
+        char *cluster = cli_cluster_of(slash == directory ? "/" : directory);
+        if (cluster != NULL) {
+            const char *rest = argument + (slash - directory);
+            rest += strspn(rest, "/");
+            const char *there = slash == directory ? "/" : directory;
+            if (cli->cluster == NULL) {
+                cli->cluster = cluster;
+                cli_use_mount(cli, there);
+            } else {
+                free(cluster);
+            }
+            *ret_path = cli_name_below(there, rest, NULL);
+            return EXIT_DONE;
+        }
+    }
+    return cli_fail(EXIT_USAGE, "%s is not on a Holdfast mount; a lock's name has no leading slash",
+                    argument);
+}
+
+/* A relative name, seen from an absolute directory.  Links need no look: on a mount they are locks. */
+static char *seen_from(const char *directory, const char *name)
+{
+    struct buf out = BUF_INIT;
+    buf_add(&out, directory, strcmp(directory, "/") == 0 ? 0 : strlen(directory));
+    for (const char *at = name; *at != '\0';) {
+        size_t n = strcspn(at, "/");
+        if (n == 2 && memcmp(at, "..", 2) == 0)
+            while (out.size > 0 && out.data[--out.size] != '/') {
+            }
+        else if (n > 0 && !(n == 1 && at[0] == '.'))
+            buf_printf(&out, "/%.*s", (int)n, at);
+        at += n + strspn(at + n, "/");
+    }
+    buf_add(&out, "", 1);
+    return (char *)out.data;
+}
+
+/* In a mount a relative name is that of a file there, unless a cluster or a mount was named.
+ *
+ * Return: its absolute path, to be freed; NULL: we are in none. */
+static char *file_here(const struct cli *cli, const char *argument)
+{
+    char here[PATH_MAX];
+    bool mount_named = cli->mount != NULL && cli->mount != getenv("HOLDFAST_MOUNT");
+    if (cli->cluster != NULL || mount_named || argument[0] == '\0' ||
+        getcwd(here, sizeof here) == NULL)
+        return NULL;
+    char *cluster = cli_cluster_of(here);
+    free(cluster);
+    return cluster != NULL ? seen_from(here, argument) : NULL;
+}
+
+int cli_fail_name(const char *argument)
+{
+    return cli_fail(EXIT_USAGE,
+                    "%s can't be a lock's name: up to %d parts of 1 to %d bytes between single "
+                    "slashes, %d bytes in all, and none of '.' and '..'; '%s' only at the end, for "
+                    "the lock of a tree",
+                    argument, LOCK_COMPONENTS_MAX, LOCK_COMPONENT_BYTES_MAX, LOCK_PATH_BYTES_MAX,
+                    LOCK_COMPONENT_RESERVED);
+}
+
+int cli_path(struct cli *cli, const char *argument, char **ret_path)
+{
+    char *path = NULL;
+    char *file = argument[0] != '/' ? file_here(cli, argument) : NULL;
+    int code = EXIT_DONE;
+    if (file != NULL || argument[0] == '/')
+        code = through_mount(cli, file != NULL ? file : argument, &path);
+    else
+        path = xstrdup(argument);
+    free(file);
+    if (code == EXIT_DONE && path != NULL && path[0] != '\0' && !cli_path_valid(path)) {
+        free(path);
+        return cli_fail_name(argument);
+    }
+    *ret_path = path;
+    return code;
+}

@@ -1,0 +1,234 @@
+#include "tools/cli/core/cli.h"
+#include "tools/cli/term/text_width.h"
+
+#include "raftstore/base/clock.h"
+#include "raftstore/base/duration.h"
+#include "raftstore/base/log_out.h"
+#include "raftstore/base/utf8.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+/* For print_json_error(). */
+static bool answered;
+static char failure[2048]; /* Sentences, a line each. */
+static bool quiet;
+
+/* Names in it may be another user's, and a terminal takes some characters for commands.  Others were
+ * escaped before: backslashes stay. */
+static void say(const char *sentence, bool may_block)
+{
+    struct buf out = BUF_INIT;
+    buf_printf(&out, "holdfast: ");
+    for (const char *at = sentence; *at != '\0';) {
+        size_t n = strcspn(at, "\\\n");
+        utf8_escape(&out, bytes_of(at, n));
+        at += n;
+        if (*at != '\0')
+            buf_add(&out, at++, 1);
+    }
+    buf_add(&out, "\n", 1);
+    if (may_block)
+        (void)fwrite(out.data, 1, out.size, stderr);
+    else
+        (void)log_out(bytes_of(out.data, out.size));
+    buf_deinit(&out);
+}
+
+void cli_report(const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    char *message = xvasprintf(format, args);
+    va_end(args);
+    say(message, false);
+    free(message);
+}
+
+int cli_fail(int code, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    char *sentence = xvasprintf(format, args);
+    va_end(args);
+    if (!quiet)
+        say(sentence, true);
+    size_t n = strlen(failure);
+    if (n > 0 && n < sizeof failure - 1)
+        failure[n++] = '\n';
+    size_t size = strnlen(sentence, sizeof failure - 1 - n); /* What is too much is left out. */
+    memcpy(failure + n, sentence, size);
+    failure[n + size] = '\0';
+    free(sentence);
+    return code;
+}
+
+char *cli_fail_quietly(bool on)
+{
+    char *said = xstrdup(failure);
+    quiet = on;
+    failure[0] = '\0';
+    return said;
+}
+
+int text_number(const char *text, uint64_t *ret_number)
+{
+    return number_parse(bytes_str(text), ret_number);
+}
+
+int text_signal(const char *text)
+{
+    uint64_t number;
+    if (text_number(text, &number) == 0)
+        return number > 0 && number < NSIG ? (int)number : -EINVAL;
+    const char *name = strncmp(text, "SIG", 3) == 0 ? text + 3 : text;
+    for (int i = 1; i < NSIG; i++) {
+        const char *known = sigabbrev_np(i);
+        if (known != NULL && strcmp(known, name) == 0)
+            return i;
+    }
+    return -EINVAL;
+}
+
+int text_duration(const char *text, uint64_t *ret_ms)
+{
+    return duration_parse(bytes_str(text), true, ret_ms);
+}
+
+const char *text_of_duration(uint64_t ms, char out[32])
+{
+    unsigned long long s = ms / 1000, part = ms % 1000;
+    if (ms < 1000)
+        (void)snprintf(out, 32, "%llums", part);
+    else if (s < 10)
+        (void)snprintf(out, 32, "%llu.%llus", s, part / 100);
+    else if (s < 60)
+        (void)snprintf(out, 32, "%llus", s);
+    else if (s < 3600)
+        (void)snprintf(out, 32, "%llum%02llus", s / 60, s % 60);
+    else if (s < 86400)
+        (void)snprintf(out, 32, "%lluh%02llum", s / 3600, s / 60 % 60);
+    else
+        (void)snprintf(out, 32, "%llud%02lluh", s / 86400, s / 3600 % 24);
+    return out;
+}
+
+const char *text_of_wall(uint64_t wall_ms, char out[32])
+{
+    struct tm tm;
+    time_t s = (time_t)(wall_ms / 1000);
+    if (wall_ms == 0 || gmtime_r(&s, &tm) == NULL || strftime(out, 32, "%FT%TZ", &tm) == 0)
+        (void)snprintf(out, 32, "-");
+    return out;
+}
+
+void text_add(struct buf *out, struct bytes value)
+{
+    utf8_escape(out, value);
+}
+
+json_t *text_json(struct bytes value)
+{
+    json_t *s = json_stringn(value.size > 0 ? value.data : "", value.size);
+    if (s != NULL)
+        return s;
+    struct buf out = BUF_INIT;
+    text_add(&out, value);
+    s = json_stringn((const char *)out.data, out.size);
+    buf_deinit(&out);
+    return s;
+}
+
+/* By which rules objects are written: within a format fields are only ever added.  holdfast-json(5)
+ * has them all. */
+#define JSON_FORMAT 1
+
+void json_add_line(json_t *value, struct buf *out)
+{
+    (void)json_object_set_new(value, "format", json_integer(JSON_FORMAT));
+    char *text = json_dumps(value, JSON_COMPACT);
+    json_decref(value);
+    if (text != NULL) /* Else memory is out. */
+        buf_printf(out, "%s\n", text);
+    free(text);
+}
+
+int print_json(json_t *value)
+{
+    if (json_is_object(value))
+        (void)json_object_set_new(value, "format", json_integer(JSON_FORMAT));
+    char *text = json_dumps(value, JSON_INDENT(2));
+    answered = true;
+    json_decref(value);
+    if (text == NULL)
+        return cli_fail(70, "the answer can't be written as JSON");
+    (void)puts(text);
+    free(text);
+    return EXIT_DONE;
+}
+
+void print_json_error(int code)
+{
+    if (!answered)
+        (void)print_json(
+            json_pack("{s:o, s:i}", "error", text_json(bytes_str(failure)), "exit_status", code));
+}
+
+/* ---- Tables ---------------------------------------------------------------------------- */
+
+void table_init(struct table *t, unsigned n_columns, const char *const *heading)
+{
+    *t = (struct table){.n_columns = n_columns};
+    for (unsigned i = 0; i < n_columns; i++)
+        table_add(t, bytes_str(heading[i]));
+}
+
+void table_add(struct table *t, struct bytes cell)
+{
+    struct buf text = BUF_INIT;
+    text_add(&text, cell.size > 0 ? cell : bytes_str("-"));
+    buf_add(&text, "", 1);
+    t->cells = xrealloc(t->cells, (t->n_cells + 1) * sizeof *t->cells);
+    t->cells[t->n_cells++] = (char *)text.data;
+}
+
+void table_addf(struct table *t, const char *format, ...)
+{
+    struct buf text = BUF_INIT;
+    va_list args;
+    va_start(args, format);
+    buf_vprintf(&text, format, args);
+    va_end(args);
+    table_add(t, bytes_of(text.data, text.size));
+    buf_deinit(&text);
+}
+
+void table_print(struct table *t)
+{
+    size_t *widest = xcalloc(t->n_columns, sizeof *widest);
+    for (size_t i = 0; i < t->n_cells; i++) {
+        size_t n = cells_width(bytes_str(t->cells[i]));
+        if (n > widest[i % t->n_columns])
+            widest[i % t->n_columns] = n;
+    }
+    for (size_t i = 0; i < t->n_cells; i++) {
+        const char *cell = t->cells[i];
+        size_t column = i % t->n_columns;
+        if (column + 1 == t->n_columns)
+            (void)printf("%s\n", cell);
+        else
+            (void)printf("%s%*s", cell, (int)(widest[column] - cells_width(bytes_str(cell)) + 2),
+                         "");
+    }
+    free(widest);
+}
+
+void table_deinit(struct table *t)
+{
+    for (size_t i = 0; i < t->n_cells; i++)
+        free(t->cells[i]);
+    free(t->cells);
+}

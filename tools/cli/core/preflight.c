@@ -1,0 +1,134 @@
+/* Can it be done at all?  Asked before a change that takes a majority or a new node, so that who asks
+ * for it does not wait a minute for what can't come. */
+#include "tools/cli/core/cli.h"
+
+#include "raftstore/base/version.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#define LOOK_MS 1000
+#define LOST_MS 2000  /* Without a majority for so long: none will come by itself. */
+#define AWAY_MS 10000 /* No node answers for so long. */
+#define NODE_MS 3000  /* A node that was started just now answers by then. */
+
+/* What one node sees of the others. */
+struct outlook {
+    unsigned n_voters, n_away;
+    char away[200]; /* "node 2, node 3" */
+};
+
+static void on_status(void *arg, const struct client_reply *reply)
+{
+    struct outlook *o = arg;
+    const Hf__QueryReply *q = reply->query;
+    if (q == NULL || q->status == NULL || q->status->level_newest == 0)
+        return; /* An older node does not tell whom it reaches. */
+    for (size_t i = 0; i < q->n_members; i++) {
+        const Hf__Member *m = q->members[i];
+        size_t used = strlen(o->away);
+        if (m->role != HF__MEMBER__ROLE__VOTER)
+            continue;
+        o->n_voters++;
+        if (m->level_known || m->node_id == q->status->node_id)
+            continue;
+        o->n_away++;
+        (void)snprintf(o->away + used, sizeof o->away - used, "%snode %" PRIu64,
+                       used > 0 ? ", " : "", m->node_id);
+    }
+}
+
+/* Ask, but not for longer than this. */
+static int ask(struct cli *cli, Hf__Query__What what, cli_reply_fn fn, void *arg)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    uint64_t end_ns = cli->end_mono_ns,
+             soon_ns = clock_mono_ns(clock_system()) + LOOK_MS * NS_PER_MS;
+    query.what = what;
+    cli->end_mono_ns = soon_ns < end_ns ? soon_ns : end_ns;
+    int status = cli_query(cli, &query, fn, arg);
+    cli->end_mono_ns = end_ns;
+    return status;
+}
+
+int cli_need_majority(struct cli *cli, const char *what)
+{
+    uint64_t begin_ms = cli_left_ms(cli), lost_ms = 0; /* Of what is left, as time goes down. */
+    while (ask(cli, HF__QUERY__WHAT__MEMBERS, NULL, NULL) == -ETIMEDOUT) {
+        struct outlook o = {0};
+        if (cli_is_refused(cli)) /* Nobody will let us ask, however often. */
+            return cli_fail_status(cli, -ETIMEDOUT, what, NULL);
+        int status = ask(cli, HF__QUERY__WHAT__STATUS, on_status, &o);
+        uint64_t left_ms = cli_left_ms(cli);
+        bool lost = o.n_away > 0 && 2 * (o.n_voters - o.n_away) <= o.n_voters;
+        if (!lost)
+            lost_ms = 0;
+        else if (lost_ms == 0)
+            lost_ms = left_ms;
+        if (lost && (left_ms == 0 || (!cli->timeout_given && lost_ms - left_ms >= LOST_MS)))
+            return cli_fail(EXIT_AWAY,
+                            "%s: %u of %u voters don't answer (%s): start them; if they are gone "
+                            "for good, see Restore in the manual",
+                            what, o.n_away, o.n_voters, o.away);
+        if (left_ms == 0 || (status != 0 && !cli->timeout_given && begin_ms - left_ms > AWAY_MS))
+            return cli_fail_status(cli, -ETIMEDOUT, what, NULL);
+    }
+    return EXIT_DONE; /* Whatever else is wrong the change itself will tell. */
+}
+
+/* ---- One node --------------------------------------------------------------------------- */
+
+struct look {
+    uint64_t id; /* Of who answers; 0 = nobody. */
+    char error[300];
+    bool done, closed;
+};
+
+static void on_node(void *arg, const struct client_reply *reply)
+{
+    struct look *l = arg;
+    if (reply->status == 0 && reply->query->status != NULL)
+        l->id = reply->query->status->node_id;
+    else
+        (void)snprintf(l->error, sizeof l->error, "%s", reply->text);
+    l->done = true;
+}
+
+static void on_closed(void *arg)
+{
+    struct look *l = arg;
+    l->closed = true;
+}
+
+int cli_need_node(struct cli *cli, const char *what, uint64_t id, const char *address)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    char agent[VERSION_AGENT_BYTES];
+    struct look l = {0};
+    struct client *client;
+    struct client_config config = {.loop = &cli->loop,
+                                   .addresses = address,
+                                   .agent = version_agent("holdfast", agent),
+                                   .tls = cli->tls,
+                                   .pinned = true};
+    if (client_new(&config, &client) < 0)
+        return cli_fail(EXIT_USAGE, "%s: '%s' is no address", what, address);
+    query.what = HF__QUERY__WHAT__STATUS;
+    uint64_t ms = cli_left_ms(cli) < NODE_MS ? cli_left_ms(cli) : NODE_MS;
+    l.done = client_query(client, &query, ms, false, on_node, &l) < 0;
+    (void)cli_run(cli, &l.done);
+    client_abandon(client, on_closed, &l);
+    while (!l.closed)
+        (void)uv_run(&cli->loop, UV_RUN_ONCE);
+    if (cli->interrupted)
+        return cli_fail_status(cli, -EINTR, what, "");
+    if (l.id == id)
+        return EXIT_DONE;
+    if (l.id != 0)
+        return cli_fail(EXIT_REFUSED, "%s: at %s node %" PRIu64 " answers, not node %" PRIu64, what,
+                        address, l.id, id);
+    return cli_fail(EXIT_REFUSED,
+                    "%s: node %" PRIu64 " does not answer at %s%s%s: start it first, with --join",
+                    what, id, address, l.error[0] != '\0' ? ": " : "", l.error);
+}

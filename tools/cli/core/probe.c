@@ -1,0 +1,177 @@
+/* What may take for ever is tried by a child: not even a process that was killed ends while the
+ * daemon of a mount has its request and does not answer, and nobody waits for the child then.
+ *
+ * It tells how far it has come: 'n' the name does not resolve, 'c' it does, 'd' done, with errno and
+ * what it has read. */
+#include "tools/cli/core/probe.h"
+
+#include "raftstore/base/address.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <netdb.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define TEXT_BYTES_MAX 4000 /* With what is before it, a pipe takes it at once. */
+
+struct probe {
+    pid_t pid; /* Below 0: there is none. */
+    int fd;
+    bool is_file;
+    uint64_t end_ns;
+};
+
+/* ---- The child ------------------------------------------------------------------------------ */
+
+static void tell(int out, char what, const void *data, size_t size)
+{
+    char message[1 + TEXT_BYTES_MAX];
+    message[0] = what;
+    if (size > 0)
+        memcpy(message + 1, data, size);
+    (void)!write(out, message, 1 + size); /* Nobody is there to be told. */
+}
+
+/* Return: 0 or errno. */
+static int connect_to(const struct addrinfo *to)
+{
+    int fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int error = fd < 0 || connect(fd, to->ai_addr, to->ai_addrlen) < 0 ? errno : 0;
+    if (fd >= 0)
+        (void)close(fd);
+    return error;
+}
+
+static void try_address(int out, const char *text)
+{
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list = NULL;
+    struct address address;
+    char port[8];
+    int error = 0;
+    if (address_parse(text, &address) < 0 || address.is_unix)
+        return;
+    (void)snprintf(port, sizeof port, "%u", address.port);
+    if (getaddrinfo(address.host, port, &hints, &list) != 0) {
+        tell(out, 'n', NULL, 0);
+        return;
+    }
+    tell(out, 'c', NULL, 0);
+    for (const struct addrinfo *at = list; at != NULL; at = at->ai_next) {
+        error = connect_to(at);
+        if (error == 0)
+            break;
+    }
+    freeaddrinfo(list);
+    tell(out, 'd', &error, sizeof error);
+}
+
+static void try_file(int out, const char *path)
+{
+    char answer[TEXT_BYTES_MAX];
+    int error = 0, fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t n = fd >= 0 ? read(fd, answer + sizeof error, sizeof answer - sizeof error) : -1;
+    if (n < 0)
+        error = errno;
+    memcpy(answer, &error, sizeof error);
+    tell(out, 'd', answer, sizeof error + (n > 0 ? (size_t)n : 0));
+}
+
+/* It keeps nothing open that somebody could wait for. */
+static void __attribute__((noreturn)) try_it(int out, const char *target, bool is_file)
+{
+    int nothing = open("/dev/null", O_RDWR);
+    for (int fd = 0; fd < 3; fd++)
+        (void)dup2(nothing, fd);
+    (void)dup2(out, 3);
+    (void)close_range(4, ~0u, 0);
+    if (is_file)
+        try_file(3, target);
+    else
+        try_address(3, target);
+    _exit(0);
+}
+
+/* ---- The parent ----------------------------------------------------------------------------- */
+
+static struct probe *start(const char *target, bool is_file)
+{
+    struct probe *p = xcalloc(1, sizeof *p);
+    int fds[2] = {-1, -1};
+    p->is_file = is_file;
+    p->end_ns = clock_mono_ns(clock_system()) + PROBE_MS * NS_PER_MS;
+    (void)fflush(stdout);
+    p->pid = pipe2(fds, O_CLOEXEC) == 0 ? fork() : -1;
+    if (p->pid == 0)
+        try_it(fds[1], target, is_file);
+    if (fds[1] >= 0)
+        (void)close(fds[1]);
+    p->fd = fds[0];
+    return p;
+}
+
+struct probe *probe_address(const char *address)
+{
+    return start(address, false);
+}
+
+struct probe *probe_file(const char *path)
+{
+    return start(path, true);
+}
+
+/* All that it tells in time. */
+static void listen_to(const struct probe *p, struct buf *out)
+{
+    for (;;) {
+        uint64_t now = clock_mono_ns(clock_system());
+        struct pollfd wait = {.fd = p->fd, .events = POLLIN};
+        int ms = now < p->end_ns ? (int)((p->end_ns - now) / NS_PER_MS) + 1 : 0;
+        if (p->fd < 0 || poll(&wait, 1, ms) <= 0)
+            return;
+        ssize_t n = read(p->fd, buf_reserve(out, TEXT_BYTES_MAX), TEXT_BYTES_MAX);
+        if (n <= 0)
+            return;
+        out->size += (size_t)n;
+    }
+}
+
+static enum probe_result result_of(int error)
+{
+    return error == 0                                    ? PROBE_FINE
+           : error == ECONNREFUSED                       ? PROBE_REFUSED
+           : error == ETIMEDOUT || error == EHOSTUNREACH ? PROBE_SILENT
+                                                         : PROBE_FAILED;
+}
+
+enum probe_result probe_finish(struct probe *p, char **ret_text, int *ret_errno)
+{
+    struct buf told = BUF_INIT;
+    int error = ETIMEDOUT;
+    listen_to(p, &told);
+    buf_add(&told, "", 1);
+    const char *at = (const char *)told.data;
+    bool resolved = p->is_file || *at == 'c';
+    at += *at == 'c';
+    bool done = *at == 'd' && told.size > sizeof error + 1;
+    if (done)
+        memcpy(&error, at + 1, sizeof error);
+    if (ret_text != NULL)
+        *ret_text = error == 0 ? xstrdup(at + 1 + sizeof error) : NULL;
+    if (ret_errno != NULL)
+        *ret_errno = error;
+    buf_deinit(&told);
+    if (p->fd >= 0)
+        (void)close(p->fd);
+    if (p->pid > 0) {
+        (void)kill(p->pid, SIGKILL);
+        (void)waitpid(p->pid, NULL, WNOHANG); /* If it can't end, init will see to it. */
+    }
+    free(p);
+    return resolved ? result_of(error) : PROBE_NO_NAME;
+}

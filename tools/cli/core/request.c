@@ -1,0 +1,207 @@
+/* From the asynchronous client to calls that return. */
+#include "tools/cli/core/cli.h"
+
+#include "raftstore/base/lock_name.h"
+#include "raftstore/base/random.h"
+#include "raftstore/wire/quota.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define SETTLE_MS      5000 /* The library asks again after 3 s. */
+#define SETTLE_POLL_MS 10
+
+/* What all owners of a process begin with. */
+static size_t begin_owner(char out[CLI_OWNER_BYTES], long pid)
+{
+    char host[65] = "";
+    (void)gethostname(host, sizeof host - 1);
+    return (size_t)snprintf(out, CLI_OWNER_BYTES, "%.64s:%ld:", host, pid);
+}
+
+void cli_make_owner(char out[CLI_OWNER_BYTES])
+{
+    size_t n = begin_owner(out, getpid());
+    (void)snprintf(out + n, CLI_OWNER_BYTES - n, "%u:%016llx", (unsigned)getuid(),
+                   (unsigned long long)random_system());
+}
+
+bool cli_made_owner(struct bytes owner, uint32_t pid)
+{
+    char begin[CLI_OWNER_BYTES];
+    size_t n = begin_owner(begin, pid);
+    return owner.size > n && memcmp(owner.data, begin, n) == 0;
+}
+
+/* Outlives the call when that was interrupted: the callback comes when the client is closed. */
+struct call {
+    struct cli *cli;
+    bool done;
+    bool abandoned;
+    struct buf lease; /* Abandoned: the path where a grant is to be given back; or empty. */
+    int status;
+    struct cli_result *result;
+    cli_reply_fn fn;
+    void *arg;
+    char text[300];
+};
+
+static void end_call(struct call *call)
+{
+    call->done = true;
+    buf_deinit(&call->lease);
+    if (call->abandoned)
+        free(call);
+}
+
+/* Wait for it and free it, now or when it ends. */
+static int finish_call(struct cli *cli, struct call *call, char *text, size_t text_size)
+{
+    int status;
+    if (cli_run(cli, &call->done)) {
+        status = call->status;
+        if (text != NULL)
+            (void)snprintf(text, text_size, "%s", call->text);
+        free(call);
+    } else {
+        status = cli->interrupted ? -EINTR : -ETIMEDOUT;
+        call->abandoned = true;
+    }
+    return status;
+}
+
+void cli_add_holder(struct buf *out, struct bytes owner, struct bytes path)
+{
+    bool tree = lock_name_is_tree(path);
+    text_add(out, owner);
+    if (path.size == 0)
+        return;
+    buf_printf(out, ", who has locked %s", tree ? "all of " : "");
+    text_add(out, tree ? lock_name_tree(path) : path);
+}
+
+void cli_result_set(struct cli_result *ret, const struct client_result *r)
+{
+    *ret = (struct cli_result){.status = r->status};
+    if (r->status != 0) {
+        (void)snprintf(ret->text, sizeof ret->text, "%s", r->text);
+        return;
+    }
+    struct buf holder = BUF_INIT;
+    uint64_t now = clock_boot_ns(clock_system());
+    cli_add_holder(&holder, pack_bytes(r->result->holder), pack_bytes(r->result->holder_path));
+    ret->code = r->result->code;
+    if (ret->code == WIRE_CODE_LIMIT)
+        quota_message(r->result, ret->text);
+    ret->token = r->result->token;
+    ret->ttl_ms = r->result->ttl_ms;
+    ret->remaining_ms = r->deadline_boot_ns > now ? (r->deadline_boot_ns - now) / NS_PER_MS : 0;
+    (void)snprintf(ret->holder, sizeof ret->holder, "%.*s", (int)holder.size,
+                   holder.data != NULL ? (const char *)holder.data : "");
+    buf_deinit(&holder);
+}
+
+static void on_result(void *arg, const struct client_result *r)
+{
+    struct call *call = arg;
+    call->status = r->status;
+    if (call->lease.size > 0 && r->status == 0 && r->result->code == WIRE_CODE_OK)
+        cli_give_back(call->cli, bytes_of(call->lease.data, call->lease.size), r->result->token);
+    if (!call->abandoned)
+        cli_result_set(call->result, r);
+    end_call(call);
+}
+
+void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result *ret_result)
+{
+    struct call *call = xcalloc(1, sizeof *call);
+    uint64_t handle;
+    *ret_result = (struct cli_result){0};
+    call->cli = cli;
+    call->result = ret_result;
+    int rc = client_command(cli->client, command, cli_left_ms(cli), on_result, call, &handle);
+    if (rc < 0) {
+        free(call);
+        ret_result->status = rc;
+        return;
+    }
+    ret_result->status = finish_call(cli, call, NULL, 0);
+    /* What hangs on the session ends with it; a lease would stay, and nobody know of it. */
+    if (ret_result->status == -EINTR && command->op == WIRE_OP_ACQUIRE && command->ttl_ms != 0) {
+        buf_add(&call->lease, command->paths[0].data, command->paths[0].len);
+        client_cancel(cli->client, handle);
+    }
+}
+
+void cli_give_back(struct cli *cli, struct bytes path, uint64_t token)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    ProtobufCBinaryData packed = pack_binary(path);
+    command.op = WIRE_OP_RELEASE;
+    command.flags = WIRE_F_UNTOUCHED;
+    command.paths = &packed;
+    command.n_paths = 1;
+    command.token = token;
+    /* Can't be sent: the client is being closed, and cli_settle() is over. */
+    (void)client_command(cli->client, &command, CLIENT_NO_TIMEOUT, NULL, NULL, NULL);
+}
+
+bool cli_settle(struct cli *cli)
+{
+    uint64_t end_ns = clock_mono_ns(clock_system()) + SETTLE_MS * NS_PER_MS;
+    uint64_t session_id = client_info(cli->client).session_id;
+    cli->interrupted = false;
+    if (cli_is_refused(cli))
+        return session_id == 0; /* Then nothing was ever sent. */
+    while (client_info(cli->client).n_pending > 0 && !cli->interrupted && !cli_is_refused(cli) &&
+           clock_mono_ns(clock_system()) < end_ns)
+        cli_sleep(cli, SETTLE_POLL_MS);
+    struct client_info info = client_info(cli->client);
+    /* When a session ends, its commands do so without an outcome; but not its leases. */
+    return info.n_pending == 0 && (session_id == 0 || info.session_id == session_id);
+}
+
+static void on_reply(void *arg, const struct client_reply *reply)
+{
+    struct call *call = arg;
+    call->status = reply->status;
+    if (call->fn != NULL && reply->status == 0 && !call->abandoned)
+        call->fn(call->arg, reply);
+    if (reply->chunk != NULL && !reply->chunk->last)
+        return;
+    (void)snprintf(call->text, sizeof call->text, "%s", reply->text);
+    end_call(call);
+}
+
+int cli_query(struct cli *cli, const Hf__Query *query, cli_reply_fn fn, void *arg)
+{
+    struct call *call = xcalloc(1, sizeof *call);
+    call->fn = fn;
+    call->arg = arg;
+    int rc = client_query(cli->client, query, cli_left_ms(cli), false, on_reply, call);
+    if (rc < 0) {
+        free(call);
+        return rc;
+    }
+    return finish_call(cli, call, cli->query_text, sizeof cli->query_text);
+}
+
+int cli_admin(struct cli *cli,
+              const Hf__Admin *admin,
+              cli_reply_fn fn,
+              void *arg,
+              char *text,
+              size_t text_size)
+{
+    struct call *call = xcalloc(1, sizeof *call);
+    call->fn = fn;
+    call->arg = arg;
+    int rc = client_admin(cli->client, admin, cli_left_ms(cli), on_reply, call);
+    if (rc < 0) {
+        free(call);
+        return rc;
+    }
+    return finish_call(cli, call, text, text_size);
+}

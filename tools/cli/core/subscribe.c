@@ -1,0 +1,133 @@
+#include "tools/cli/core/subscribe.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define LOOK_MS    10
+#define REFUSED_MS 3000 /* A mount that answers, but does not let us follow. */
+#define PATIENT_MS 1000
+
+/* ---- Events ---------------------------------------------------------------------------- */
+
+static bool begins_with(ProtobufCBinaryData path, const char *prefix)
+{
+    size_t n = strlen(prefix);
+    return path.len >= n && (n == 0 || memcmp(path.data, prefix, n) == 0);
+}
+
+static void on_event(void *arg, const Hf__Event *event)
+{
+    struct follow *f = arg;
+    if (f->begun && (begins_with(event->path, f->prefix) || begins_with(event->path2, f->prefix)))
+        f->on_event(f->arg, event);
+}
+
+static void on_gap(void *arg)
+{
+    struct follow *f = arg;
+    if (f->begun)
+        f->on_gap(f->arg);
+}
+
+static void on_watch(void *arg, uint64_t version, uint64_t index)
+{
+    struct follow *f = arg;
+    (void)version; /* There is one only. */
+    f->index = index;
+    f->begun = true;
+    if (f->on_begun != NULL)
+        f->on_begun(f->arg);
+}
+
+/* ---- Beginning ------------------------------------------------------------------------- */
+
+/* Not in a log: there only counts what came of it. */
+static void on_impatient(uv_timer_t *timer)
+{
+    const struct follow *f = timer->data;
+    char why[CLIENT_REASON_BYTES];
+    client_reason(f->cli->client, why, sizeof why);
+    if (isatty(STDERR_FILENO) == 1)
+        (void)fprintf(stderr, "holdfast: waiting for the cluster to answer%s%s\n",
+                      why[0] != '\0' ? ": " : "", why);
+}
+
+/* The cluster tells of a directory and what is below it; the rest of the prefix is looked at here. */
+static void subscribe(struct follow *f)
+{
+    char *directory = xstrdup(f->prefix), *slash = strrchr(directory, '/');
+    const char *prefixes[] = {directory};
+    directory[slash != NULL ? slash - directory : 0] = '\0';
+    (void)client_watch(f->cli->client, prefixes, 1); /* One is never too many. */
+    free(directory);
+}
+
+/* May he see anything there? */
+static int check(struct follow *f, const char *what)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = HF__QUERY__WHAT__LIST_PREFIX;
+    query.path = pack_binary(bytes_str(f->prefix));
+    query.limit = 1;
+    query.brief = true;
+    int status = cli_query(f->cli, &query, NULL, NULL);
+    f->by_leave = status == -EACCES && f->cli->socket != NULL;
+    if (status == 0 || f->by_leave)
+        return EXIT_DONE;
+    return cli_fail_status(f->cli, status, what, NULL);
+}
+
+/* Return: EXIT_DONE: events come; else a sentence is printed. */
+static int begin(struct follow *f, const char *what)
+{
+    struct cli *cli = f->cli;
+    int code = check(f, what);
+    if (code != EXIT_DONE)
+        return code;
+    subscribe(f);
+    if (f->by_leave && cli_left_ms(cli) > REFUSED_MS)
+        cli->end_mono_ns = clock_mono_ns(clock_system()) + REFUSED_MS * NS_PER_MS;
+    while (!f->begun && !cli->interrupted && !cli_is_refused(cli) && cli_left_ms(cli) > 0)
+        cli_sleep(cli, LOOK_MS);
+    if (f->begun)
+        return EXIT_DONE;
+    if (f->by_leave && !cli->interrupted && client_in_touch(cli->client))
+        return cli_fail(EXIT_NOT_ALLOWED,
+                        "%s: not authorised: the mount tells of events whom it lets open its file "
+                        "'.holdfast/events'",
+                        what);
+    return cli_fail_status(cli, cli->interrupted ? -EINTR : -ETIMEDOUT, what, "");
+}
+
+int follow_begin(struct follow *f, struct cli *cli, const char *what, int n, char **words)
+{
+    f->cli = cli;
+    cli->by_mount = true;
+    cli->on_event = on_event;
+    cli->on_gap = on_gap;
+    cli->on_watch = on_watch;
+    cli->watch_arg = f;
+    if (n > 1)
+        return cli_fail(EXIT_USAGE, "%s takes one prefix at most", what);
+    int code = n == 1 ? cli_path(cli, cli_without_slash(words[0]), &f->prefix) : EXIT_DONE;
+    if (code == EXIT_DONE && f->prefix == NULL)
+        f->prefix = xstrdup("");
+    if (code == EXIT_DONE)
+        code = cli_connect(cli, false);
+    if (code != EXIT_DONE)
+        return code;
+    (void)uv_timer_init(&cli->loop, &f->patience); /* These never fail. */
+    f->patience.data = f;
+    (void)uv_timer_start(&f->patience, on_impatient, PATIENT_MS, 0);
+    code = begin(f, what);
+    uv_close((uv_handle_t *)&f->patience, NULL);
+    return code;
+}
+
+void follow_deinit(struct follow *f)
+{
+    free(f->prefix);
+    f->prefix = NULL;
+}

@@ -1,0 +1,98 @@
+/* Who may not list all below a prefix in one go lists one directory after the other: through a mount's
+ * socket an ordinary user sees what he could see by its files. */
+#include "tools/cli/core/cli.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define PAGE 1000
+
+struct walk {
+    struct cli *cli;
+    cli_node_fn visit;
+    void *arg;
+    unsigned n_closed; /* Directories below the first that he can't read. */
+};
+
+struct page {
+    Hf__QueryReply *reply; /* Owned: it is needed while others are asked for. */
+};
+
+static void on_page(void *arg, const struct client_reply *reply)
+{
+    struct page *p = arg;
+    size_t size = hf__query_reply__get_packed_size(reply->query);
+    uint8_t *packed = xmalloc(size + 1);
+    (void)hf__query_reply__pack(reply->query, packed);
+    p->reply = hf__query_reply__unpack(NULL, size, packed);
+    free(packed);
+}
+
+static int list(struct walk *w, struct bytes directory, struct bytes prefix);
+
+/* Show an entry, and what is below it. */
+static int visit(struct walk *w, const Hf__Node *node)
+{
+    bool is_directory = node->type == WIRE_NODE_DIRECTORY;
+    if (!is_directory || !node->implicit || node->holds_total + node->waiters_total > 0)
+        w->visit(w->arg, node);
+    int status = is_directory ? list(w, pack_bytes(node->path), bytes_str("")) : 0;
+    if (status == -EACCES) {
+        w->n_closed++;
+        status = 0;
+    }
+    return status;
+}
+
+/* Is it one of those whose name begins so?  @directory: bytes of the path that are not the name. */
+static bool fits(const Hf__Node *node, size_t directory, struct bytes prefix)
+{
+    size_t from = directory > 0 ? directory + 1 : 0;
+    return node->path.len >= from + prefix.size &&
+           (prefix.size == 0 || memcmp(node->path.data + from, prefix.data, prefix.size) == 0);
+}
+
+/* What begins with `prefix` in a directory.  Return: as cli_query(). */
+static int list(struct walk *w, struct bytes directory, struct bytes prefix)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    struct buf after = BUF_INIT;
+    int status;
+    bool more;
+    query.what = HF__QUERY__WHAT__LIST;
+    query.path = pack_binary(directory);
+    query.limit = PAGE;
+    query.brief = true;
+    do {
+        struct page page = {0};
+        query.after = pack_binary(bytes_of(after.data, after.size));
+        status = cli_query(w->cli, &query, on_page, &page);
+        const Hf__QueryReply *q = page.reply;
+        more = status == 0 && q != NULL && q->more && q->n_nodes > 0;
+        for (size_t i = 0; status == 0 && q != NULL && i < q->n_nodes; i++)
+            if (fits(q->nodes[i], directory.size, prefix))
+                status = visit(w, q->nodes[i]);
+        if (more) {
+            const Hf__Node *last = q->nodes[q->n_nodes - 1];
+            size_t from = directory.size > 0 ? directory.size + 1 : 0;
+            after.size = 0;
+            buf_add(&after, last->path.data + from, last->path.len - from);
+        }
+        if (page.reply != NULL)
+            hf__query_reply__free_unpacked(page.reply, NULL);
+    } while (status == 0 && more);
+    buf_deinit(&after);
+    return status;
+}
+
+int cli_walk(struct cli *cli, const char *prefix, cli_node_fn visit_node, void *arg)
+{
+    struct walk w = {.cli = cli, .visit = visit_node, .arg = arg};
+    const char *slash = strrchr(prefix, '/');
+    struct bytes directory = bytes_of(prefix, slash != NULL ? (size_t)(slash - prefix) : 0);
+    int status = list(&w, directory, bytes_str(slash != NULL ? slash + 1 : prefix));
+    if (status == 0 && w.n_closed > 0)
+        (void)cli_fail(0, "ls: %u director%s not readable for you, and left out", w.n_closed,
+                       w.n_closed == 1 ? "y is" : "ies are");
+    return status;
+}

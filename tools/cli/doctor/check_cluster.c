@@ -1,0 +1,345 @@
+/* The cluster as its nodes see it, each other, and the time. */
+#include "tools/cli/doctor/doctor.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define CLOCK_MS   10000 /* Off by more: nobody keeps that clock. */
+#define SETTLED_MS 5000  /* Nodes have found each other then. */
+
+/* The host of HOST:PORT, for a sentence; owned. */
+static char *host_of(const char *address)
+{
+    const char *colon = strrchr(address, ':');
+    return xasprintf("%.*s", (int)(colon != NULL ? colon - address : (long)strlen(address)),
+                     address);
+}
+
+/* What mends that nobody answers there.  Owned. */
+static char *way_to(const char *address, bool is_here)
+{
+    char *host = host_of(address), *text;
+    enum probe_result result =
+        is_here ? PROBE_REFUSED : probe_finish(probe_address(address), NULL, NULL);
+    switch (result) {
+    case PROBE_NO_NAME:
+        text = xasprintf(
+            "the name %s does not resolve here: put it into DNS or /etc/hosts; this shows "
+            "whether it does: getent hosts %s",
+            host, host);
+        break;
+    case PROBE_SILENT:
+        text = xasprintf(
+            "%s is off or unreachable, or a firewall drops what is sent to port %s: ping %s", host,
+            strrchr(address, ':') + 1, host);
+        break;
+    case PROBE_REFUSED:
+        text = xasprintf(
+            "%s%s: systemctl start holdfastd; if it ends again, this says why: journalctl "
+            "-u holdfastd -n 20",
+            is_here ? "here" : "on ", is_here ? "" : host);
+        break;
+    default:
+        text = xasprintf(
+            "something answers at %s, but not as a node should: this says why: journalctl "
+            "-u holdfastd -n 20 (on %s)",
+            address, host);
+        break;
+    }
+    free(host);
+    return text;
+}
+
+/* ---- What `status --check` finds -------------------------------------------------------------------- */
+
+static const struct survey_node *find_node(const struct survey *s, uint64_t id)
+{
+    for (unsigned i = 0; i < s->n; i++)
+        if (s->nodes[i].id == id && id != 0)
+            return &s->nodes[i];
+    return NULL;
+}
+
+/* By the word of the problem; owned. */
+static char *remedy_of(const char *word, const char *host)
+{
+    static const char *const remedies[][2] = {
+        {"majority",
+         "start the nodes that don't answer; if they are lost for good, make a new cluster "
+         "of a backup or of the last node: docs/operate.md, \"Restore\""},
+        {"leader",
+         "open the ports by which nodes reach one another, as the findings below have them"},
+        {"digests",
+         "put a new node in the place of the one that differs: holdfast member replace OLDID "
+         "NEWID=RAFTHOST:PORT,CLIENTHOST:PORT"},
+        {"old",
+         "install on %s the version that the others run, and there: systemctl restart holdfastd"},
+        {"silent",
+         "look whether %s is overloaded, and what its log says: journalctl -u holdfastd -n 20"},
+        {"leaderless", "its log on %s says why: journalctl -u holdfastd -n 20"},
+        {"lag", "it catches up by itself; if not, look at the disk and the load of %s"},
+        {"certificate", "make a new one: docs/operate.md, \"Renew\"; then on %s: systemctl reload "
+                        "holdfastd"},
+        {"disk", "make room on %s"},
+        {"versions", "install the newest version on all nodes, one after the other"},
+    };
+    for (unsigned i = 0; i < sizeof remedies / sizeof remedies[0]; i++) {
+        const char *text = remedies[i][1], *gap = strstr(text, "%s");
+        if (strcmp(remedies[i][0], word) != 0)
+            continue;
+        return gap != NULL ? xasprintf("%.*s%s%s", (int)(gap - text), text, host, gap + 2)
+                           : xstrdup(text);
+    }
+    return xstrdup("holdfast status tells more");
+}
+
+/* Whom a problem is about: without a majority nodes that are away are known by their addresses. */
+static const struct survey_node *
+find_subject(const struct survey *s, const json_t *problem, const char *text)
+{
+    const struct survey_node *node =
+        find_node(s, (uint64_t)json_integer_value(json_object_get(problem, "node")));
+    for (unsigned i = 0; node == NULL && i < s->n; i++)
+        if (s->nodes[i].id == 0 &&
+            strncmp(text, s->nodes[i].address, strlen(s->nodes[i].address)) == 0)
+            node = &s->nodes[i];
+    return node;
+}
+
+static bool is_self(const struct doctor_node *node, const char *address)
+{
+    const struct doctor_member *self = doctor_node_self(node);
+    return self != NULL && strcmp(self->client, address) == 0;
+}
+
+/* @explained: why there is no leader has been told. */
+static void take_problems(struct doctor *d,
+                          const struct survey *s,
+                          const struct doctor_node *node,
+                          bool explained)
+{
+    int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
+    json_t *problems = survey_problems(s, now_s, 0);
+    for (size_t i = 0; i < json_array_size(problems); i++) {
+        const json_t *p = json_array_get(problems, i);
+        const char *word = json_string_value(json_object_get(p, "problem"));
+        const char *text = json_string_value(json_object_get(p, "text"));
+        if (explained && strncmp(word, "leader", strlen("leader")) == 0)
+            continue; /* Or "leaderless". */
+        const struct survey_node *about = find_subject(s, p, text);
+        char *host = host_of(about != NULL ? about->address : "");
+        doctor_find(d, word, xasprintf("In the cluster: %s", text),
+                    strcmp(word, "away") == 0 && about != NULL
+                        ? way_to(about->address, is_self(node, about->address))
+                        : remedy_of(word, host));
+        free(host);
+    }
+    json_decref(problems);
+}
+
+/* Why nodes can't serve, as they say themselves: "WHY; REMEDY".  Return: one has said it. */
+static bool take_reasons(struct doctor *d, const struct survey *s)
+{
+    static const char leaderless[] = "no leader is known; ";
+    bool told = false;
+    for (unsigned i = 0; i < s->n; i++) {
+        const Hf__Status *status = s->nodes[i].status;
+        const char *reason = status != NULL ? status->reason : "";
+        size_t n = strncmp(reason, leaderless, strlen(leaderless)) == 0 ? strlen(leaderless) : 0;
+        const char *remedy = strstr(reason + n, "; ");
+        if (reason[0] == '\0' || (n > 0 && !s->majority))
+            continue; /* That too few nodes answer is told once. */
+        doctor_find(d, "node",
+                    xasprintf("Node %" PRIu64 " says: %.*s", status->node_id,
+                              (int)(remedy != NULL ? remedy - reason : (long)strlen(reason)),
+                              reason),
+                    xstrdup(remedy != NULL ? remedy + 2 : "wait a moment and look again"));
+        told = true;
+    }
+    return told;
+}
+
+/* ---- Who does not hear whom --------------------------------------------------------------------------- */
+
+static void judge_views(struct doctor *d, const struct survey *s)
+{
+    for (unsigned i = 0; i < s->n; i++) {
+        const struct survey_node *from = &s->nodes[i];
+        for (size_t k = 0; from->reply != NULL && k < from->reply->n_members; k++) {
+            const Hf__Member *m = from->reply->members[k];
+            const struct survey_node *to = find_node(s, m->node_id);
+            if (m->level_known || from->status->level_newest == 0 || to == NULL ||
+                to->status == NULL || from->status->uptime_ms < SETTLED_MS ||
+                to->status->uptime_ms < SETTLED_MS)
+                continue; /* Connected, not told by that version, dead, or just begun. */
+            char *host = host_of(from->address);
+            doctor_find(
+                d, "unheard",
+                xasprintf("In the cluster: node %" PRIu64 " can't reach node %" PRIu64
+                          " at %s, though both run",
+                          from->id, m->node_id, m->raft_address),
+                xasprintf("open that port for %s; its log says what it meets: journalctl -u "
+                          "holdfastd -n 20",
+                          host));
+            free(host);
+        }
+    }
+}
+
+/* ---- Clocks --------------------------------------------------------------------------------------------- */
+
+/* By how much a node's clock is ahead of ours, in ms; it was read between the two times. */
+static int64_t ahead_ms(const Hf__Status *status, int64_t begin_ms, int64_t end_ms)
+{
+    int64_t clock_ms = 0;
+    for (size_t i = 0; i < status->n_metrics; i++)
+        if (strcmp(status->metrics[i]->name, "wall_clock_ms") == 0)
+            clock_ms = (int64_t)status->metrics[i]->value;
+    return clock_ms == 0         ? 0 /* An older node does not tell. */
+           : clock_ms < begin_ms ? clock_ms - begin_ms
+           : clock_ms > end_ms   ? clock_ms - end_ms
+                                 : 0;
+}
+
+static void judge_clocks(struct doctor *d, const struct survey *s, int64_t begin_ms, int64_t end_ms)
+{
+    static const char mend[] = "timedatectl set-ntp true; timedatectl timesync-status";
+    unsigned n_off = 0, n_there = 0;
+    for (unsigned i = 0; i < s->n; i++) {
+        const Hf__Status *status = s->nodes[i].status;
+        n_there += status != NULL;
+        n_off += status != NULL && llabs(ahead_ms(status, begin_ms, end_ms)) > CLOCK_MS;
+    }
+    for (unsigned i = 0; i < s->n; i++) {
+        const struct survey_node *node = &s->nodes[i];
+        int64_t ms = node->status != NULL ? ahead_ms(node->status, begin_ms, end_ms) : 0;
+        char by[32], *host = host_of(node->address);
+        bool ours = n_off == n_there && n_there > 1; /* Then it is not they who are wrong. */
+        if (llabs(ms) > CLOCK_MS)
+            doctor_find(d, "clock",
+                        ours ? xasprintf("This host's clock is %s %s those of all nodes",
+                                         text_of_duration((uint64_t)llabs(ms), by),
+                                         ms > 0 ? "behind" : "ahead of")
+                             : xasprintf("The clock of node %" PRIu64 " is %s %s this host's",
+                                         node->id, text_of_duration((uint64_t)llabs(ms), by),
+                                         ms > 0 ? "ahead of" : "behind"),
+                        ours ? xstrdup(mend)
+                             : xasprintf("on the host that is wrong (%s?): %s", host, mend));
+        free(host);
+        if (llabs(ms) > CLOCK_MS && ours)
+            return; /* Once is enough. */
+    }
+}
+
+/* ---- This host's node among them ---------------------------------------------------------------------------- */
+
+/* The members as one of the nodes knows them. */
+static const Hf__Member *find_member(const struct survey *s, uint64_t id)
+{
+    const Hf__QueryReply *reply = survey_best(s)->reply;
+    for (size_t i = 0; reply != NULL && i < reply->n_members; i++)
+        if (reply->members[i]->node_id == id)
+            return reply->members[i];
+    return NULL;
+}
+
+static void
+judge_membership(struct doctor *d, const struct survey *s, const struct doctor_node *node)
+{
+    const struct doctor_member *self = doctor_node_self(node);
+    const Hf__Member *known = find_member(s, node->id);
+    if (self == NULL || survey_best(s)->reply == NULL)
+        return;
+    if (known == NULL)
+        doctor_find(d, "no-member",
+                    xasprintf("This host's node %" PRIu64 " is no member of the cluster", node->id),
+                    xasprintf("holdfast member add %" PRIu64
+                              "=%s,%s (a number that a node had before "
+                              "can't be used again)",
+                              node->id, self->raft, self->client));
+    else if (strcmp(known->raft_address, self->raft) != 0 ||
+             strcmp(known->client_address, self->client) != 0)
+        doctor_find(
+            d, "member-address",
+            xasprintf("This host's node %" PRIu64 " is at %s,%s by its options, but the cluster "
+                      "knows it at %s,%s",
+                      node->id, self->raft, self->client, known->raft_address,
+                      known->client_address),
+            xasprintf("correct the option --member, or, if the options are right: holdfast member "
+                      "move %" PRIu64 "=%s,%s",
+                      node->id, self->raft, self->client));
+}
+
+/* ---- Together ------------------------------------------------------------------------------------------------- */
+
+/* Nobody says anything: what is at the addresses? */
+static void judge_addresses(struct doctor *d, const char *cluster, const struct doctor_node *node)
+{
+    char *list = xstrdup(cluster != NULL ? cluster : ""), *rest = list, *address;
+    while ((address = strsep(&rest, ",")) != NULL) {
+        bool is_here = is_self(node, address);
+        if (strchr(address, ':') != NULL && strncmp(address, "unix:", 5) != 0 &&
+            (is_here || probe_finish(probe_address(address), NULL, NULL) != PROBE_FINE))
+            doctor_find(d, "away", xasprintf("No node answers at %s", address),
+                        way_to(address, is_here));
+    }
+    free(list);
+}
+
+/* It says so itself where it runs; and if it does not, it may be about to found a new cluster. */
+static void judge_loss(struct doctor *d, const struct survey *s, const struct doctor_node *node)
+{
+    const struct survey_node *own = find_node(s, node->id);
+    if (own == NULL || own->status != NULL || !doctor_data_is_empty(node))
+        return;
+    doctor_find(
+        d, "data-lost",
+        xasprintf("The cluster has this host's node %" PRIu64
+                  " as a member, but its data directory %s is empty",
+                  node->id, node->data),
+        xasprintf("if a disk belongs there, mount it; if the data is lost, put a new node in its "
+                  "place: holdfast member replace %" PRIu64
+                  " NEWID=RAFTHOST:PORT,CLIENTHOST:PORT; if the node has never run, start it",
+                  node->id));
+}
+
+static void find_silence(struct doctor *d, const char *sentence, const struct doctor_node *node)
+{
+    const char *why = strstr(sentence, ": ");
+    bool wants_tls = strstr(sentence, "certificate") != NULL;
+    doctor_find(d, "cluster",
+                xasprintf("The cluster does not answer: %s", why != NULL ? why + 2 : sentence),
+                xstrdup(wants_tls
+                            ? "name the directory of a certificate that you can read: holdfast "
+                              "doctor --tls DIR"
+                            : "see what is said of its nodes"));
+    judge_addresses(d, d->cli->cluster, node);
+}
+
+void doctor_cluster(struct doctor *d, const struct doctor_node *node)
+{
+    struct survey *s;
+    int64_t begin_ms = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_MS);
+    free(cli_fail_quietly(true));
+    int code = survey_make(d->cli, "doctor", &s);
+    char *sentence = cli_fail_quietly(false);
+    if (code == EXIT_DONE) {
+        int64_t end_ms = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_MS);
+        doctor_looked_at(d, xasprintf("the cluster of %u node%s", s->n, s->n == 1 ? "" : "s"));
+        bool explained = take_reasons(d, s);
+        take_problems(d, s, node, explained);
+        judge_views(d, s);
+        judge_clocks(d, s, begin_ms, end_ms);
+        if (s->majority) /* Else the members are not known. */
+            doctor_next_start(d, s);
+        if (node->there) {
+            judge_membership(d, s, node);
+            judge_loss(d, s, node);
+        }
+        survey_free(s);
+    } else {
+        find_silence(d, sentence, node);
+    }
+    free(sentence);
+}

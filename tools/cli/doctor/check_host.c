@@ -1,0 +1,290 @@
+/* The node of this host, as far as files tell: who runs it, its certificates, its data. */
+#include "tools/cli/doctor/doctor.h"
+
+#include "raftstore/auth/policy.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <grp.h>
+#include <inttypes.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define SERVICE_USER "holdfastd" /* That of the unit; also if systemd makes it up. */
+#define GROUPS_MAX   256
+#define ROUNDS_MAX   16 /* Of a handshake. */
+
+/* ---- As the user of the service ------------------------------------------------------------------ */
+
+/* In a process of its own, since there is no way back.  Return: 0 or errno. */
+static int access_as(const struct passwd *user, const char *path, int mode)
+{
+    gid_t groups[GROUPS_MAX];
+    int n = GROUPS_MAX, status = 0;
+    if (user == NULL || geteuid() != 0 || user->pw_uid == 0)
+        return faccessat(AT_FDCWD, path, mode, AT_EACCESS) < 0 ? errno : 0;
+    if (getgrouplist(user->pw_name, user->pw_gid, groups, &n) < 0)
+        n = GROUPS_MAX;
+    pid_t pid = fork();
+    if (pid == 0) {
+        if (setgroups((size_t)n, groups) < 0 || setgid(user->pw_gid) < 0 ||
+            setuid(user->pw_uid) < 0)
+            _exit(0); /* Not to be found out. */
+        _exit(access(path, mode) < 0 ? errno : 0);
+    }
+    while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    return pid > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : 0;
+}
+
+/* What lets the user at a file or directory: a directory above it may be closed to him.  Owned.
+ *
+ * @dir: what he should own. */
+static char *opening(const struct passwd *user, const char *path, const char *dir)
+{
+    const char *name = user != NULL ? user->pw_name : "USER";
+    for (const char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+        char *above = xasprintf("%.*s", (int)(slash - path), path);
+        bool closed = strcmp(above, dir) != 0 && access_as(user, above, X_OK) == EACCES;
+        char *text = closed ? xasprintf("chmod a+x %s, or put it elsewhere", above) : NULL;
+        free(above);
+        if (closed)
+            return text;
+    }
+    return xasprintf("chown -R %s %s/", name, dir);
+}
+
+/* ---- Certificates -------------------------------------------------------------------------------- */
+
+/* Would others of the same authority accept it?  We are both sides of a connection.
+ *
+ * Return: why not, owned; NULL: they would. */
+static char *try_handshake(struct tls_context *context)
+{
+    struct tls_session *sides[2] = {tls_session_new(context, TLS_CLIENT),
+                                    tls_session_new(context, TLS_SERVER)};
+    struct buf plain = BUF_INIT;
+    char *why = NULL;
+    for (unsigned i = 0; i < ROUNDS_MAX && why == NULL; i++) {
+        struct buf *wire = tls_wire(sides[i % 2]);
+        struct tls_session *to = sides[(i + 1) % 2];
+        if (wire->size > 0 && tls_input(to, bytes_of(wire->data, wire->size), &plain) < 0) {
+            const char *error = tls_session_error(to), *reason = strstr(error, ": ");
+            why = xstrdup(reason != NULL ? reason + 2 : error);
+        }
+        wire->size = 0;
+    }
+    buf_deinit(&plain);
+    tls_session_free(sides[0]);
+    tls_session_free(sides[1]);
+    return why;
+}
+
+/* How to get a new certificate into `dir`. */
+static char *renewal(const char *dir, const char *name, const char *reload)
+{
+    char *file = xstrdup(name), *slash = strchr(file, '/');
+    if (slash != NULL)
+        *slash = '-';
+    char *text =
+        xasprintf("where the authority is (certs/ca.key; of 'holdfast cluster create' it is "
+                  "/etc/holdfast/ca, in the place of certs): mv certs/%s certs/%s-old; holdfast "
+                  "cert certs %s; then copy certs/%s/* to %s here, and type: %s",
+                  file, file, name, file, dir, reload);
+    free(file);
+    return text;
+}
+
+/* Return: it is good now. */
+static bool judge_times(struct doctor *d,
+                        const char *dir,
+                        const struct tls_context *context,
+                        const char *name,
+                        const char *reload)
+{
+    int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
+    int64_t left_s = tls_context_expires_s(context) - now_s;
+    char left[32], *sentence = NULL;
+    bool good = tls_context_check_time(context, now_s, &sentence) == 0;
+    if (!good)
+        doctor_find(d, "certificate-time", xasprintf("%s/tls.crt: %s", dir, sentence),
+                    renewal(dir, name, reload));
+    else if (left_s < SURVEY_CERTIFICATE_S)
+        doctor_find(d, "certificate-ends",
+                    xasprintf("%s/tls.crt ends in %s", dir,
+                              text_of_duration((uint64_t)left_s * 1000, left)),
+                    renewal(dir, name, reload));
+    free(sentence);
+    return good;
+}
+
+static void judge_identity(
+    struct doctor *d, const char *dir, const char *who, const char *name, const char *reload)
+{
+    size_t n = strlen(name);
+    if (strncmp(who, name, n) == 0 && (who[n] == '\0' || who[n] == '/'))
+        return;
+    doctor_find(d, "certificate-identity",
+                xasprintf("%s/tls.crt is for %s, and must be for %s", dir, who, name),
+                renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST", reload));
+}
+
+bool doctor_certificate(struct doctor *d, const char *dir, const char *name, const char *reload)
+{
+    struct tls_context *context = NULL;
+    char *sentence = NULL, uri[IDENTITY_URI_BYTES_MAX + 1];
+    int rv = tls_context_load(dir, &context, &sentence);
+    if (rv != -EACCES || geteuid() == 0)
+        doctor_looked_at(d, xasprintf("the certificates in %s", dir));
+    if (rv < 0 && (rv != -EACCES || geteuid() == 0)) /* Else root can tell. */
+        doctor_find(d, "certificate", xasprintf("The certificates can't be used: %s", sentence),
+                    renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST", reload));
+    free(sentence);
+    if (rv < 0)
+        return false;
+    const char *who = strchr(identity_format(tls_context_identity(context), uri), ':') + 1;
+    judge_identity(d, dir, who, name, reload);
+    bool good = judge_times(d, dir, context, who, reload);
+    char *why = good ? try_handshake(context) : NULL;
+    if (why != NULL)
+        doctor_find(
+            d, "certificate-refused",
+            xasprintf("By the ca.crt and ca.crl beside it, nobody will accept %s/tls.crt: %s", dir,
+                      why),
+            xstrdup("copy all files of one certificate there, and a new ca.crl if that has ended"));
+    good = good && why == NULL;
+    free(why);
+    tls_context_unref(context);
+    return good;
+}
+
+static void
+judge_tls_files(struct doctor *d, const struct doctor_node *node, const struct passwd *user)
+{
+    static const char *const files[] = {"ca.crt", "tls.crt", "tls.key", "ca.crl"};
+    for (unsigned i = 0; i < sizeof files / sizeof files[0]; i++) {
+        char *path = xasprintf("%s/%s", node->tls, files[i]);
+        bool closed = access_as(user, path, R_OK) == EACCES;
+        if (closed)
+            doctor_find(d, "certificate-closed",
+                        xasprintf("%s can't be read by the user %s, who runs the node", path,
+                                  user != NULL ? user->pw_name : "of this command"),
+                        opening(user, path, node->tls));
+        free(path);
+        if (closed)
+            return; /* One is enough. */
+    }
+}
+
+/* ---- Policy -------------------------------------------------------------------------------------- */
+
+/* A node that runs keeps its old policy when the file is wrong, and does not start again with it. */
+static void
+judge_policy(struct doctor *d, const struct doctor_node *node, const struct passwd *user)
+{
+    struct policy *policy = NULL;
+    char *sentence = NULL;
+    bool closed = access_as(user, node->policy, R_OK) == EACCES;
+    int rv = closed ? 0 : policy_load(node->policy, &policy, &sentence);
+    doctor_looked_at(d, xasprintf("the policy %s", node->policy));
+    if (closed)
+        doctor_find(d, "policy-closed",
+                    xasprintf("The policy %s can't be read by the user %s, who runs the node",
+                              node->policy, user != NULL ? user->pw_name : "of this command"),
+                    xasprintf("chmod a+r %s, and a+x the directories above it", node->policy));
+    else if (rv < 0)
+        doctor_find(
+            d, "policy",
+            xasprintf("The node can't start with the policy %s: %s", node->policy, sentence),
+            xstrdup(node->is_service ? "correct it and type: systemctl reload-or-restart holdfastd"
+                                     : "correct it, and send the node SIGHUP or start it"));
+    free(sentence);
+    policy_free(policy);
+}
+
+/* ---- Data ----------------------------------------------------------------------------------------- */
+
+/* The nearest directory that exists: there the first start makes the rest. */
+static char *existing(const char *path)
+{
+    char *at = xstrdup(path), *slash;
+    struct stat st;
+    while (stat(at, &st) < 0 && errno == ENOENT && (slash = strrchr(at, '/')) != NULL)
+        slash[slash == at] = '\0';
+    return at;
+}
+
+static void judge_room(struct doctor *d, const char *data)
+{
+    char *there = existing(data);
+    struct statvfs v;
+    if (statvfs(there, &v) == 0 &&
+        survey_disk_is_low((uint64_t)v.f_bavail * v.f_frsize, (uint64_t)v.f_blocks * v.f_frsize))
+        doctor_find(
+            d, "disk",
+            xasprintf("Little room is left for the node's data in %s: %" PRIu64 " MB", there,
+                      (uint64_t)v.f_bavail * v.f_frsize / 1000000),
+            xasprintf("make room there; this shows what takes it: du -xh %s | sort -h | tail",
+                      there));
+    free(there);
+}
+
+static void judge_data(struct doctor *d, const struct doctor_node *node, const struct passwd *user)
+{
+    struct stat st;
+    if (stat(node->data, &st) < 0 && errno == EACCES)
+        return; /* Not ours to see. */
+    doctor_looked_at(d, xasprintf("the data directory %s", node->data));
+    judge_room(d, node->data);
+    if (stat(node->data, &st) < 0)
+        return; /* The first start makes it. */
+    if (!S_ISDIR(st.st_mode))
+        doctor_find(d, "data",
+                    xasprintf("The node's data directory %s is no directory", node->data),
+                    xstrdup("name another one with --data"));
+    else if (access_as(user, node->data, R_OK | W_OK | X_OK) != 0)
+        doctor_find(
+            d, "data-owner",
+            xasprintf("The node's data directory %s can't be written by %s, who runs the node",
+                      node->data, user != NULL ? user->pw_name : "you"),
+            opening(user, node->data, node->data));
+}
+
+bool doctor_data_is_empty(const struct doctor_node *node)
+{
+    DIR *dir = node->data != NULL ? opendir(node->data) : NULL;
+    unsigned n = 0;
+    if (dir == NULL)
+        return node->data != NULL && errno == ENOENT;
+    while (readdir(dir) != NULL)
+        n++;
+    (void)closedir(dir);
+    return n <= 2; /* "." and "..". */
+}
+
+void doctor_host(struct doctor *d, struct doctor_node *node)
+{
+    const struct passwd *user = node->is_service ? getpwnam(SERVICE_USER) : getpwuid(geteuid());
+    char *name = xasprintf("node/%" PRIu64, node->id);
+    if (node->tls != NULL && node->is_service && user == NULL)
+        doctor_find(d, "user",
+                    xasprintf("There is no user %s, who runs the node and has to read %s",
+                              SERVICE_USER, node->tls),
+                    xasprintf("useradd --system %s; chown -R %s %s", SERVICE_USER, SERVICE_USER,
+                              node->tls));
+    else if (node->tls != NULL)
+        judge_tls_files(d, node, user);
+    if (node->tls != NULL)
+        node->tls_works = doctor_certificate(
+            d, node->tls, name, node->is_service ? "systemctl reload holdfastd" : "kill -HUP PID");
+    if (node->policy != NULL)
+        judge_policy(d, node, user);
+    if (node->data != NULL)
+        judge_data(d, node, user);
+    free(name);
+}

@@ -1,0 +1,367 @@
+/* Mounts of this host: those that are there, and those that /etc/fstab and the files of services promise.
+ *
+ * A mount whose daemon hangs would hold up whoever looks: each is asked by a process of its own. */
+#include "tools/cli/doctor/doctor.h"
+
+#include "raftstore/base/config_file.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <mntent.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define MOUNTS_MAX 64
+#define UNIT       "holdfast-mount@" /* As in packaging/systemd, with its files: */
+#define UNIT_FILES "/etc/holdfast/mounts"
+#define UNIT_END   ".conf"
+
+struct doctor_mount {
+    char *dir, *source, *tls; /* Owned; tls: NULL = none that is known. */
+    char *unit;               /* Owned: NAME of holdfast-mount@NAME; NULL = it is no service. */
+    bool is_in_fstab;         /* Then that mounts it, whatever else there is. */
+    char *next_source;        /* Owned: what it is mounted with next time; NULL = not known. */
+    struct probe *probe;      /* NULL = it is only promised. */
+};
+
+static bool is_ours(const struct mntent *m)
+{
+    return strcmp(m->mnt_type, "holdfast") == 0 || strcmp(m->mnt_type, "fuse.holdfast") == 0;
+}
+
+/* The value of an option, owned; NULL: it has none. */
+static char *option_of(const struct mntent *m, const char *name)
+{
+    const char *at = hasmntopt(m, name);
+    const char *value = at != NULL ? at + strlen(name) : "";
+    if (*value != '=')
+        return NULL;
+    char *copy = xstrdup(value + 1);
+    copy[strcspn(copy, ",")] = '\0';
+    return copy;
+}
+
+static unsigned read_mounts(struct doctor_mount *list)
+{
+    unsigned n = 0;
+    FILE *f = setmntent("/proc/self/mounts", "re");
+    for (const struct mntent *m; f != NULL && n < MOUNTS_MAX && (m = getmntent(f)) != NULL;) {
+        if (!is_ours(m))
+            continue;
+        char *status = xasprintf("%s/.holdfast/status", m->mnt_dir);
+        list[n++] = (struct doctor_mount){
+            .dir = xstrdup(m->mnt_dir),
+            .source = xstrdup(m->mnt_fsname),
+            .probe = probe_file(status),
+        };
+        free(status);
+    }
+    if (f != NULL)
+        (void)endmntent(f);
+    return n;
+}
+
+/* Return: its place; n: it is not among them. */
+static unsigned find_dir(const struct doctor_mount *list, unsigned n, const char *dir)
+{
+    unsigned i = 0;
+    while (i < n && strcmp(list[i].dir, dir) != 0)
+        i++;
+    return i;
+}
+
+/* Those that are mounted are told what else the file knows of them. */
+static unsigned read_fstab(struct doctor_mount *list, unsigned n)
+{
+    FILE *f = setmntent("/etc/fstab", "re");
+    for (const struct mntent *m; f != NULL && n < MOUNTS_MAX && (m = getmntent(f)) != NULL;) {
+        if (!is_ours(m))
+            continue;
+        unsigned i = find_dir(list, n, m->mnt_dir);
+        if (i == n && hasmntopt(m, "noauto") != NULL)
+            continue;
+        if (i == n)
+            list[n++] =
+                (struct doctor_mount){.dir = xstrdup(m->mnt_dir), .source = xstrdup(m->mnt_fsname)};
+        list[i].is_in_fstab = true;
+        if (list[i].next_source == NULL)
+            list[i].next_source = xstrdup(m->mnt_fsname);
+        if (list[i].tls == NULL)
+            list[i].tls = option_of(m, "tls");
+    }
+    if (f != NULL)
+        (void)endmntent(f);
+    return n;
+}
+
+/* The directory that a unit's name stands for, as systemd has it: "srv-my\x2dlocks" is /srv/my-locks.  Owned. */
+static char *dir_of_unit(const char *name)
+{
+    struct buf dir = BUF_INIT;
+    if (strcmp(name, "-") != 0)
+        buf_add(&dir, "/", 1);
+    for (const char *at = name; *at != '\0'; at++) {
+        unsigned byte = 0;
+        if (at[0] == '\\' && sscanf(at, "\\x%2x", &byte) == 1 && byte != 0)
+            at += 3;
+        else
+            byte = *at == '-' ? '/' : (unsigned char)*at;
+        buf_add(&dir, &(char){(char)byte}, 1);
+    }
+    buf_add(&dir, "", 1);
+    return (char *)dir.data;
+}
+
+static char *value_in(const struct config_file *config, const char *name)
+{
+    for (unsigned i = 0; i < config->n_lines; i++)
+        if (strcmp(config->lines[i].name, name) == 0 && config->lines[i].value != NULL)
+            return xstrdup(config->lines[i].value);
+    return NULL;
+}
+
+/* The same for the files of services, one for each. */
+static unsigned read_units(struct doctor_mount *list, unsigned n)
+{
+    DIR *d = opendir(UNIT_FILES);
+    for (const struct dirent *e; d != NULL && n < MOUNTS_MAX && (e = readdir(d)) != NULL;) {
+        const char *end = strrchr(e->d_name, '.');
+        struct config_file config;
+        char *sentence = NULL;
+        if (end == NULL || end == e->d_name || strcmp(end, UNIT_END) != 0)
+            continue;
+        char *path = xasprintf(UNIT_FILES "/%s", e->d_name);
+        char *unit = xasprintf("%.*s", (int)(end - e->d_name), e->d_name), *dir = dir_of_unit(unit);
+        unsigned i = find_dir(list, n, dir);
+        (void)config_file_read(path, &config, &sentence); /* The mount says what is wrong. */
+        char *source = value_in(&config, "source");
+        if (i == n)
+            list[n++] = (struct doctor_mount){.dir = xstrdup(dir),
+                                              .source = xstrdup(source != NULL ? source : "")};
+        if (list[i].unit == NULL && !list[i].is_in_fstab) {
+            list[i].unit = xstrdup(unit);
+            list[i].next_source = source != NULL ? xstrdup(source) : NULL;
+        }
+        if (list[i].tls == NULL)
+            list[i].tls = value_in(&config, "tls");
+        config_file_deinit(&config);
+        free(sentence);
+        free(source);
+        free(dir);
+        free(unit);
+        free(path);
+    }
+    if (d != NULL)
+        (void)closedir(d);
+    return n;
+}
+
+/* The file that says what is mounted; owned. */
+static char *file_of(const struct doctor_mount *m)
+{
+    return m->unit != NULL ? xasprintf(UNIT_FILES "/%s" UNIT_END, m->unit) : xstrdup("/etc/fstab");
+}
+
+/* What mounts it again; owned. */
+static char *way_back(const struct doctor_mount *m)
+{
+    return m->unit != NULL ? xasprintf("systemctl restart '" UNIT "%s'", m->unit)
+                           : xasprintf("mount %s", m->dir);
+}
+
+static unsigned count_files(const char *dir)
+{
+    unsigned n = 0;
+    DIR *d = opendir(dir);
+    for (const struct dirent *e; d != NULL && (e = readdir(d)) != NULL;)
+        n += strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0;
+    if (d != NULL)
+        (void)closedir(d);
+    return n;
+}
+
+static void find_missing(struct doctor *d, const struct doctor_mount *m)
+{
+    unsigned n = count_files(m->dir);
+    char files[100] = "";
+    if (n > 0)
+        (void)snprintf(files, sizeof files, " (%u file%s there already: local, and no locks)", n,
+                       n == 1 ? " is" : "s are");
+    char *place = file_of(m);
+    doctor_find(d, "not-mounted",
+                xasprintf("%s is in %s, but not mounted: who locks a file there locks nothing%s",
+                          m->dir, place, files),
+                m->unit != NULL ? xasprintf("systemctl enable --now '" UNIT
+                                            "%s'; if it ends again, this says why: "
+                                            "journalctl -u '" UNIT "%s' -n 20",
+                                            m->unit, m->unit)
+                                : xasprintf("mkdir -p %s; mount %s", m->dir, m->dir));
+    free(place);
+}
+
+/* The value of a line "KEY=..." of .holdfast/status; owned. */
+static char *line_of(const char *text, const char *key)
+{
+    size_t n = strlen(key);
+    for (const char *at = text; at != NULL; at = strchr(at, '\n')) {
+        at += *at == '\n';
+        if (strncmp(at, key, n) == 0 && at[n] == '=')
+            return xasprintf("%.*s", (int)strcspn(at + n + 1, "\n"), at + n + 1);
+    }
+    return xstrdup("");
+}
+
+/* Return: it works. */
+static bool judge_text(struct doctor *d, const struct doctor_mount *m, const char *text)
+{
+    char *connected = line_of(text, "connected"), *error = line_of(text, "error");
+    char *state = line_of(text, "session_state");
+    bool cut_off = strcmp(connected, "no") == 0;
+    bool lost = strcmp(state, "lost") == 0 || strcmp(state, "none") == 0;
+    if (cut_off || lost)
+        doctor_find(
+            d, "mount-away",
+            xasprintf("The mount %s has %s%s%s: nothing can be locked there now", m->dir,
+                      cut_off ? "no connection to the cluster" : "no session in the cluster",
+                      error[0] != '\0' ? ": " : "", error),
+            xstrdup("mend what else is said here; the mount comes back by itself"));
+    free(connected);
+    free(error);
+    free(state);
+    return !cut_off;
+}
+
+/* Return: it works. */
+static bool judge_mount(struct doctor *d, const struct doctor_mount *m)
+{
+    char *text = NULL, *back = way_back(m);
+    int error = 0;
+    enum probe_result result = probe_finish(m->probe, &text, &error);
+    bool fine = result == PROBE_FINE && judge_text(d, m, text);
+    doctor_looked_at(d, xasprintf("the mount %s", m->dir));
+    free(text);
+    if (!fine && d->cli->mount != NULL && strcmp(d->cli->mount, m->dir) == 0)
+        d->cli->mount = NULL; /* Who asks there hangs, too. */
+    if (result == PROBE_SILENT)
+        doctor_find(
+            d, "mount-hangs",
+            xasprintf("The mount %s does not answer: its daemon is stopped or hangs", m->dir),
+            xasprintf("umount -l %s; %s (locks that were taken there end)", m->dir, back));
+    else if (result == PROBE_FAILED && (error == ENOTCONN || error == ECONNABORTED || error == EIO))
+        doctor_find(
+            d, "mount-dead",
+            xasprintf("The mount %s is dead: its daemon has ended, and every call there fails",
+                      m->dir),
+            xasprintf("umount -l %s; %s", m->dir, back));
+    free(back);
+    return fine;
+}
+
+/* ---- The next start ------------------------------------------------------------------------- */
+
+/* Has a member this address for clients? */
+static bool is_member(const struct survey *s, const char *address)
+{
+    for (unsigned i = 0; i < s->n; i++)
+        if (strcasecmp(s->nodes[i].address, address) == 0)
+            return true;
+    return false;
+}
+
+/* How many nodes it finds by these addresses.  One that is no member's and answers may be another name for all. */
+static unsigned count_found(const struct survey *s, const char *source)
+{
+    char *list = xstrdup(source), *rest = list, *address;
+    unsigned n = 0;
+    while ((address = strsep(&rest, ",")) != NULL)
+        n += is_member(s, address)                                            ? 1
+             : probe_finish(probe_address(address), NULL, NULL) == PROBE_FINE ? s->n
+                                                                              : 0;
+    free(list);
+    return n;
+}
+
+void doctor_next_start(struct doctor *d, const struct survey *s)
+{
+    struct buf all = BUF_INIT;
+    size_t i;
+    json_t *m;
+    bool is_theirs =
+        !d->is_named && json_array_size(d->starts) == 1; /* Or a mount may be another cluster's. */
+    for (unsigned k = 0; k < s->n; k++)
+        buf_printf(&all, "%s%s", k > 0 ? "," : "", s->nodes[k].address);
+    buf_add(&all, "", 1);
+    json_array_foreach(d->starts, i, m)
+    {
+        const char *dir = "", *file = "", *source = "";
+        (void)json_unpack(m, "{s:s, s:s, s:s}", "dir", &dir, "file", &file, "source", &source);
+        unsigned n = count_found(s, source);
+        if (n > 1 || (n == 1 && s->n_voters < 3) || (n == 0 && !is_theirs))
+            continue; /* A cluster that can't lose a node is gone with it anyway. */
+        doctor_find(d, "mount-nodes",
+                    n == 0 ? xasprintf("The mount %s will not find the cluster when it starts "
+                                       "again: no node is at %s any more",
+                                       dir, source)
+                           : xasprintf("The mount %s depends on one node when it starts: its "
+                                       "options name no other (%s)",
+                                       dir, source),
+                    xasprintf("in %s, in the place of %s: %s (no restart is needed)", file, source,
+                              (char *)all.data));
+    }
+    buf_deinit(&all);
+}
+
+/* ---- Together ------------------------------------------------------------------------------- */
+
+void doctor_way_deinit(struct doctor_way *way)
+{
+    free(way->mount);
+    free(way->source);
+    free(way->tls);
+}
+
+static void
+take_way(struct doctor_way *way, const struct doctor_mount *m, bool works, bool tls_works)
+{
+    /* What somebody has written since it was mounted may name more nodes. */
+    const char *source = m->next_source != NULL ? m->next_source : m->source;
+    bool has_nodes = strchr(source, ':') != NULL; /* Else it is `local`. */
+    if (way->mount != NULL || (!works && (way->source != NULL || !has_nodes)))
+        return;
+    doctor_way_deinit(way);
+    *way = (struct doctor_way){
+        .mount = works ? xstrdup(m->dir) : NULL,
+        .source = has_nodes ? xstrdup(source) : NULL,
+        .tls = m->tls != NULL ? xstrdup(m->tls) : NULL,
+        .tls_works = tls_works,
+    };
+}
+
+void doctor_mounts(struct doctor *d, struct doctor_way *ret_way)
+{
+    struct doctor_mount *list = xcalloc(MOUNTS_MAX, sizeof *list);
+    unsigned n = read_units(list, read_fstab(list, read_mounts(list)));
+    *ret_way = (struct doctor_way){0};
+    for (unsigned i = 0; i < n; i++) {
+        struct doctor_mount *m = &list[i];
+        if (m->probe == NULL)
+            find_missing(d, m);
+        bool works = m->probe != NULL && judge_mount(d, m);
+        take_way(ret_way, m, works,
+                 m->tls != NULL &&
+                     doctor_certificate(d, m->tls, "mount", "pkill -HUP -x mount.holdfast"));
+        if (m->next_source != NULL && strchr(m->next_source, ':') != NULL) {
+            char *file = file_of(m);
+            (void)json_array_append_new(d->starts,
+                                        json_pack("{s:s, s:s, s:s}", "dir", m->dir, "file", file,
+                                                  "source", m->next_source));
+            free(file);
+        }
+        free(m->dir);
+        free(m->source);
+        free(m->tls);
+        free(m->unit);
+        free(m->next_source);
+    }
+    free(list);
+}

@@ -1,0 +1,324 @@
+/* The options of this host's node.  Whether holdfastd takes them, it says itself; here only what it
+ * would find out too late, or not at all. */
+#include "tools/cli/doctor/doctor.h"
+
+#include "raftstore/base/config_file.h"
+#include "raftstore/base/option_table.h"
+#include "raftstore/base/text_file.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* Both as in the unit, packaging/systemd. */
+#define FILE_NAME      "/etc/default/holdfastd"
+#define CONFIG_NAME    "/etc/holdfast/node.conf"
+#define VARIABLE       "HOLDFASTD_OPTIONS="
+#define SERVICE_DATA   "/var/lib/holdfast/node" /* What --config means without --data. */
+#define SBIN           ":/usr/local/sbin:/usr/sbin:/sbin"
+#define WORDS_MAX      256
+#define FILE_BYTES_MAX 65536
+#define DAEMON_MS      2000
+
+/* ---- The file, as systemd reads it ----------------------------------------------------------- */
+
+/* The value of a variable up to the end of its line.  NULL: there is none. */
+static char *value_of(const char *text)
+{
+    struct buf value = BUF_INIT;
+    char quote = '\0';
+    const char *at = NULL;
+    for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
+        line += strspn(line, "\n \t");
+        if (strncmp(line, VARIABLE, strlen(VARIABLE)) == 0)
+            at = line + strlen(VARIABLE); /* The last one counts. */
+    }
+    for (; at != NULL && *at != '\0' && (*at != '\n' || quote != '\0'); at++) {
+        if (at[0] == '\\' && at[1] == '\n')
+            at++;
+        else if (at[0] == '\\' && at[1] != '\0' && quote != '\'')
+            buf_add(&value, ++at, 1);
+        else if (*at == quote)
+            quote = '\0';
+        else if (quote == '\0' && (*at == '"' || *at == '\''))
+            quote = *at;
+        else
+            buf_add(&value, at, 1);
+    }
+    buf_add(&value, "", 1);
+    if (at != NULL)
+        return (char *)value.data;
+    buf_deinit(&value);
+    return NULL;
+}
+
+/* systemd takes a byte-order mark for a part of the first name, and a line that ends in a backslash and '\r'
+ * does not go on. */
+static void judge_text(struct doctor *d, const struct buf *text)
+{
+    static const char mark[] = "\xef\xbb\xbf", line_end[] = "\\\r";
+    const char *wrong = NULL;
+    if (memchr(text->data, '\0', text->size) != NULL)
+        wrong = "it is no UTF-8";
+    else if (text->size >= sizeof mark - 1 && memcmp(text->data, mark, sizeof mark - 1) == 0)
+        wrong = "it begins with a byte-order mark";
+    else if (memmem(text->data, text->size, line_end, sizeof line_end - 1) != NULL)
+        wrong = "its lines end as on Windows";
+    if (wrong != NULL)
+        doctor_find(d, "options-file",
+                    xasprintf("systemd can't read %s as it was saved: %s", FILE_NAME, wrong),
+                    xstrdup("save it as on Linux, which dos2unix " FILE_NAME
+                            " does, and type: systemctl restart holdfastd"));
+}
+
+static char *read_options(struct doctor *d)
+{
+    struct buf text = BUF_INIT;
+    char *value = NULL;
+    if (text_file_read(FILE_NAME, FILE_BYTES_MAX, &text) == 0 && text.size > 0) {
+        judge_text(d, &text);
+        if (text_file_clean(&text) == NULL) {
+            buf_add(&text, "", 1);
+            value = value_of((const char *)text.data);
+        }
+    }
+    buf_deinit(&text);
+    return value;
+}
+
+/* ---- What they say --------------------------------------------------------------------------- */
+
+enum {
+    NODE_ID = OPTION_ID_FIRST,
+    NODE_DATA,
+    NODE_TLS,
+    NODE_POLICY,
+    NODE_MEMBER,
+    NODE_CONFIG,
+};
+
+static void set_text(char **target, const char *value)
+{
+    free(*target);
+    *target = xstrdup(value);
+}
+
+/* "ID=RAFT,CLIENT"; whatever is wrong with it, the daemon says. */
+static void add_member(struct doctor_node *node, const char *text)
+{
+    struct doctor_member m = {0};
+    char *copy = xstrdup(text), *raft = strchr(copy, '=');
+    char *client = raft != NULL ? strchr(raft, ',') : NULL;
+    if (client != NULL && node->n_members < SURVEY_NODES_MAX) {
+        *raft++ = *client++ = '\0';
+        if (text_number(copy, &m.id) == 0) {
+            m.raft = xstrdup(raft);
+            m.client = xstrdup(client);
+            node->members[node->n_members++] = m;
+        }
+    }
+    free(copy);
+}
+
+static void take(struct doctor_node *node, int id, const char *value)
+{
+    if (id == NODE_ID && text_number(value, &node->id) < 0)
+        node->id = 0;
+    if (id == NODE_DATA)
+        set_text(&node->data, value);
+    if (id == NODE_TLS)
+        set_text(&node->tls, value);
+    if (id == NODE_POLICY)
+        set_text(&node->policy, value);
+    if (id == NODE_MEMBER)
+        add_member(node, value);
+}
+
+static const struct option known[] = {
+    {"id", required_argument, NULL, NODE_ID},
+    {"data", required_argument, NULL, NODE_DATA},
+    {"tls", required_argument, NULL, NODE_TLS},
+    {"policy", required_argument, NULL, NODE_POLICY},
+    {"member", required_argument, NULL, NODE_MEMBER},
+    {"config", required_argument, NULL, NODE_CONFIG},
+    {0},
+};
+
+/* What a file says of options that the command line leaves out, all of which has been taken. */
+static void take_file(struct doctor_node *node, const char *path)
+{
+    const bool given[] = {node->id != 0, node->data != NULL, node->tls != NULL,
+                          node->policy != NULL, node->n_members > 0};
+    struct config_file config;
+    char *sentence = NULL;
+    (void)config_file_read(path, &config, &sentence); /* The daemon says what is wrong. */
+    for (unsigned i = 0; i < config.n_lines; i++)
+        for (const struct option *o = known; o->val != NODE_CONFIG; o++)
+            if (config.lines[i].value != NULL && strcmp(config.lines[i].name, o->name) == 0 &&
+                !given[o->val - NODE_ID])
+                take(node, o->val, config.lines[i].value);
+    free(sentence);
+    config_file_deinit(&config);
+}
+
+static void parse(struct doctor_node *node, int argc, char **argv)
+{
+    const char *path = NULL;
+    int id;
+    optind = 0; /* Another command line than main()'s. */
+    opterr = 0; /* There are many more. */
+    while ((id = getopt_long(argc, argv, "", known, NULL)) != -1) {
+        take(node, id, optarg);
+        path = id == NODE_CONFIG ? optarg : path;
+    }
+    if (path != NULL)
+        take_file(node, path);
+    if (node->data == NULL && path != NULL)
+        node->data = xstrdup(SERVICE_DATA);
+}
+
+/* ---- What holdfastd says ----------------------------------------------------------------------- */
+
+static void __attribute__((noreturn)) become_daemon(char **argv, int out)
+{
+    const char *path = getenv("PATH");
+    char *longer = xasprintf("%s%s", path != NULL ? path : "/usr/bin:/bin", SBIN);
+    (void)setenv("PATH", longer, 1);
+    (void)dup2(out, STDOUT_FILENO);
+    (void)dup2(out, STDERR_FILENO);
+    (void)execvp(argv[0], argv);
+    _exit(127);
+}
+
+/* What comes through a pipe in time. */
+static void read_answer(int fd, char *out, size_t size)
+{
+    uint64_t end = clock_mono_ns(clock_system()) + DAEMON_MS * NS_PER_MS;
+    size_t n = 0;
+    for (;;) {
+        uint64_t now = clock_mono_ns(clock_system());
+        struct pollfd p = {.fd = fd, .events = POLLIN};
+        if (now >= end || poll(&p, 1, (int)((end - now) / NS_PER_MS) + 1) <= 0)
+            break;
+        ssize_t got = read(fd, out + n, size - 1 - n);
+        if (got <= 0)
+            break;
+        n += (size_t)got;
+    }
+    out[n] = '\0';
+}
+
+/* Ask for its version behind the options: it judges them before, one by one, and starts nothing.
+ * Twice, as the last option may want an argument.
+ *
+ * Return: what is wrong, owned; NULL: nothing, or it is not installed. */
+static char *ask_daemon(char **words, int n)
+{
+    char *argv[WORDS_MAX + 3] = {0}, text[1024];
+    char version[] = "--version";
+    int fds[2], status = 0;
+    for (int i = 0; i < n; i++)
+        argv[i] = words[i];
+    argv[n] = argv[n + 1] = version;
+    if (pipe(fds) < 0)
+        return NULL;
+    (void)fflush(stdout);
+    pid_t pid = fork();
+    if (pid == 0)
+        become_daemon(argv, fds[1]);
+    (void)close(fds[1]);
+    read_answer(fds[0], text, sizeof text);
+    (void)close(fds[0]);
+    if (pid < 0)
+        return NULL;
+    (void)kill(pid, SIGKILL); /* It has ended, or hangs. */
+    while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    text[strcspn(text, "\n")] = '\0';
+    bool refused = WIFEXITED(status) && WEXITSTATUS(status) == OPTION_EXIT_USAGE;
+    return refused ? xstrdup(text) : NULL;
+}
+
+/* ---- Together ---------------------------------------------------------------------------------- */
+
+const struct doctor_member *doctor_node_self(const struct doctor_node *node)
+{
+    for (unsigned i = 0; i < node->n_members; i++)
+        if (node->members[i].id == node->id)
+            return &node->members[i];
+    return NULL;
+}
+
+static void judge(struct doctor *d, const struct doctor_node *node, char **words, int n)
+{
+    const char *mend = node->is_service ? "correct " CONFIG_NAME " or " FILE_NAME
+                                          " and type: systemctl restart holdfastd"
+                                        : "correct the options";
+    char *wrong = ask_daemon(words, n);
+    if (wrong == NULL && node->id == 0)
+        wrong = xstrdup("--id is missing: the number of this node");
+    if (wrong == NULL && node->data == NULL)
+        wrong = xstrdup("--data is missing: the directory of this node's data");
+    if (wrong == NULL && doctor_node_self(node) == NULL)
+        wrong = xasprintf("--member for this node (%" PRIu64 ") is missing", node->id);
+    if (wrong != NULL)
+        doctor_find(d, "options",
+                    xasprintf("This host's node can't start with its options: %s", wrong),
+                    xstrdup(mend));
+    free(wrong);
+}
+
+/* Does the file say anything?  As it is installed, it has only comments. */
+static bool is_configured(void)
+{
+    struct config_file config;
+    char *sentence = NULL;
+    bool is_wrong = config_file_read("-" CONFIG_NAME, &config, &sentence) < 0;
+    bool is_said = is_wrong || config.n_lines > 0;
+    free(sentence);
+    config_file_deinit(&config);
+    return is_said;
+}
+
+void doctor_options(struct doctor *d, struct doctor_node *ret)
+{
+    char program[] = "holdfastd", *words[WORDS_MAX + 1] = {program}, *word;
+    char config[] = "--config=-" CONFIG_NAME;
+    char *text = d->cli->command == NULL ? read_options(d) : NULL, *rest = text;
+    int n = 1;
+    bool is_service = d->cli->command == NULL && (text != NULL || is_configured());
+    *ret = (struct doctor_node){.there = is_service || d->cli->command != NULL,
+                                .is_service = is_service};
+    if (!ret->there)
+        return;
+    if (is_service)
+        words[n++] = config;
+    for (char **p = d->cli->command; p != NULL && *p != NULL && n < WORDS_MAX; p++)
+        words[n++] = *p;
+    while ((word = strsep(&rest, " \t\n")) != NULL && n < WORDS_MAX)
+        if (word[0] != '\0')
+            words[n++] = word;
+    char *copy[WORDS_MAX + 1];
+    memcpy(copy, words, sizeof copy); /* getopt_long() moves them. */
+    parse(ret, n, copy);
+    judge(d, ret, words, n);
+    doctor_looked_at(d, xasprintf("the options of node %" PRIu64 "%s", ret->id,
+                                  ret->is_service ? " in " CONFIG_NAME " and " FILE_NAME : ""));
+    free(text);
+}
+
+void doctor_node_deinit(struct doctor_node *node)
+{
+    for (unsigned i = 0; i < node->n_members; i++) {
+        free(node->members[i].raft);
+        free(node->members[i].client);
+    }
+    free(node->data);
+    free(node->tls);
+    free(node->policy);
+}

@@ -1,0 +1,159 @@
+#include "tools/cli/doctor/doctor.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+void doctor_find(struct doctor *d, const char *word, char *text, char *remedy)
+{
+    (void)json_array_append_new(d->findings, json_pack("{s:s, s:o, s:o}", "finding", word, "text",
+                                                       text_json(bytes_str(text)), "remedy",
+                                                       text_json(bytes_str(remedy))));
+    free(text);
+    free(remedy);
+}
+
+void doctor_looked_at(struct doctor *d, char *text)
+{
+    (void)json_array_append_new(d->looked_at, text_json(bytes_str(text)));
+    free(text);
+}
+
+/* "a, b and c"; owned. */
+static char *list_of(const json_t *texts)
+{
+    struct buf out = BUF_INIT;
+    size_t n = json_array_size(texts);
+    for (size_t i = 0; i < n; i++)
+        buf_printf(&out, "%s%s",
+                   i == 0       ? ""
+                   : i + 1 == n ? " and "
+                                : ", ",
+                   json_string_value(json_array_get(texts, i)));
+    buf_add(&out, "", 1);
+    return (char *)out.data;
+}
+
+static void print_findings(const struct doctor *d)
+{
+    char *list = list_of(d->looked_at);
+    for (size_t i = 0; i < json_array_size(d->findings); i++) {
+        const json_t *f = json_array_get(d->findings, i);
+        (void)printf("%s%s\n    %s\n", i > 0 ? "\n" : "",
+                     json_string_value(json_object_get(f, "text")),
+                     json_string_value(json_object_get(f, "remedy")));
+    }
+    if (json_array_size(d->findings) == 0)
+        (void)printf("all is well: %s\n", list);
+    free(list);
+}
+
+static bool is_named(const struct doctor_node *node, const char *address)
+{
+    for (unsigned i = 0; i < node->n_members; i++)
+        if (strcmp(node->members[i].client, address) == 0)
+            return true;
+    return false;
+}
+
+/* A node that joined others, or was joined by them, may have itself alone in its options: a mount of the same
+ * cluster knows more.  Appended, with a comma before each. */
+static void add_others(struct buf *list, const struct doctor_node *node, const char *source)
+{
+    char *copy = xstrdup(source), *rest = copy, *address;
+    struct buf others = BUF_INIT;
+    bool is_same = false;
+    while ((address = strsep(&rest, ",")) != NULL)
+        if (is_named(node, address))
+            is_same = true;
+        else
+            buf_printf(&others, ",%s", address);
+    if (is_same)
+        buf_add(list, others.data, others.size);
+    buf_deinit(&others);
+    free(copy);
+}
+
+/* Whom to ask, unless the command line or the environment says it: this host's node knows the
+ * others, and a mount can be asked also by those who may not read its key. */
+static void
+choose_way(struct cli *cli, const struct doctor_node *node, const struct doctor_way *way)
+{
+    struct buf list = BUF_INIT;
+    const char *tls = NULL;
+    if (cli->cluster != NULL || cli->mount != NULL)
+        return;
+    for (unsigned i = 0; i < node->n_members; i++)
+        buf_printf(&list, "%s%s", i > 0 ? "," : "", node->members[i].client);
+    if (node->n_members > 0 && way->source != NULL)
+        add_others(&list, node, way->source);
+    buf_add(&list, "", 1);
+    if (node->n_members > 0 && (node->tls == NULL || node->tls_works || cli->tls_dir != NULL)) {
+        cli->cluster = xstrdup((char *)list.data);
+        tls = node->tls;
+    } else if (way->mount != NULL) {
+        cli->mount = way->mount;
+        tls = way->tls_works ? way->tls : NULL;
+    } else if (way->source != NULL &&
+               (way->tls == NULL || way->tls_works || cli->tls_dir != NULL)) {
+        cli->cluster = xstrdup(way->source);
+        tls = way->tls;
+    }
+    if (cli->tls_dir == NULL)
+        cli->tls_dir = tls;
+    buf_deinit(&list);
+}
+
+/* Nobody could be asked about the cluster.  Is there one? */
+static void
+find_nobody(struct doctor *d, const struct doctor_node *node, const struct doctor_way *way)
+{
+    if (json_array_size(d->findings) > 0)
+        return; /* That is why. */
+    if (node->n_members > 0 || way->source != NULL)
+        doctor_find(
+            d, "not-asked",
+            xstrdup(
+                "The cluster could not be asked: you can't read the certificates that are here"),
+            xstrdup(
+                "run it as root, or name a certificate of your own: holdfast doctor --tls DIR"));
+    else
+        doctor_find(d, "nothing", xstrdup("Nothing of Holdfast is here: no node, and no mount"),
+                    xstrdup("name a cluster: holdfast doctor --cluster HOST:PORT,..."));
+}
+
+int cli_doctor(struct cli *cli, int n, char **words)
+{
+    struct doctor d = {.cli = cli,
+                       .findings = json_array(),
+                       .looked_at = json_array(),
+                       .starts = json_array(),
+                       .is_named = cli->cluster != NULL || cli->mount != NULL};
+    struct doctor_node node;
+    struct doctor_way way;
+    (void)words;
+    if (n != 0)
+        return cli_fail(EXIT_USAGE, "doctor takes no words but a node's options behind '--'");
+    doctor_options(&d, &node);
+    if (node.there)
+        doctor_host(&d, &node);
+    doctor_mounts(&d, &way);
+    choose_way(cli, &node, &way);
+    cli->by_mount = true;
+    if (cli->cluster != NULL || cli->mount != NULL)
+        doctor_cluster(&d, &node);
+    else
+        find_nobody(&d, &node, &way);
+    cli_disconnect(cli); /* Before what it was given is gone. */
+    bool well = json_array_size(d.findings) == 0;
+    if (cli->json)
+        (void)print_json(json_pack("{s:b, s:O, s:O}", "well", (int)well, "findings", d.findings,
+                                   "looked_at", d.looked_at));
+    else
+        print_findings(&d);
+    json_decref(d.findings);
+    json_decref(d.looked_at);
+    json_decref(d.starts);
+    doctor_node_deinit(&node);
+    doctor_way_deinit(&way);
+    return well ? EXIT_DONE : EXIT_REFUSED;
+}

@@ -1,0 +1,153 @@
+/* events: a line for each thing that happens to locks, from now on.
+ *
+ * Lines are those of a mount's file `.holdfast/events`; what this program itself has to say of the
+ * stream has `from=client`, and if events are missing, a sentence on standard error says so, too. */
+#include "tools/cli/core/subscribe.h"
+#include "tools/cli/term/async_stdout.h"
+
+#include "raftstore/base/fields.h"
+#include "raftstore/wire/event_line.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define LOOK_MS   500
+#define SILENT_MS 3000 /* An election is no outage. */
+
+struct event_stream {
+    struct cli *cli;
+    struct follow follow;
+    struct outflow out;
+    uv_timer_t timer;
+    uint64_t silent_ms; /* Loop time since when nobody answers; 0: somebody does. */
+    bool silence_told;
+};
+
+/* A line of our own, with a number if there is a key for one. */
+static void
+add_own(const struct cli *cli, const char *event, const char *key, uint64_t value, struct buf *out)
+{
+    uint64_t wall_ms = clock_wall_ns(clock_system()) / NS_PER_MS;
+    if (cli->json) {
+        char time[32];
+        json_t *o = json_pack("{s:s, s:s, s:s}", "time", text_of_wall(wall_ms, time), "event",
+                              event, "from", "client");
+        if (key != NULL)
+            (void)json_object_set_new(o, key, json_integer((json_int_t)value));
+        json_add_line(o, out);
+        return;
+    }
+    field_time(out, "time", wall_ms);
+    field_text(out, "event", event);
+    if (key != NULL)
+        field_u64(out, key, value);
+    field_text(out, "from", "client");
+    field_end(out);
+}
+
+static void print_own(struct event_stream *s, const char *event, const char *key, uint64_t value)
+{
+    struct buf line = BUF_INIT;
+    add_own(s->cli, event, key, value, &line);
+    outflow_add(&s->out, bytes_of(line.data, line.size));
+    buf_deinit(&line);
+}
+
+static void on_begun(void *arg)
+{
+    struct event_stream *s = arg;
+    outflow_open(&s->out, &s->cli->loop);
+    print_own(s, "following", "index", s->follow.index);
+}
+
+static void on_event(void *arg, const Hf__Event *event)
+{
+    struct event_stream *s = arg;
+    struct buf line = BUF_INIT;
+    if (s->cli->json)
+        json_add_line(event_json(event), &line);
+    else
+        event_line(event, &line);
+    outflow_add(&s->out, bytes_of(line.data, line.size));
+    buf_deinit(&line);
+}
+
+/* Sentences of a program that goes on; cli_fail() keeps those of one that ends. */
+static void tell(const char *sentence, const char *why)
+{
+    (void)fprintf(stderr, "holdfast: %s%s\n", sentence, why);
+}
+
+static void on_missed(void *arg)
+{
+    struct event_stream *s = arg;
+    print_own(s, "missed", NULL, 0);
+    tell("events are missing: the cluster was out of reach, and no longer knows all that happened "
+         "meanwhile, or is another one; 'holdfast ls' tells how the locks are now",
+         "");
+}
+
+static void add_gap(void *arg, uint64_t bytes, struct buf *out)
+{
+    const struct event_stream *s = arg;
+    add_own(s->cli, "gap", "bytes", bytes, out);
+    tell("events are missing: they came faster than they were read", "");
+}
+
+static void on_look(uv_timer_t *timer)
+{
+    struct event_stream *s = timer->data;
+    uint64_t now = uv_now(timer->loop);
+    char why[CLIENT_REASON_BYTES];
+    if (client_in_touch(s->cli->client)) {
+        if (s->silence_told)
+            tell("the cluster answers again", "");
+        s->silent_ms = 0;
+        s->silence_told = false;
+        return;
+    }
+    if (s->silent_ms == 0)
+        s->silent_ms = now;
+    if (s->silence_told || now - s->silent_ms < SILENT_MS)
+        return;
+    client_reason(s->cli->client, why, sizeof why);
+    tell("no answer from the cluster; events go on when it answers: ", why);
+    s->silence_told = true;
+}
+
+/* Return: how it ended. */
+static int go_on(struct event_stream *s)
+{
+    struct cli *cli = s->cli;
+    (void)uv_timer_init(&cli->loop, &s->timer); /* These never fail. */
+    s->timer.data = s;
+    (void)uv_timer_start(&s->timer, on_look, LOOK_MS, LOOK_MS);
+    bool ended = cli_run(cli, &s->out.ended);
+    outflow_close(&s->out);
+    uv_close((uv_handle_t *)&s->timer, NULL);
+    if (ended && s->out.error != 0)
+        return cli_fail(EXIT_CANT_WRITE, "the events can't be written: %s", strerror(s->out.error));
+    if (ended)
+        return EXIT_DONE;
+    return cli->interrupted ? EXIT_SIGNAL : cli_fail_status(cli, -ETIMEDOUT, "events", "");
+}
+
+int cli_events(struct cli *cli, int n, char **words)
+{
+    struct event_stream *s = xcalloc(1, sizeof *s);
+    s->cli = cli;
+    s->follow.on_begun = on_begun;
+    s->follow.on_event = on_event;
+    s->follow.on_gap = on_missed;
+    s->follow.arg = s;
+    s->out.add_gap = add_gap;
+    s->out.arg = s;
+    int code = follow_begin(&s->follow, cli, "events", n, words);
+    if (code == EXIT_DONE)
+        code = go_on(s);
+    cli_disconnect(cli); /* Closes the handles, too. */
+    follow_deinit(&s->follow);
+    free(s);
+    return code;
+}

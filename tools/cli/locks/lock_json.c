@@ -1,0 +1,153 @@
+/* A lock as `holdfast show --json` and `ls --json` print it, and what happened to it as `events --json`
+ * does: holdfast-json(5) has every field. */
+#include "tools/cli/core/cli.h"
+
+#include "raftstore/wire/event_line.h"
+
+#include <stdio.h>
+
+static json_t *wall_json(uint64_t wall_ms)
+{
+    char text[32];
+    return wall_ms != 0 ? json_string(text_of_wall(wall_ms, text)) : json_null();
+}
+
+static void set_number(json_t *o, const char *key, uint64_t value)
+{
+    (void)json_object_set_new(o, key, json_integer((json_int_t)value));
+}
+
+/* For numbers above 2^53, which JavaScript and others would round. */
+static void set_digits(json_t *o, const char *key, uint64_t value)
+{
+    char digits[24];
+    (void)snprintf(digits, sizeof digits, "%llu", (unsigned long long)value);
+    (void)json_object_set_new(o, key, json_string(digits));
+}
+
+static void set_session(json_t *o, uint64_t id)
+{
+    set_number(o, "session", id);
+    set_digits(o, "session_id", id);
+}
+
+static void set_range(json_t *o, uint64_t start, uint64_t end_inverted)
+{
+    uint64_t end = UINT64_MAX - end_inverted;
+    set_number(o, "start", start);
+    set_digits(o, "first_byte", start);
+    if (end_inverted == 0) {
+        (void)json_object_set_new(o, "end", json_null());
+        (void)json_object_set_new(o, "last_byte", json_null());
+        return;
+    }
+    set_number(o, "end", end);
+    set_digits(o, "last_byte", end);
+}
+
+static void set_text(json_t *o, const char *key, ProtobufCBinaryData value)
+{
+    (void)json_object_set_new(o, key, text_json(pack_bytes(value)));
+}
+
+static json_t *hold_json(const Hf__Hold *h)
+{
+    json_t *o = json_object();
+    set_number(o, "token", WIRE_SHOWN_TOKEN(h));
+    set_text(o, "owner", h->owner);
+    (void)json_object_set_new(o, "mode", json_string(wire_hold_mode_name(h->mode, h->limit)));
+    if (h->limit != 0)
+        set_number(o, "limit", h->limit);
+    (void)json_object_set_new(o, "kind", json_string(wire_kind_name(h->kind)));
+    set_text(o, "host", h->host);
+    set_number(o, "pid", h->pid);
+    set_number(o, "uid", h->uid);
+    set_session(o, h->session_id);
+    (void)json_object_set_new(o, "session_bound", json_boolean(h->session_bound));
+    (void)json_object_set_new(o, "lapsed", json_boolean(h->lapsed));
+    set_number(o, "ttl_ms", h->ttl_ms);
+    set_number(o, "remaining_ms", h->remaining_ms);
+    (void)json_object_set_new(o, "since", wall_json(h->since_wall_ms));
+    (void)json_object_set_new(o, "expires", wall_json(h->expires_wall_ms));
+    set_range(o, h->start, h->end_inverted);
+    set_text(o, "note", h->note);
+    return o;
+}
+
+static json_t *waiter_json(const Hf__Waiter *w)
+{
+    json_t *o = json_object();
+    set_text(o, "owner", w->owner);
+    (void)json_object_set_new(o, "mode", json_string(wire_hold_mode_name(w->mode, w->limit)));
+    if (w->limit != 0)
+        set_number(o, "limit", w->limit);
+    (void)json_object_set_new(o, "kind", json_string(wire_kind_name(w->kind)));
+    set_text(o, "host", w->host);
+    set_number(o, "pid", w->pid);
+    set_number(o, "uid", w->uid);
+    set_session(o, w->session_id);
+    (void)json_object_set_new(o, "since", wall_json(w->since_wall_ms));
+    return o;
+}
+
+json_t *lock_json(const Hf__Node *node, bool with_text)
+{
+    json_t *o = json_object(), *holds = json_array(), *waiters = json_array();
+    set_text(o, "path", node->path);
+    (void)json_object_set_new(o, "type",
+                              json_string(node->type == WIRE_NODE_DIRECTORY ? "directory"
+                                          : node_is_file(node)              ? "file"
+                                                                            : "lock"));
+    if (node->type == WIRE_NODE_DIRECTORY) {
+        set_number(o, "children", node->n_children);
+        set_number(o, "uid", node->uid);
+        set_number(o, "gid", node->gid);
+        set_number(o, "perm", node->perm);
+    }
+    set_number(o, "n_holds", node->holds_total);
+    set_number(o, "n_waiters", node->waiters_total);
+    for (size_t i = 0; i < node->n_holds; i++)
+        (void)json_array_append_new(holds, hold_json(node->holds[i]));
+    for (size_t i = 0; i < node->n_waiters; i++)
+        (void)json_array_append_new(waiters, waiter_json(node->waiters[i]));
+    (void)json_object_set_new(o, "holds", holds);
+    (void)json_object_set_new(o, "waiters", waiters);
+    if (node->file != NULL)
+        (void)json_object_set_new(o, "file", file_json(node->file, with_text));
+    return o;
+}
+
+static void set_event_hold(json_t *o, const Hf__Event *e)
+{
+    set_text(o, "owner", e->owner);
+    if (e->token != 0)
+        set_number(o, "token", WIRE_SHOWN_TOKEN(e));
+    (void)json_object_set_new(o, "mode", json_string(wire_hold_mode_name(e->mode, e->limit)));
+    (void)json_object_set_new(o, "kind", json_string(wire_kind_name(e->kind)));
+    if (e->limit != 0)
+        set_number(o, "limit", e->limit);
+    set_range(o, e->start, e->end_inverted);
+    set_number(o, "ttl_ms", e->ttl_ms);
+    (void)json_object_set_new(o, "waited", json_boolean(e->waited));
+    set_number(o, "pid", e->pid);
+    set_number(o, "uid", e->uid);
+}
+
+json_t *event_json(const Hf__Event *e)
+{
+    json_t *o = json_object();
+    (void)json_object_set_new(o, "time", wall_json(e->wall_ms));
+    (void)json_object_set_new(o, "event", json_string(event_word(e)));
+    if (e->path.len > 0)
+        set_text(o, "path", e->path);
+    if (e->path2.len > 0)
+        set_text(o, "path2", e->path2);
+    if (event_has_hold(e))
+        set_event_hold(o, e);
+    if (e->code != WIRE_CODE_OK)
+        (void)json_object_set_new(o, "code", json_string(wire_code_name(e->code)));
+    set_session(o, e->session_id);
+    set_number(o, "index", e->index);
+    (void)json_object_set_new(o, "from", json_string("cluster"));
+    return o;
+}

@@ -1,0 +1,535 @@
+/* acquire, renew, release, break, show, ls. */
+#include "raftstore/client/session_retry.h"
+#include "tools/cli/core/cli.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define TTL_MS_DEFAULT 30000
+#define PAGE           1000
+
+/* ---- Changing -------------------------------------------------------------------------- */
+
+/* What was asked for in a session that has ended, or was granted and ended before we heard of it,
+ * is asked for anew: if its owner holds it all the same, he gets the same hold. */
+static void ask(struct cli *cli, Hf__Command *command, struct cli_result *ret_result)
+{
+    bool may_repeat = command->op == WIRE_OP_ACQUIRE || command->op == WIRE_OP_RENEW;
+    uint64_t end_ns = clock_boot_ns(clock_system()) + command->wait_ms * NS_PER_MS;
+    cli_command(cli, command, ret_result);
+    for (unsigned n = 1;
+         may_repeat && ret_result->status == 0 && client_should_retry(ret_result->code, n); n++) {
+        uint64_t now = clock_boot_ns(clock_system());
+        command->wait_ms = end_ns > now ? (end_ns - now) / NS_PER_MS : 0;
+        cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
+        cli_command(cli, command, ret_result);
+        ret_result->in_doubt = ret_result->status != 0;
+    }
+}
+
+/* One command about one path.  On success nothing is printed. */
+static int run_command(struct cli *cli,
+                       const char *what,
+                       const char *argument,
+                       Hf__Command *command,
+                       struct cli_result *ret_result,
+                       char **ret_path)
+{
+    char *path = NULL;
+    ProtobufCBinaryData bytes;
+    int code = cli_path(cli, argument, &path);
+    if (code == EXIT_DONE && path[0] == '\0')
+        code = cli_fail(EXIT_USAGE, "the root is no lock");
+    if (code == EXIT_DONE)
+        code = cli_connect(cli, true);
+    if (code == EXIT_DONE) {
+        bytes = pack_binary(bytes_str(path));
+        command->paths = &bytes;
+        command->n_paths = 1;
+        ask(cli, command, ret_result);
+        if (ret_result->status == -EPERM)
+            code = cli_fail(EXIT_NOT_ALLOWED, "%s: not authorised: %s", what, ret_result->text);
+        else if (ret_result->status != 0)
+            code = cli_fail_status(cli, ret_result->status, what, "");
+        else if (ret_result->code != WIRE_CODE_OK)
+            code = cli_fail_code(ret_result, what, path);
+        command->paths = NULL;
+        command->n_paths = 0;
+    }
+    *ret_path = path;
+    return code;
+}
+
+static int
+print_hold(struct cli *cli, const char *path, const struct cli_result *r, const char *owner)
+{
+    char text[32];
+    if (cli->json) {
+        json_t *o = json_pack("{s:o, s:I, s:I, s:I}", "path", text_json(bytes_str(path)), "token",
+                              (json_int_t)r->token, "ttl_ms", (json_int_t)r->ttl_ms, "remaining_ms",
+                              (json_int_t)r->remaining_ms);
+        if (owner != NULL)
+            (void)json_object_set_new(o, "owner", text_json(bytes_str(owner)));
+        return print_json(o);
+    }
+    (void)printf("%llu\n", (unsigned long long)r->token);
+    if (isatty(STDERR_FILENO))
+        (void)fprintf(stderr, "%s: held for %s; the number is its token\n", path,
+                      text_of_duration(r->remaining_ms, text));
+    return EXIT_DONE;
+}
+
+static int print_done(struct cli *cli, const char *key, const char *path)
+{
+    if (!cli->json)
+        return EXIT_DONE;
+    return print_json(json_pack("{s:o, s:b}", "path", text_json(bytes_str(path)), key, 1));
+}
+
+/* Was it granted so late that by our own deadline the lease can be over, and another's? */
+static bool too_late(const struct cli_result *r)
+{
+    return r->status == 0 && r->code == WIRE_CODE_OK && r->remaining_ms == 0;
+}
+
+static int fail_too_late(const char *what, const char *path)
+{
+    return cli_fail(EXIT_TIMED_OUT,
+                    "%s: the answer came so late that the lease of %s could be over; try again, "
+                    "perhaps with a longer --ttl",
+                    what, path);
+}
+
+/* After an acquire that came to nothing: may the lock be held all the same? */
+static bool is_unknown(struct cli *cli, const struct cli_result *r)
+{
+    bool unsettled =
+        (r->status == -ETIMEDOUT || r->status == -EINTR || too_late(r)) && !cli_settle(cli);
+    return unsettled || r->in_doubt || (r->status == 0 && client_is_session_loss(r->code));
+}
+
+int cli_acquire(struct cli *cli, int n, char **words)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    struct cli_result r = {0};
+    char owner[CLI_OWNER_BYTES], ttl[32], *path = NULL;
+    cli->by_mount = true;
+    if (n != 1)
+        return cli_fail(EXIT_USAGE, "acquire takes one path");
+    cli_make_owner(owner);
+    if (cli->owner == NULL)
+        cli->owner = owner;
+    if (cli->owner[0] == '\0' || strlen(cli->owner) > WIRE_OWNER_BYTES_MAX)
+        return cli_fail(EXIT_USAGE, "an owner has 1 to %u bytes", WIRE_OWNER_BYTES_MAX);
+    if (cli->note != NULL && strlen(cli->note) > WIRE_NOTE_BYTES_MAX)
+        return cli_fail(EXIT_USAGE, "a note has at most %u bytes", WIRE_NOTE_BYTES_MAX);
+    command.op = WIRE_OP_ACQUIRE;
+    command.flags = WIRE_F_PARENTS;
+    command.owner = pack_binary(bytes_str(cli->owner));
+    if (cli->shared && cli->limit != 0)
+        return cli_fail(EXIT_USAGE, "--shared and --limit exclude each other");
+    command.mode = cli->shared ? WIRE_MODE_SHARED : WIRE_MODE_EXCLUSIVE;
+    command.limit = (uint32_t)cli->limit;
+    command.ttl_ms = cli->ttl_ms != 0 ? cli->ttl_ms : TTL_MS_DEFAULT;
+    command.wait_ms = cli->wait_ms;
+    command.pid = (uint32_t)getpid();
+    command.uid = (uint32_t)getuid();
+    command.gid = (uint32_t)getgid();
+    command.perm = 0644;
+    if (cli->note != NULL)
+        command.note = pack_binary(bytes_str(cli->note));
+    int code = run_command(cli, "acquire", words[0], &command, &r, &path);
+    if (code == EXIT_DONE && !too_late(&r)) {
+        code = print_hold(cli, path, &r, cli->owner);
+    } else if (code == EXIT_DONE) {
+        cli_give_back(cli, bytes_str(path), r.token);
+        code = fail_too_late("acquire", path);
+    }
+    if (code != EXIT_DONE && cli->client != NULL && is_unknown(cli, &r))
+        (void)cli_fail(0,
+                       "it may be held all the same, for %s at most: 'holdfast show %s' tells, and "
+                       "'holdfast release %s --owner %s' gives it back",
+                       text_of_duration(command.ttl_ms, ttl), path, path, cli->owner);
+    free(path);
+    return code;
+}
+
+/* Which hold: by --token or by --owner. */
+static int identify(struct cli *cli, const char *what, int n, Hf__Command *command)
+{
+    if (n != 1)
+        return cli_fail(EXIT_USAGE, "%s takes one path", what);
+    if ((cli->token != 0) == (cli->owner != NULL))
+        return cli_fail(EXIT_USAGE, "%s needs --token N or --owner ID", what);
+    if (cli->owner != NULL)
+        command->owner = pack_binary(bytes_str(cli->owner));
+    command->token = cli->token;
+    return EXIT_DONE;
+}
+
+int cli_renew(struct cli *cli, int n, char **words)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    struct cli_result r;
+    char *path = NULL;
+    cli->by_mount = true;
+    int code = identify(cli, "renew", n, &command);
+    if (code != EXIT_DONE)
+        return code;
+    command.op = WIRE_OP_RENEW;
+    command.ttl_ms = cli->ttl_ms;
+    code = run_command(cli, "renew", words[0], &command, &r, &path);
+    /* A result carries the first token of a renamed hold; the caller may know a newer one. */
+    if (code == EXIT_DONE && cli->token > r.token)
+        r.token = cli->token;
+    if (code == EXIT_DONE)
+        code = too_late(&r) ? fail_too_late("renew", path) : print_hold(cli, path, &r, cli->owner);
+    free(path);
+    return code;
+}
+
+int cli_release(struct cli *cli, int n, char **words)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    struct cli_result r;
+    char *path = NULL;
+    cli->by_mount = true;
+    int code = identify(cli, "release", n, &command);
+    if (code != EXIT_DONE)
+        return code;
+    command.op = WIRE_OP_RELEASE;
+    code = run_command(cli, "release", words[0], &command, &r, &path);
+    if (code == EXIT_DONE)
+        code = print_done(cli, "released", path);
+    free(path);
+    return code;
+}
+
+int cli_break(struct cli *cli, int n, char **words)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    struct cli_result r;
+    char *path = NULL;
+    if (n != 1)
+        return cli_fail(EXIT_USAGE, "break takes one path");
+    if (cli->token == 0)
+        return cli_fail(EXIT_USAGE,
+                        "break needs --token N, so that it takes away the hold that you saw and no "
+                        "later one (holdfast show %s)",
+                        words[0]);
+    command.op = WIRE_OP_BREAK;
+    command.token = cli->token;
+    int code = run_command(cli, "break", words[0], &command, &r, &path);
+    if (code == EXIT_DONE)
+        code = print_done(cli, "broken", path);
+    free(path);
+    return code;
+}
+
+/* ---- Looking --------------------------------------------------------------------------- */
+
+static void print_field(const char *key, struct bytes value)
+{
+    struct buf text = BUF_INIT;
+    text_add(&text, value);
+    (void)printf("  %-10s %.*s\n", key, (int)text.size, text.data != NULL ? (char *)text.data : "");
+    buf_deinit(&text);
+}
+
+static void print_one_hold(const Hf__Hold *h)
+{
+    char a[32], b[32];
+    char slot[32];
+    (void)snprintf(slot, sizeof slot, "as a slot of %u", h->limit);
+    (void)printf("held %s (%s), token %llu\n",
+                 h->limit != 0                 ? slot
+                 : h->mode == WIRE_MODE_SHARED ? "shared"
+                                               : "exclusively",
+                 wire_kind_name(h->kind), (unsigned long long)WIRE_SHOWN_TOKEN(h));
+    print_field("owner", pack_bytes(h->owner));
+    (void)printf("  %-10s pid %u, uid %u\n", "process", h->pid, h->uid);
+    if (h->host.len > 0)
+        print_field("host", pack_bytes(h->host));
+    if (h->start != 0 || h->end_inverted != 0)
+        (void)printf("  %-10s %llu to %llu\n", "bytes", (unsigned long long)h->start,
+                     (unsigned long long)(UINT64_MAX - h->end_inverted));
+    (void)printf("  %-10s %s\n", "since", text_of_wall(h->since_wall_ms, a));
+    if (h->session_bound)
+        (void)printf("  %-10s with session %llu%s\n", "ends", (unsigned long long)h->session_id,
+                     h->lapsed ? " (which has run out)" : "");
+    else
+        (void)printf("  %-10s %s, in %s (ttl %s)\n", "expires", text_of_wall(h->expires_wall_ms, a),
+                     text_of_duration(h->remaining_ms, b),
+                     text_of_duration(h->ttl_ms, (char[32]){0}));
+    if (h->note.len > 0)
+        print_field("note", pack_bytes(h->note));
+}
+
+static void print_waiters(const Hf__Node *node)
+{
+    static const char *const heading[] = {"WAITER", "MODE", "HOST", "PID", "SINCE"};
+    struct table t;
+    char since[32];
+    if (node->n_waiters == 0)
+        return;
+    (void)printf("%llu waiting:\n", (unsigned long long)node->waiters_total);
+    table_init(&t, 5, heading);
+    for (size_t i = 0; i < node->n_waiters; i++) {
+        const Hf__Waiter *w = node->waiters[i];
+        table_add(&t, pack_bytes(w->owner));
+        table_add(&t, bytes_str(wire_hold_mode_name(w->mode, w->limit)));
+        table_add(&t, pack_bytes(w->host));
+        table_addf(&t, "%u", w->pid);
+        table_add(&t, bytes_str(text_of_wall(w->since_wall_ms, since)));
+    }
+    table_print(&t);
+    table_deinit(&t);
+    if (node->waiters_total > node->n_waiters)
+        (void)printf("and %llu more\n",
+                     (unsigned long long)(node->waiters_total - node->n_waiters));
+}
+
+static void print_holders(const Hf__Node *node)
+{
+    for (size_t i = 0; i < node->n_holds; i++)
+        print_one_hold(node->holds[i]);
+    if (node->holds_total > node->n_holds)
+        (void)printf("and %llu more\n", (unsigned long long)(node->holds_total - node->n_holds));
+    print_waiters(node);
+}
+
+struct looking {
+    struct cli *cli;
+    int code;
+    const char *path;
+};
+
+/* Nobody holds it.  Could it be had?  malloc()ed. */
+static char *free_text(const Hf__QueryReply *q)
+{
+    struct buf out = BUF_INIT;
+    const Hf__Node *blocker = q != NULL ? q->blocked_by : NULL;
+    if (blocker != NULL && blocker->n_holds > 0) {
+        buf_printf(&out, "; but it is kept by ");
+        cli_add_holder(&out, pack_bytes(blocker->holds[0]->owner), pack_bytes(blocker->path));
+    }
+    buf_add(&out, "", 1);
+    return (char *)out.data;
+}
+
+/* The exit status tells whether it is held: a file that only stands there is shown all the same. */
+static void on_show(void *arg, const struct client_reply *reply)
+{
+    struct looking *l = arg;
+    const Hf__QueryReply *q = reply->query;
+    const Hf__Node *node = q != NULL && q->n_nodes > 0 ? q->nodes[0] : NULL;
+    char *more = free_text(q);
+    if (node == NULL || node->type == WIRE_NODE_NONE) {
+        l->code = cli_fail(EXIT_NOTHING, "%s: nobody holds it or waits for it%s", l->path, more);
+        free(more);
+        return;
+    }
+    if (l->cli->json) {
+        l->code = print_json(lock_json(node, true));
+    } else {
+        if (node->type == WIRE_NODE_DIRECTORY)
+            (void)printf("directory, %llu entries, uid %u, gid %u, mode %04o\n",
+                         (unsigned long long)node->n_children, node->uid, node->gid, node->perm);
+        if (node_is_file(node))
+            (void)printf("nobody holds it%s\n", more);
+        print_holders(node);
+        if (node->file != NULL)
+            print_file(node->file);
+    }
+    free(more);
+    if (l->code == EXIT_DONE && node_is_file(node))
+        l->code = EXIT_NOTHING;
+}
+
+int cli_show(struct cli *cli, int n, char **words)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    char *path = NULL;
+    cli->by_mount = true;
+    if (n != 1)
+        return cli_fail(EXIT_USAGE, "show takes one path");
+    int code = cli_path(cli, cli_without_slash(words[0]), &path);
+    if (code == EXIT_DONE)
+        code = cli_connect(cli, false);
+    if (code == EXIT_DONE) {
+        struct looking l = {.cli = cli, .path = words[0]};
+        query.what = HF__QUERY__WHAT__SHOW;
+        query.path = pack_binary(bytes_str(path));
+        query.with_text = true;
+        int status = cli_query(cli, &query, on_show, &l);
+        code = status == 0 ? l.code : cli_fail_status(cli, status, "show", NULL);
+    }
+    free(path);
+    return code;
+}
+
+/* ---- ls -------------------------------------------------------------------------------- */
+
+struct listing {
+    struct table table;
+    struct table files; /* That nobody holds. */
+    json_t *locks;
+    json_t *json_files;
+    json_t *directories;
+    bool json;
+    bool more;
+    uint32_t code;
+    struct buf after; /* The last path seen. */
+};
+
+static void list_lock(struct listing *l, const Hf__Node *node)
+{
+    char remaining[32];
+    for (size_t i = 0; i < node->n_holds; i++) {
+        const Hf__Hold *h = node->holds[i];
+        table_add(&l->table, pack_bytes(node->path));
+        table_add(&l->table, bytes_str(wire_hold_mode_name(h->mode, h->limit)));
+        table_add(&l->table, bytes_str(wire_kind_name(h->kind)));
+        table_addf(&l->table, "%llu", (unsigned long long)WIRE_SHOWN_TOKEN(h));
+        table_add(&l->table,
+                  bytes_str(h->lapsed          ? "lapsed"
+                            : h->session_bound ? "session"
+                                               : text_of_duration(h->remaining_ms, remaining)));
+        table_addf(&l->table, "%llu", (unsigned long long)node->waiters_total);
+        table_add(&l->table, pack_bytes(h->host));
+        table_addf(&l->table, "%u", h->pid);
+        table_add(&l->table, pack_bytes(h->owner));
+    }
+    for (unsigned i = 0; node->n_holds == 0 && i < l->table.n_columns; i++) {
+        if (i == 0)
+            table_add(&l->table, pack_bytes(node->path));
+        else if (i == 5)
+            table_addf(&l->table, "%llu", (unsigned long long)node->waiters_total);
+        else
+            table_add(&l->table, bytes_str(""));
+    }
+}
+
+/* Locks, and directories that stand for one. */
+static bool is_lock(const Hf__Node *node)
+{
+    return node->type == WIRE_NODE_DIRECTORY ? node->holds_total + node->waiters_total > 0
+                                             : !node_is_file(node);
+}
+
+static void list_text(struct listing *l, const Hf__Node *node)
+{
+    if (is_lock(node))
+        list_lock(l, node);
+    else if (node->file != NULL)
+        file_table_add(&l->files, node);
+}
+
+static void list_json(struct listing *l, const Hf__Node *node)
+{
+    if (node->type == WIRE_NODE_DIRECTORY)
+        (void)json_array_append_new(l->directories, text_json(pack_bytes(node->path)));
+    if (is_lock(node))
+        (void)json_array_append_new(l->locks, lock_json(node, false));
+    else if (node->file != NULL)
+        (void)json_array_append_new(l->json_files, lock_json(node, false));
+}
+
+static void list_node(void *arg, const Hf__Node *node)
+{
+    struct listing *l = arg;
+    if (l->json)
+        list_json(l, node);
+    else
+        list_text(l, node);
+}
+
+static void on_list(void *arg, const struct client_reply *reply)
+{
+    struct listing *l = arg;
+    const Hf__QueryReply *q = reply->query;
+    if (q == NULL)
+        return;
+    l->code = q->code;
+    l->more = q->more && q->n_nodes > 0;
+    for (size_t i = 0; i < q->n_nodes; i++) {
+        const Hf__Node *node = q->nodes[i];
+        list_node(l, node);
+        l->after.size = 0;
+        buf_add(&l->after, node->path.data, node->path.len);
+    }
+}
+
+static int list_all(struct cli *cli, const char *prefix, struct listing *l)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    int status;
+    query.what = HF__QUERY__WHAT__LIST_PREFIX;
+    query.path = pack_binary(bytes_str(prefix));
+    query.limit = PAGE;
+    query.brief = true;
+    do {
+        query.after = pack_binary(bytes_of(l->after.data, l->after.size));
+        l->more = false;
+        /* The answer is copied to `after`, which the next question uses: not while it is asked. */
+        struct buf asked = l->after;
+        l->after = BUF_INIT;
+        status = cli_query(cli, &query, on_list, l);
+        buf_deinit(&asked);
+    } while (status == 0 && l->more);
+    if (status == -EACCES && cli->socket != NULL) /* Through a mount, as its files let him. */
+        status = cli_walk(cli, prefix, list_node, l);
+    if (status != 0)
+        return cli_fail_status(cli, status, "ls", NULL);
+    if (l->code == WIRE_CODE_OK || l->code == WIRE_CODE_NOT_FOUND)
+        return EXIT_DONE;
+    return cli_fail(EXIT_REFUSED, "ls %s: %s", prefix, wire_code_name(l->code));
+}
+
+static void print_listing(struct listing *l)
+{
+    table_print(&l->table);
+    if (l->files.n_cells == l->files.n_columns)
+        return; /* None but the heading. */
+    (void)puts("");
+    table_print(&l->files);
+}
+
+int cli_ls(struct cli *cli, int n, char **words)
+{
+    static const char *const heading[] = {"PATH",    "MODE", "KIND", "TOKEN", "REMAINING",
+                                          "WAITERS", "HOST", "PID",  "OWNER"};
+    struct listing l = {.json = cli->json, .after = BUF_INIT};
+    char *prefix = NULL;
+    cli->by_mount = true;
+    if (n > 1)
+        return cli_fail(EXIT_USAGE, "ls takes one prefix at most");
+    int code = n == 1 ? cli_path(cli, cli_without_slash(words[0]), &prefix) : EXIT_DONE;
+    if (code == EXIT_DONE)
+        code = cli_connect(cli, false);
+    if (code != EXIT_DONE) {
+        free(prefix);
+        return code;
+    }
+    table_init(&l.table, 9, heading);
+    file_table_init(&l.files);
+    l.locks = json_array();
+    l.json_files = json_array();
+    l.directories = json_array();
+    code = list_all(cli, prefix != NULL ? prefix : "", &l);
+    if (code == EXIT_DONE && cli->json)
+        code = print_json(json_pack("{s:O, s:O, s:O}", "locks", l.locks, "files", l.json_files,
+                                    "directories", l.directories));
+    else if (code == EXIT_DONE)
+        print_listing(&l);
+    json_decref(l.locks);
+    json_decref(l.json_files);
+    json_decref(l.directories);
+    table_deinit(&l.table);
+    table_deinit(&l.files);
+    buf_deinit(&l.after);
+    free(prefix);
+    return code;
+}

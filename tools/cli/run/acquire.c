@@ -1,0 +1,300 @@
+/* run: getting the locks.
+ *
+ *     all of them:    one request, which waits in all lines and holds nothing meanwhile
+ *     any one:        one request, and the lock table chooses.  Below feature level 5 the locks are
+ *                     tried in turn and then awaited by a request each; surplus grants are released.
+ *
+ * A waiting request ends with our session.  So does what it is granted; but not a lease, which for
+ * that reason begins with the session's ttl, whatever --at-least says: who waits and is killed keeps
+ * nobody from the lock for longer than that. */
+#include "raftstore/client/session_retry.h"
+#include "tools/cli/run/run.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define WAITING_MS 500 /* From the request to a word about who is in the way. */
+#define AGAIN_MS   50  /* From a session's end to the next request. */
+
+/* One acquire. */
+struct run_request {
+    TAILQ_ENTRY(run_request) entry; /* In run.requests. */
+    struct run *run;
+    uint64_t handle;
+    unsigned first, n; /* Of its places. */
+    bool is_pool;      /* It asks for any one of them. */
+    bool unwanted;     /* Something else was decided: what it gets is given back. */
+};
+
+/* ---- Asking ----------------------------------------------------------------------------- */
+
+static bool is_granted(const struct cli_result *answer)
+{
+    return answer->status == 0 && answer->code == WIRE_CODE_OK;
+}
+
+/* Others have it, or had it until just now. */
+static bool is_taken(const struct cli_result *answer)
+{
+    return answer->status == 0 &&
+           (answer->code == WIRE_CODE_CONFLICT || answer->code == WIRE_CODE_TIMEOUT ||
+            answer->code == WIRE_CODE_DELAYED);
+}
+
+static void on_answer(void *arg, const struct client_result *result)
+{
+    struct run_request *q = arg;
+    struct run *r = q->run;
+    struct cli_result answer;
+    cli_result_set(&answer, result);
+    TAILQ_REMOVE(&r->requests, q, entry);
+    if (q->is_pool && result->status == 0 && result->result->path_index < q->n &&
+        !is_taken(&answer)) {
+        q->first += result->result->path_index;
+        q->n = 1;
+    }
+    if (q->unwanted || r->answered) {
+        if (is_granted(&answer))
+            run_give_back(r, q->first, q->n, answer.token);
+    } else {
+        r->answer = answer;
+        r->answered = !is_taken(&answer) || TAILQ_EMPTY(&r->requests);
+        if (!is_taken(&answer)) { /* What we have, or what is wrong. */
+            r->first = q->first;
+            r->n = q->n;
+        }
+    }
+    free(q);
+}
+
+const char *run_note(const struct run *r)
+{
+    const char *slash = strrchr(r->cli->command[0], '/');
+    if (r->cli->note != NULL)
+        return r->cli->note;
+    return slash != NULL ? slash + 1 : r->cli->command[0];
+}
+
+static void ask(struct run *r, unsigned first, unsigned n, uint64_t wait_ms)
+{
+    struct cli *cli = r->cli;
+    Hf__Command command = HF__COMMAND__INIT;
+    ProtobufCBinaryData paths[WIRE_POOL_MAX];
+    const char *note = run_note(r);
+    size_t note_bytes = strlen(note);
+    for (unsigned i = 0; i < n; i++)
+        paths[i] = pack_binary(bytes_str(r->places[first + i].path));
+    command.op = WIRE_OP_ACQUIRE;
+    command.flags = cli->any && n > 1 ? WIRE_F_ANY : 0;
+    command.token = r->beside;
+    command.paths = paths;
+    command.n_paths = n;
+    command.owner = pack_binary(bytes_str(r->owner));
+    command.mode = cli->shared ? WIRE_MODE_SHARED : WIRE_MODE_EXCLUSIVE;
+    command.limit = (uint32_t)cli->limit;
+    command.wait_ms = wait_ms;
+    command.ttl_ms = run_leases(r) ? cli->session_ttl_ms : 0;
+    command.note = pack_binary(
+        bytes_of(note, note_bytes < WIRE_NOTE_BYTES_MAX ? note_bytes : WIRE_NOTE_BYTES_MAX));
+    command.pid = (uint32_t)getpid();
+    command.uid = (uint32_t)getuid();
+    command.gid = (uint32_t)getgid();
+    command.perm = 0644;
+    struct run_request *q = xcalloc(1, sizeof *q);
+    *q = (struct run_request){
+        .run = r, .first = first, .n = n, .is_pool = command.flags == WIRE_F_ANY};
+    int rc = client_command(cli->client, &command, cli->timeout_ms, on_answer, q, &q->handle);
+    if (rc == 0) {
+        TAILQ_INSERT_TAIL(&r->requests, q, entry);
+        return;
+    }
+    free(q);
+    if (!r->answered) {
+        r->answer = (struct cli_result){.status = rc};
+        r->answered = true;
+    }
+}
+
+/* Until one answer decides, or all say that it is taken.  The other requests end. */
+static void await(struct run *r)
+{
+    struct run_request *q;
+    if (!cli_run(r->cli, &r->answered))
+        r->answer = (struct cli_result){.status = r->cli->interrupted ? -EINTR : -ETIMEDOUT};
+    r->answered = true;
+    TAILQ_FOREACH(q, &r->requests, entry)
+    {
+        if (!q->unwanted)
+            client_cancel(r->cli->client, q->handle);
+        q->unwanted = true;
+    }
+}
+
+/* Milliseconds of --wait that are left. */
+static uint64_t wait_left(const struct run *r, uint64_t begin_ns)
+{
+    const struct cli *cli = r->cli;
+    uint64_t gone_ms = (clock_boot_ns(clock_system()) - begin_ns) / NS_PER_MS;
+
+    if (!cli->wait_given)
+        return WIRE_WAIT_FOREVER;
+    return gone_ms < cli->wait_ms ? cli->wait_ms - gone_ms : 0;
+}
+
+static void ask_for_all(struct run *r, uint64_t begin_ns)
+{
+    r->answered = false;
+    ask(r, 0, r->n_words, wait_left(r, begin_ns));
+    await(r);
+}
+
+/* One at a time, as long as none is waited for: several at once could all be granted, and others who
+ * look for one at that moment would find none. */
+static void ask_for_each(struct run *r, uint64_t begin_ns)
+{
+    for (unsigned i = 0; i < r->n_words; i++) {
+        r->answered = false;
+        ask(r, i, 1, 0);
+        await(r);
+        if (!is_taken(&r->answer))
+            return;
+    }
+    uint64_t wait_ms = wait_left(r, begin_ns);
+    if (wait_ms == 0) {
+        if (r->cli->wait_ms > 0) /* The questions took all of it. */
+            r->answer.code = WIRE_CODE_TIMEOUT;
+        return;
+    }
+    r->answered = false;
+    for (unsigned i = 0; i < r->n_words; i++)
+        ask(r, i, 1, wait_ms);
+    await(r);
+}
+
+/* The cluster, or the mount through which the request goes, may be too old for a pool.  A policy
+ * may also allow only some of the locks. */
+static void ask_for_any(struct run *r, uint64_t begin_ns)
+{
+    ask_for_all(r, begin_ns);
+    int status = r->answer.status;
+    if (r->n_words > 1 && (status == -EOPNOTSUPP || status == -EPERM || status == -EMSGSIZE))
+        ask_for_each(r, begin_ns);
+}
+
+/* ---- What it came to -------------------------------------------------------------------- */
+
+bool run_is_pool(const struct run *r)
+{
+    return r->cli->any && r->n_words > 1;
+}
+
+/* Others have the locks: that is no fault, and --quiet says nothing of it. */
+static int fail_taken(const struct run *r, const char *names)
+{
+    const struct cli *cli = r->cli;
+    const struct cli_result *answer = &r->answer;
+    if (cli->quiet)
+        return cli->busy_status;
+    if (run_is_pool(r) && answer->code == WIRE_CODE_TIMEOUT)
+        return cli_fail(cli->busy_status, "%s: none of them became free in time", names);
+    if (run_is_pool(r))
+        return cli_fail(cli->busy_status, "%s: none of them is free", names);
+    if (answer->code == WIRE_CODE_TIMEOUT)
+        return cli_fail(cli->busy_status, "%s: did not become free in time", names);
+    if (answer->code == WIRE_CODE_DELAYED)
+        return cli_fail(cli->busy_status, "%s: in the lock-delay of a holder that expired", names);
+    return cli_fail(cli->busy_status, "%s: held by %s", names,
+                    answer->holder[0] != '\0' ? answer->holder : "nobody, but others wait for it");
+}
+
+int run_fail_status(struct cli *cli, int status)
+{
+    int code = cli_fail_status(cli, status, "run", "");
+    return code == EXIT_TIMED_OUT ? EXIT_AWAY : code;
+}
+
+static int fail(struct run *r)
+{
+    struct cli *cli = r->cli;
+    const struct cli_result *answer = &r->answer;
+    if (answer->status == -EINTR)
+        return 128 + r->stop_signal;
+    if (answer->status == -EPERM)
+        return cli_fail(EXIT_NOT_ALLOWED, "run: not authorised: %s", answer->text);
+    if (answer->status != 0)
+        return run_fail_status(cli, answer->status);
+    char *names = run_names(r);
+    int code = is_taken(answer) ? fail_taken(r, names) : cli_fail_code(answer, "run", names);
+    free(names);
+    return code;
+}
+
+/* What was granted is to be relied on from here on; or else given back, and perhaps asked for again. */
+static int begin_to_hold(struct run *r, bool *ret_again)
+{
+    int status = run_hold_begin(r);
+    r->held = status == 0;
+    if (r->held)
+        return EXIT_DONE;
+    run_release(r);
+    r->token = 0;
+    if (status == -EINTR)
+        return 128 + r->stop_signal;
+    *ret_again = !r->timed_out;
+    return r->timed_out ? EXIT_AWAY : EXIT_DONE;
+}
+
+static int acquire_them(struct run *r)
+{
+    struct cli *cli = r->cli;
+    uint64_t begin_ns = clock_boot_ns(clock_system());
+    for (;;) {
+        unsigned n_ended = r->n_ended;
+        r->first = 0;
+        r->n = r->n_words;
+        /* An owner that asks again for what it holds gets the same hold.  That is right for a lease
+         * that was granted without an answer, but not for what hangs on a session that has ended. */
+        if (r->owner[0] == '\0' || !run_leases(r))
+            cli_make_owner(r->owner);
+        cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
+        if (cli->any)
+            ask_for_any(r, begin_ns);
+        else
+            ask_for_all(r, begin_ns);
+        /* A session that ended took its place in the queue with it, or what it was granted. */
+        bool ended = r->answer.status == 0 && (client_is_session_loss(r->answer.code) ||
+                                               (!run_leases(r) && n_ended != r->n_ended));
+        if (!ended && !is_granted(&r->answer))
+            return fail(r);
+        if (!ended) {
+            /* We may have slept beyond the session's deadline, but it is kept, with what it was
+             * granted, while nobody else wants that: we would wait for ourselves. */
+            bool again = false;
+            r->token = r->answer.token;
+            int code = begin_to_hold(r, &again);
+            if (!again)
+                return code;
+        }
+        if (!cli->interrupted && run_leases(r)) /* What is given back is this owner's, too. */
+            (void)cli_settle(cli);
+        if (!cli->interrupted)
+            cli_sleep(cli, AGAIN_MS);
+        if (cli->interrupted)
+            return 128 + r->stop_signal;
+    }
+}
+
+int run_acquire(struct run *r)
+{
+    r->waits = isatty(STDERR_FILENO) != 0 && !r->cli->quiet;
+    if (r->waits)
+        (void)uv_timer_start(&r->patience, run_on_waiting, WAITING_MS, 0); /* Never fails. */
+    int code = acquire_them(r);
+    (void)uv_timer_stop(&r->patience);
+    r->waits = false;
+    /* What hangs on the session ends with it; a lease would stay, and nobody know of it. */
+    if (!r->held && run_leases(r))
+        (void)cli_settle(r->cli);
+    return code;
+}

@@ -1,0 +1,408 @@
+/* Who descends from the command of `holdfast run`.
+ *
+ * This process is their reaper (PR_SET_CHILD_SUBREAPER): whoever loses his parent becomes its child,
+ * however he was forked and whatever session he made.  So all of them are gone when it has no child
+ * any more, and until then /proc shows them as a tree below it. */
+#include "tools/cli/run/run.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#define PASSES_MAX  16   /* Rounds of signalling those who may make new ones meanwhile. */
+#define ABOVE_MAX   1000 /* Processes above us that are looked at. */
+#define RETRY_NS    (50 * 1000 * 1000) /* Pause before /proc is scanned again after an error. */
+#define RETRIES_MAX 10
+
+struct process {
+    pid_t pid;
+    pid_t parent;
+    pid_t group;
+    char state;    /* As of ps(1): T = stopped. */
+    char name[16]; /* Shortened. */
+};
+
+struct processes {
+    struct process *list; /* Owned. */
+    size_t n;
+    bool incomplete; /* An error such as ENOMEM may have hidden running processes. */
+};
+
+/* Closed during a scan of /proc, so that the scan works even if no other descriptor is free. */
+static int spare_fd = -1;
+
+/* ---- What /proc tells ------------------------------------------------------------------- */
+
+/* Return: false with errno set on failure. */
+static bool read_file(pid_t pid, const char *name, char *text, size_t size)
+{
+    char path[64];
+    (void)snprintf(path, sizeof path, "/proc/%ld/%s", (long)pid, name);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t n = fd < 0 ? -1 : read(fd, text, size - 1);
+    int error = n < 0 ? errno : EIO;
+    if (fd >= 0)
+        (void)close(fd);
+    text[n > 0 ? n : 0] = '\0';
+    errno = error;
+    return n > 0;
+}
+
+static bool read_process(pid_t pid, struct process *ret)
+{
+    char text[512];
+    struct process p = {.pid = pid};
+    if (!read_file(pid, "stat", text, sizeof text))
+        return false;
+    char *name = strchr(text, '('),
+         *behind = strrchr(text, ')'); /* Between them may be anything. */
+    if (name == NULL || behind == NULL ||
+        sscanf(behind + 1, " %c %d %d", &p.state, &p.parent, &p.group) != 3)
+        return false;
+    *behind = '\0';
+    (void)snprintf(p.name, sizeof p.name, "%s", name + 1);
+    *ret = p;
+    return true;
+}
+
+static int by_pid(const void *a, const void *b)
+{
+    const struct process *x = a, *y = b;
+    return (x->pid > y->pid) - (x->pid < y->pid);
+}
+
+static int by_parent(const void *a, const void *b)
+{
+    const struct process *x = a, *y = b;
+    return x->parent != y->parent ? (x->parent > y->parent) - (x->parent < y->parent)
+                                  : by_pid(a, b);
+}
+
+/* In another PID namespace than the one /proc was mounted for, numbers there mean others. */
+static bool proc_is_ours(void)
+{
+    char name[24];
+    uint64_t pid;
+    errno = ENOENT; /* The result for another namespace, as opposed to a failed readlink(). */
+    ssize_t n = readlink("/proc/self", name, sizeof name - 1);
+    name[n > 0 ? n : 0] = '\0';
+    return text_number(name, &pid) == 0 && pid == (uint64_t)getpid();
+}
+
+bool process_is_above(pid_t pid)
+{
+    struct process p = {.parent = getppid()};
+    bool known = proc_is_ours();
+    for (unsigned i = 0; known && p.parent != pid && i < ABOVE_MAX; i++)
+        known = read_process(p.parent, &p);
+    return known && p.parent == pid;
+}
+
+/* What a variable was when that process began to execute its program.  Owned by the caller; or NULL. */
+static char *first_value(pid_t pid, const char *name)
+{
+    char path[64], *entry = NULL, *value = NULL;
+    size_t n_alloc = 0, n_name = strlen(name);
+    (void)snprintf(path, sizeof path, "/proc/%ld/environ", (long)pid);
+    FILE *f = fopen(path, "re");
+    while (f != NULL && value == NULL && getdelim(&entry, &n_alloc, '\0', f) > 0)
+        if (strncmp(entry, name, n_name) == 0 && entry[n_name] == '=')
+            value = xstrdup(entry + n_name + 1);
+    free(entry);
+    if (f != NULL)
+        (void)fclose(f);
+    return value;
+}
+
+char *environment_above(const char *name)
+{
+    struct process p = {.parent = getppid()};
+    bool known = proc_is_ours();
+    char *value = NULL;
+    for (unsigned i = 0; known && value == NULL && i < ABOVE_MAX; i++) {
+        value = first_value(p.parent, name);
+        known = read_process(p.parent, &p);
+    }
+    return value;
+}
+
+/* Does this errno mean that a process has exited or is hidden (hidepid=)? */
+static bool is_absent(int error)
+{
+    return error == ENOENT || error == ESRCH || error == EACCES || error == EPERM;
+}
+
+/* List all processes, but fill in only their pids. */
+static struct processes list_pids(void)
+{
+    DIR *proc = proc_is_ours() ? opendir("/proc") : NULL;
+    struct processes all = {.incomplete = proc == NULL && !is_absent(errno)};
+    size_t n_alloc = 0;
+    uint64_t pid;
+    while (proc != NULL) {
+        errno = 0;
+        const struct dirent *e = readdir(proc);
+        if (e == NULL) {
+            all.incomplete = errno != 0;
+            (void)closedir(proc);
+            break;
+        }
+        if (text_number(e->d_name, &pid) < 0 || pid > INT32_MAX)
+            continue;
+        if (all.n == n_alloc) {
+            n_alloc = n_alloc == 0 ? 256 : 2 * n_alloc;
+            all.list = xrealloc(all.list, n_alloc * sizeof *all.list);
+        }
+        all.list[all.n++].pid = (pid_t)pid;
+    }
+    return all;
+}
+
+/* All processes, in the order of their parents.  Uses one descriptor at a time. */
+static struct processes list_all(void)
+{
+    if (spare_fd >= 0)
+        (void)close(spare_fd);
+    struct processes all = list_pids();
+    size_t n_pids = all.n;
+    all.n = 0;
+    for (size_t i = 0; i < n_pids; i++) {
+        if (read_process(all.list[i].pid, &all.list[all.n]))
+            all.n++;
+        else if (!is_absent(errno))
+            all.incomplete = true;
+    }
+    spare_fd = eventfd(0, EFD_CLOEXEC);
+    if (all.n > 0)
+        qsort(all.list, all.n, sizeof *all.list, by_parent);
+    return all;
+}
+
+/* ---- The tree --------------------------------------------------------------------------- */
+
+static bool pids_have(const struct pids *pids, pid_t pid)
+{
+    for (size_t i = 0; i < pids->n; i++)
+        if (pids->list[i] == pid)
+            return true;
+    return false;
+}
+
+static void pids_add(struct pids *pids, pid_t pid)
+{
+    pids->list = xrealloc(pids->list, (pids->n + 1) * sizeof *pids->list);
+    pids->list[pids->n++] = pid;
+}
+
+static void pids_remove(struct pids *pids, pid_t pid)
+{
+    for (size_t i = 0; i < pids->n; i++)
+        if (pids->list[i] == pid)
+            pids->list[i] = pids->list[--pids->n];
+}
+
+enum whom {
+    EVERYBODY,
+    TO_BE_TOLD, /* Another `holdfast run` tells those below it what it is told. */
+    UNTOLD,     /* Of these.  What is below one who was told is his. */
+};
+
+static void add_children(const struct descendants *d,
+                         enum whom whom,
+                         const struct processes *all,
+                         pid_t parent,
+                         struct processes *out)
+{
+    size_t begin = 0, end = all->n;
+    while (begin < end) {
+        size_t middle = begin + (end - begin) / 2;
+        if (all->list[middle].parent < parent)
+            begin = middle + 1;
+        else
+            end = middle;
+    }
+    for (; begin < all->n && all->list[begin].parent == parent; begin++) {
+        const struct process *p = &all->list[begin];
+        if (!pids_have(&d->strangers, p->pid) && (whom != UNTOLD || !pids_have(&d->told, p->pid)))
+            out->list[out->n++] = *p;
+    }
+}
+
+static bool is_run(pid_t pid)
+{
+    char name[64];
+    struct stat own, other;
+    (void)snprintf(name, sizeof name, "/proc/%ld/exe", (long)pid);
+    return stat("/proc/self/exe", &own) == 0 && stat(name, &other) == 0 &&
+           own.st_dev == other.st_dev && own.st_ino == other.st_ino;
+}
+
+/* Parents before their children: a shell that saw its command killed would start the next one. */
+static struct processes list_tree(const struct descendants *d, enum whom whom)
+{
+    struct processes all = list_all();
+    struct processes tree = {xcalloc(all.n + 1, sizeof *tree.list), 0, all.incomplete};
+    add_children(d, whom, &all, getpid(), &tree);
+    for (size_t i = 0; i < tree.n; i++)
+        if (whom == EVERYBODY || !is_run(tree.list[i].pid))
+            add_children(d, whom, &all, tree.list[i].pid, &tree);
+    free(all.list);
+    return tree;
+}
+
+/* For signals, which are sent only once: retry an incomplete scan for up to half a second. */
+static struct processes list_tree_retrying(const struct descendants *d, enum whom whom)
+{
+    struct processes tree = list_tree(d, whom);
+    for (unsigned i = 0; tree.incomplete && i < RETRIES_MAX; i++) {
+        free(tree.list);
+        (void)nanosleep(&(struct timespec){.tv_nsec = RETRY_NS}, NULL);
+        tree = list_tree(d, whom);
+    }
+    if (tree.incomplete)
+        (void)cli_fail(0, "cannot read /proc, so descendants of the command may miss a signal; "
+                          "check the memory and descriptor limits");
+    return tree;
+}
+
+/* ---- For the command -------------------------------------------------------------------- */
+
+static bool have_children(void)
+{
+    siginfo_t info;
+    return waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+void descendants_init(struct descendants *d)
+{
+    struct sigevent event = {.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGCHLD};
+    *d = (struct descendants){0};
+    if (spare_fd < 0)
+        spare_fd = eventfd(0, EFD_CLOEXEC);
+    /* Without the timer, earlier children count as descendants and the locks outlast them. */
+    d->has_rescan = have_children() && timer_create(CLOCK_MONOTONIC, &event, &d->rescan) == 0;
+    if (!d->has_rescan)
+        return;
+    struct processes tree = list_tree(d, EVERYBODY);
+    for (size_t i = 0; i < tree.n && tree.list[i].parent == getpid(); i++)
+        pids_add(&d->strangers, tree.list[i].pid);
+    free(tree.list);
+}
+
+void descendants_deinit(struct descendants *d)
+{
+    if (d->has_rescan)
+        (void)timer_delete(d->rescan);
+    free(d->strangers.list);
+    free(d->told.list);
+}
+
+void descendants_reaped(struct descendants *d, pid_t pid)
+{
+    pids_remove(&d->strangers, pid);
+    pids_remove(&d->told, pid);
+}
+
+bool descendants_are_left(const struct descendants *d)
+{
+    if (!have_children())
+        return false;
+    if (d->strangers.n == 0)
+        return true;
+    struct processes tree = list_tree(d, EVERYBODY);
+    free(tree.list);
+    if (tree.incomplete) /* Fails only for invalid arguments. */
+        (void)timer_settime(d->rescan, 0, &(struct itimerspec){.it_value.tv_nsec = RETRY_NS}, NULL);
+    return tree.n > 0 || tree.incomplete;
+}
+
+char *descendants_text(const struct descendants *d)
+{
+    struct processes tree = list_tree(d, EVERYBODY);
+    struct buf out = BUF_INIT;
+    if (tree.n > 1)
+        buf_printf(&out, "%zu processes, such as ", tree.n);
+    if (tree.n > 0) {
+        buf_printf(&out, "%s%ld (", tree.n == 1 ? "process " : "", (long)tree.list[0].pid);
+        text_add(&out, bytes_str(tree.list[0].name));
+        buf_add(&out, ")", 2); /* With its end. */
+    }
+    free(tree.list);
+    return (char *)out.data;
+}
+
+void descendants_know(struct descendants *d, pid_t group)
+{
+    d->told.n = 0;
+    if (group == -1)
+        return;
+    struct processes tree = list_tree_retrying(d, TO_BE_TOLD);
+    for (size_t i = 0; i < tree.n; i++)
+        if (tree.list[i].group == group)
+            pids_add(&d->told, tree.list[i].pid);
+    free(tree.list);
+}
+
+void descendants_signal(struct descendants *d, int number, pid_t command)
+{
+    struct processes tree = list_tree_retrying(d, UNTOLD); /* Before cleanup begins. */
+    if (command != 0)
+        (void)kill(command, number);
+    for (size_t i = 0; i < tree.n; i++) {
+        if (tree.list[i].pid != command)
+            (void)kill(tree.list[i].pid, number);
+        pids_add(&d->told, tree.list[i].pid);
+    }
+    free(tree.list);
+}
+
+void descendants_stop(const struct descendants *d, int number, pid_t command)
+{
+    struct processes told = {0};
+    bool again = true;
+    if (command != 0)
+        (void)kill(command, number); /* At once. */
+    for (unsigned i = 0; again && i < PASSES_MAX; i++) {
+        struct processes now = list_tree_retrying(d, EVERYBODY);
+        again = false;
+        for (size_t k = 0; k < now.n; k++) {
+            const struct process *p = &now.list[k];
+            if (told.n > 0 && bsearch(p, told.list, told.n, sizeof *p, by_pid) != NULL)
+                continue;
+            if (p->pid != command)
+                (void)kill(p->pid, number);
+            if (p->state == 'T')
+                (void)kill(p->pid, SIGCONT); /* Or it would not hear that. */
+            again = true;
+        }
+        free(told.list);
+        told = now;
+        if (told.n > 0)
+            qsort(told.list, told.n, sizeof *told.list, by_pid);
+    }
+    free(told.list);
+}
+
+/* ---- Who can't act on a signal ---------------------------------------------------------- */
+
+static uint64_t mask_of(const char *status, const char *name)
+{
+    const char *line = strstr(status, name);
+    return line != NULL ? strtoull(line + strlen(name), NULL, 16) : 0;
+}
+
+bool process_awaits(pid_t pid, int number)
+{
+    char text[8192];
+    if (!read_file(pid, "status", text, sizeof text))
+        return false;
+    uint64_t pending = mask_of(text, "\nSigPnd:") | mask_of(text, "\nShdPnd:");
+    return (pending & ~mask_of(text, "\nSigBlk:") & UINT64_C(1) << (number - 1)) != 0;
+}

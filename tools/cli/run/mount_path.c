@@ -1,0 +1,285 @@
+/* From a file name to the mount it is on, and the lock's name there. */
+#include "tools/cli/run/run.h"
+
+#include "raftstore/base/lock_name.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define LINKS_MAX 16
+
+char *place_join(const char *directory, const char *name)
+{
+    struct buf out = BUF_INIT;
+    bool up = false;
+    if (name[0] != '/')
+        buf_printf(&out, "%s", strcmp(directory, "/") == 0 ? "" : directory);
+    for (const char *at = name; *at != '\0';) {
+        size_t n = strcspn(at, "/");
+        up = up || (n == 2 && memcmp(at, "..", 2) == 0);
+        if (n > 0 && !(n == 1 && at[0] == '.'))
+            buf_printf(&out, "/%.*s", (int)n, at);
+        at += n + strspn(at + n, "/");
+    }
+    buf_add(&out, "", 1);
+    if (up) {
+        buf_deinit(&out);
+        return NULL;
+    }
+    return (char *)out.data;
+}
+
+void place_deinit(struct place *p)
+{
+    free(p->root);
+    free(p->path);
+    free(p->cluster);
+}
+
+static int fail_mount(const char *directory)
+{
+    return cli_fail(EXIT_AWAY, "the mount at %s does not answer: %s", directory, strerror(errno));
+}
+
+/* An error by which a directory says that it is no mount of ours, or that it isn't there. */
+static bool is_no_mount(int error)
+{
+    return error == ENODATA || error == ENOTSUP || error == ENOENT || error == ENOTDIR ||
+           error == EACCES || error == EPERM || error == ELOOP || error == ENAMETOOLONG;
+}
+
+/* What is called `rest` as seen from a directory of a mount.  Takes `root` and `cluster` over. */
+static struct place place_on_mount(char *root, const char *rest, char *cluster)
+{
+    struct place p = {.root = root, .cluster = cluster};
+    p.path = cli_name_below(root, rest, &p.above);
+    return p;
+}
+
+/* Is a directory of a mount among those of an absolute path, or the path itself?  From the top, so
+ * that nothing in the mount has to be asked for.
+ *
+ * Return: EXIT_DONE, also with nothing found; EXIT_AWAY with a sentence printed. */
+static int find_root(const char *file, struct place *ret)
+{
+    for (size_t n = 0; file[n] != '\0';) {
+        size_t next = n + 1 + strcspn(file + n + 1, "/");
+        char *directory = n == 0 ? xstrdup("/") : xmemdup(file, n + 1);
+        directory[n == 0 ? 1 : n] = '\0';
+        char *cluster = cli_cluster_of(directory);
+        if (cluster != NULL) {
+            *ret = place_on_mount(directory, file + n + 1, cluster);
+            return EXIT_DONE;
+        }
+        int code = is_no_mount(errno) ? EXIT_DONE : fail_mount(directory);
+        free(directory);
+        if (code != EXIT_DONE)
+            return code;
+        n = next;
+    }
+    char *cluster = cli_cluster_of(file);
+    if (cluster != NULL)
+        *ret = place_on_mount(xstrdup(file), "", cluster);
+    return EXIT_DONE;
+}
+
+/* The directory of a file name, resolved, and behind it the name.  NULL with errno set. */
+static char *resolve_directory(const char *name)
+{
+    const char *slash = strrchr(name, '/');
+    const char *base = slash == NULL ? name : slash + 1;
+    char *directory = slash == NULL   ? xstrdup(".")
+                      : slash == name ? xstrdup("/")
+                                      : xmemdup(name, (size_t)(slash - name) + 1);
+    if (slash != NULL && slash != name)
+        directory[slash - name] = '\0';
+    char *real = realpath(directory, NULL);
+    free(directory);
+    char *file = real == NULL ? NULL : place_join(real, base);
+    free(real);
+    if (real != NULL && file == NULL)
+        errno = EISDIR; /* The last component is "..". */
+    return file;
+}
+
+/* What a symbolic link stands for, seen from its place; NULL: it is none. */
+static char *follow_link(const char *file)
+{
+    char target[PATH_MAX];
+    ssize_t n = readlink(file, target, sizeof target - 1);
+    if (n <= 0)
+        return NULL;
+    target[n] = '\0';
+    if (target[0] == '/')
+        return xstrdup(target);
+    struct buf out = BUF_INIT;
+    buf_printf(&out, "%.*s/%s", (int)(strrchr(file, '/') - file), file, target);
+    buf_add(&out, "", 1);
+    return (char *)out.data;
+}
+
+static int fail_elsewhere(const char *argument, int error)
+{
+    return cli_fail(EXIT_NOT_HOLDFAST, "%s is not on a Holdfast mount%s%s: it would lock nothing",
+                    argument, error != 0 ? ", " : "", error != 0 ? strerror(error) : "");
+}
+
+/* Follow the names until a mount comes by.
+ *
+ * @argument: what is said to be wrong. */
+static int search(const char *argument, const char *begin, struct place *ret)
+{
+    char here[PATH_MAX];
+    if (getcwd(here, sizeof here) == NULL)
+        return cli_fail(EXIT_NOT_HOLDFAST, "the working directory: %s", strerror(errno));
+    char *name = xstrdup(begin), *file = place_join(here, begin);
+    int code = EXIT_DONE;
+    for (unsigned n_links = 0; code == EXIT_DONE && ret->root == NULL; n_links++) {
+        if (file != NULL)
+            code = find_root(file, ret);
+        if (code != EXIT_DONE || ret->root != NULL)
+            break;
+        char *real = resolve_directory(name);
+        int error = real == NULL ? errno : 0;
+        if (real != NULL)
+            code = find_root(real, ret);
+        char *next = real != NULL && ret->root == NULL ? follow_link(real) : NULL;
+        free(real);
+        if (code != EXIT_DONE || ret->root != NULL)
+            break;
+        if (next == NULL || n_links == LINKS_MAX) {
+            free(next);
+            code = is_no_mount(error) || error == 0 || error == EISDIR
+                       ? fail_elsewhere(argument, error)
+                       : fail_mount(argument);
+            break;
+        }
+        free(name);
+        free(file);
+        name = next;
+        file = place_join("/", next);
+    }
+    free(name);
+    free(file);
+    return code;
+}
+
+/* May a file be locked that is there already? */
+static bool opens(const char *file)
+{
+    return faccessat(AT_FDCWD, file, R_OK, AT_EACCESS) == 0 ||
+           faccessat(AT_FDCWD, file, W_OK, AT_EACCESS) == 0;
+}
+
+/* Whoever locks a tree keeps others from what is theirs: in a directory like /tmp nobody can. */
+static bool is_sticky_for_us(const char *directory)
+{
+    struct stat st;
+    return geteuid() != 0 && stat(directory, &st) == 0 && (st.st_mode & S_ISVTX) != 0 &&
+           st.st_uid != geteuid();
+}
+
+/* The mount would not let everybody make a lock in each directory, so neither do we. */
+static int check_access(const char *argument, const struct place *p)
+{
+    char *file = place_join(p->root, p->path + p->above);
+    int error = 0;
+    if (file == NULL)
+        return EXIT_DONE; /* Its name is refused for that. */
+    char *directory = xstrdup(file);
+    strrchr(directory, '/')[1] = '\0'; /* With its slash: what is no directory is told so. */
+    if (faccessat(AT_FDCWD, directory, W_OK | X_OK, AT_EACCESS) < 0)
+        error = errno;
+    bool tree = lock_name_is_tree(bytes_str(p->path));
+    bool is_others = tree && error == 0 && is_sticky_for_us(directory);
+    free(directory);
+    if (error == EACCES && !tree && opens(file))
+        error = 0;
+    free(file);
+    if (error == EROFS)
+        return cli_fail(EXIT_NOT_ALLOWED,
+                        "%s: the mount is read-only here; a systemd service with DynamicUser= or "
+                        "ProtectSystem=strict needs ReadWritePaths=%s",
+                        argument, p->root);
+    if (error == EACCES || error == EPERM)
+        return cli_fail(EXIT_NOT_ALLOWED, "%s%s is not writable for you", argument,
+                        tree ? "" : ": its directory");
+    if (is_others)
+        return cli_fail(EXIT_NOT_ALLOWED,
+                        "%s has the sticky bit: only the owner can lock all that is in it",
+                        argument);
+    if (error == ENOENT || error == ENOTDIR)
+        return cli_fail(
+            EXIT_REFUSED,
+            tree ? "%s: there is no such directory" : "%s: its directory does not exist", argument);
+    if (error == 0)
+        return EXIT_DONE;
+    errno = error;
+    return fail_mount(p->root);
+}
+
+/* The file that stands for the lock of a directory. */
+static char *file_of_tree(const char *directory)
+{
+    size_t n = strlen(directory);
+    while (n > 1 && directory[n - 1] == '/')
+        n--;
+    return xasprintf("%.*s/%s", (int)n, directory, LOCK_COMPONENT_RESERVED);
+}
+
+/* Did we end at such a file?  Elsewhere its name may be a link to anything. */
+static bool is_file_of_tree(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    return strcmp(slash != NULL ? slash + 1 : path, LOCK_COMPONENT_RESERVED) == 0;
+}
+
+bool lock_covers(struct bytes tree, struct bytes lock)
+{
+    if (!lock_name_is_tree(tree) || bytes_equal(tree, lock))
+        return false;
+    struct bytes directory = lock_name_tree(tree);
+    return lock.size > directory.size && ((const char *)lock.data)[directory.size] == '/' &&
+           memcmp(lock.data, directory.data, directory.size) == 0;
+}
+
+int place_find(const char *argument, bool tree, struct place *ret)
+{
+    struct place p = {0};
+    if (argument[0] == '\0')
+        return cli_fail(EXIT_USAGE, "an empty path is no lock");
+    char *file = tree ? file_of_tree(argument) : xstrdup(argument);
+    bool slash = file[strlen(file) - 1] == '/';
+    int code = search(argument, file, &p);
+    free(file);
+    assert(code != EXIT_DONE || p.path != NULL);
+    if (code == EXIT_DONE && tree && !is_file_of_tree(p.path))
+        code = fail_elsewhere(argument, 0);
+    if (code == EXIT_DONE && p.path[p.above] == '\0')
+        code = cli_fail(EXIT_USAGE, "%s is the mount itself, which is no lock", argument);
+    if (code == EXIT_DONE && strcmp(p.path, LOCK_COMPONENT_RESERVED) == 0)
+        code = cli_fail(EXIT_USAGE, "%s: a whole mount can't be locked, only directories in it",
+                        argument);
+    if (code == EXIT_DONE && tree && lock_name_is_tree(lock_name_tree(bytes_str(p.path))))
+        code = cli_fail(EXIT_USAGE, "%s: --tree needs the directory itself", argument);
+    if (code == EXIT_DONE && !cli_path_valid(p.path))
+        code = cli_fail_name(argument);
+    if (code == EXIT_DONE && slash)
+        code = cli_fail(EXIT_USAGE,
+                        "%s ends in a slash, and a directory is no lock; --tree locks all that is "
+                        "in it",
+                        argument);
+    if (code == EXIT_DONE)
+        code = check_access(argument, &p);
+    if (code != EXIT_DONE) {
+        place_deinit(&p);
+        return code;
+    }
+    *ret = p;
+    return EXIT_DONE;
+}

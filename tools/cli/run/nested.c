@@ -1,0 +1,207 @@
+/* run: what the runs above this one hold.
+ *
+ * A command of `holdfast run` may start another one.  The outer one waits for all that descends from its
+ * command, so an inner one that waits for the same lock would wait for ever, and both with it.
+ *
+ * $HOLDFAST_HELD has the tokens of all locks above.  Some of them may have ended, and the variable also
+ * gets to programs that nobody waits for: at(1) and batch systems keep the environment of whoever gives
+ * them a job.  So the cluster is asked what is held, and /proc whether its holder is above us.
+ *
+ * A tree lock that flock(1) holds is found through the descriptor that this process inherited. */
+#include "tools/cli/run/run.h"
+
+#include "raftstore/base/lock_name.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define HELD       "HOLDFAST_HELD"
+#define TOKENS_MAX 64u /* Of more, the newest. */
+#define AGAIN_MS   50  /* From a question that was refused for load to the next. */
+
+/* What is left of a lock for those below. */
+struct rest {
+    bool none; /* It is free when they have ended, and not before. */
+
+    uint64_t n_slots; /* So many places of a semaphore are taken, */
+    uint64_t limit;   /* of so many. */
+};
+
+struct above {
+    struct run *run;
+    struct rest rests[RUN_POOL_MAX]; /* As run.places. */
+    size_t common;  /* Bytes of the directory that run.beside shares with a path. */
+    struct buf why; /* The first lock that leaves nothing, for a sentence; or empty. */
+};
+
+struct tokens {
+    uint64_t list[TOKENS_MAX]; /* The newest last. */
+    unsigned n;
+};
+
+/* ---- The variable ----------------------------------------------------------------------- */
+
+static void tokens_add(struct tokens *t, uint64_t token)
+{
+    if (t->n == TOKENS_MAX)
+        memmove(t->list, t->list + 1, --t->n * sizeof t->list[0]);
+    t->list[t->n++] = token;
+}
+
+static struct tokens tokens_above(void)
+{
+    struct tokens t = {0};
+    char *above = getenv(HELD) == NULL ? environment_above(HELD) : NULL; /* sudo drops it. */
+    const char *at = above != NULL ? above : getenv(HELD);
+    while (at != NULL) {
+        char *end;
+        uint64_t token = strtoull(at, &end, 10);
+        if (end == at)
+            break;
+        tokens_add(&t, token);
+        at = end;
+    }
+    free(above);
+    return t;
+}
+
+/* Add the tokens of the tree locks whose files this process has open. */
+static void tokens_add_inherited(struct tokens *t)
+{
+    DIR *fds = opendir("/proc/self/fd");
+    const struct dirent *e;
+    while (fds != NULL && (e = readdir(fds)) != NULL) {
+        char target[PATH_MAX] = "", token[24] = "";
+        if (readlinkat(dirfd(fds), e->d_name, target, sizeof target - 1) > 0 &&
+            strstr(target, "/" LOCK_COMPONENT_RESERVED) != NULL &&
+            fgetxattr((int)strtol(e->d_name, NULL, 10), "user.holdfast.token", token,
+                      sizeof token - 1) > 0)
+            tokens_add(t, strtoull(token, NULL, 10));
+    }
+    if (fds != NULL)
+        (void)closedir(fds);
+}
+
+void run_tell_below(const struct run *r)
+{
+    struct tokens t = tokens_above();
+    struct buf text = BUF_INIT;
+    if (r->cli->command_only) /* What the command leaves behind may well wait for our end. */
+        return;
+    for (unsigned i = 0; i < r->n; i++)
+        tokens_add(&t, r->token + i);
+    for (unsigned i = 0; i < t.n; i++)
+        buf_printf(&text, "%s%llu", i > 0 ? " " : "", (unsigned long long)t.list[i]);
+    buf_add(&text, "", 1);
+    (void)setenv(HELD, (const char *)text.data, 1);
+    buf_deinit(&text);
+}
+
+/* ---- What is held ----------------------------------------------------------------------- */
+
+/* @same: it is held itself, and not a directory above or a lock below. */
+static void take(struct rest *rest, const struct cli *cli, const Hf__Hold *h, bool same)
+{
+    if (h->mode == WIRE_MODE_SHARED && cli->shared)
+        return;
+    if (same && h->limit != 0 && cli->limit != 0) {
+        uint64_t limit = h->limit < cli->limit ? h->limit : cli->limit;
+        rest->limit = rest->limit == 0 || limit < rest->limit ? limit : rest->limit;
+        rest->none |= ++rest->n_slots >= rest->limit;
+    } else {
+        rest->none = true;
+    }
+}
+
+static void explain(struct buf *why, struct bytes path, const Hf__Hold *h)
+{
+    bool tree = lock_name_is_tree(path);
+    buf_printf(why, "the lock %s", tree ? "of the directory " : "");
+    text_add(why, tree ? lock_name_tree(path) : path);
+    buf_printf(why, ", which process %u holds until this one has ended", h->pid);
+}
+
+static void on_hold(void *arg, const struct client_reply *reply)
+{
+    struct above *a = arg;
+    struct run *r = a->run;
+    const Hf__Node *node = reply->query->n_nodes > 0 ? reply->query->nodes[0] : NULL;
+    const Hf__Hold *h = node != NULL && node->n_holds > 0 ? node->holds[0] : NULL;
+    if (h == NULL || (h->kind == WIRE_KIND_API && !cli_made_owner(pack_bytes(h->owner), h->pid)) ||
+        !process_is_above((pid_t)h->pid))
+        return;
+    struct bytes held = pack_bytes(node->path);
+    for (unsigned i = 0; i < r->n_words; i++) {
+        struct bytes wanted = bytes_str(r->places[i].path);
+        bool same = bytes_equal(held, wanted);
+        size_t common = lock_name_common(held, wanted);
+        if (common > a->common) { /* Who waits for that directory waits for us, too. */
+            a->common = common;
+            r->beside = h->token;
+        }
+        if (same || lock_covers(held, wanted) || lock_covers(wanted, held))
+            take(&a->rests[i], r->cli, h, same);
+        if (a->rests[i].none && a->why.size == 0)
+            explain(&a->why, held, h);
+    }
+}
+
+/* ---- What follows ----------------------------------------------------------------------- */
+
+static int judge(struct above *a)
+{
+    struct run *r = a->run;
+    const struct cli *cli = r->cli;
+    unsigned n_none = 0;
+    for (unsigned i = 0; i < r->n_words; i++)
+        n_none += a->rests[i].none;
+    if (n_none == 0 || (cli->any && n_none < r->n_words))
+        return EXIT_DONE;
+    /* With a time limit it is the answer that would come at its end. */
+    int code = cli->wait_given ? cli->busy_status : EXIT_USAGE;
+    if (cli->wait_given && cli->quiet)
+        return code;
+    char *names = run_names(r);
+    (void)cli_fail(code,
+                   "%s: this 'holdfast run' would wait for itself: it was started under %.*s; run "
+                   "%s without a lock of its own",
+                   names, (int)a->why.size, (const char *)a->why.data, cli->command[0]);
+    free(names);
+    return code;
+}
+
+/* Whoever may not read it is not told, and waits. */
+static int ask(struct above *a, uint64_t token)
+{
+    struct cli *cli = a->run->cli;
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = HF__QUERY__WHAT__TOKEN;
+    query.token = token;
+    int status = cli_query(cli, &query, on_hold, a);
+    while (status == -EBUSY && cli_left_ms(cli) > 0) { /* That says nothing. */
+        cli_sleep(cli, AGAIN_MS);
+        status = cli_query(cli, &query, on_hold, a);
+    }
+    return status;
+}
+
+int run_check_above(struct run *r)
+{
+    struct cli *cli = r->cli;
+    struct tokens t = tokens_above();
+    tokens_add_inherited(&t);
+    struct above a = {.run = r, .why = BUF_INIT};
+    int status = 0;
+    cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
+    for (unsigned i = 0; i < t.n && status != -EINTR && status != -ETIMEDOUT; i++)
+        status = ask(&a, t.list[i]);
+    int code = status == -EINTR       ? 128 + r->stop_signal
+               : status == -ETIMEDOUT ? run_fail_status(cli, status)
+                                      : judge(&a);
+    buf_deinit(&a.why);
+    return code;
+}

@@ -1,0 +1,29 @@
+/* Fencing tokens on their way to PostgreSQL: its client library sends $PGOPTIONS with each
+ * connection, whatever program it is in. */
+#include "tools/cli/run/run.h"
+
+/* The name of the setting for a lock.  PostgreSQL allows letters, digits, '_' and '$' there, and
+ * does not tell capital letters from small ones; so all but small letters, digits and '_' is "$XX".
+ * holdfast.setting_of() in packaging/postgresql/fencing.sql does the same. */
+static void add_setting(struct buf *out, const char *lock)
+{
+    buf_printf(out, "holdfast.token_");
+    for (const unsigned char *c = (const unsigned char *)lock; *c != '\0'; c++) {
+        bool plain = (*c >= 'a' && *c <= 'z') || (*c >= '0' && *c <= '9') || *c == '_';
+        buf_printf(out, plain ? "%c" : "$%02x", *c);
+    }
+}
+
+char *pgoptions_new(const char *before, const struct place *places, unsigned n, uint64_t token)
+{
+    struct buf out = BUF_INIT;
+    if (before != NULL && before[0] != '\0')
+        buf_printf(&out, "%s ", before);
+    for (unsigned i = 0; i < n; i++) {
+        buf_printf(&out, "%s-c ", i > 0 ? " " : "");
+        add_setting(&out, places[i].path);
+        buf_printf(&out, "=%llu", (unsigned long long)token + i);
+    }
+    buf_add(&out, "", 1);
+    return (char *)out.data;
+}

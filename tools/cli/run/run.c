@@ -1,0 +1,401 @@
+/* run: hold locks for as long as a command runs, or anything that descends from it.
+ *
+ * The locks hang on a session of this process's own, kept alive while it lives.  By this machine's
+ * clock it knows until when they can be relied on; when that moment comes without an answer of the
+ * cluster, or when a lock is taken away, the command is signalled.  It is killed when the grace
+ * period ends, and the cluster grants an expired lock only after that. */
+#include "tools/cli/run/run.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define AGAIN_MS 500   /* From a question that was refused for load to the next. */
+#define LEFT_MS  5000  /* From the command's end to a word about who goes on. */
+#define LATE_MS  10000 /* From the last signal to a check for processes that are still running. */
+
+char *run_names(const struct run *r)
+{
+    struct buf out = BUF_INIT;
+    for (unsigned i = 0; i < r->n; i++) {
+        buf_printf(&out, "%s", i > 0 ? ", " : "");
+        text_add(&out, bytes_str(r->words[r->first + i]));
+    }
+    buf_add(&out, "", 1);
+    return (char *)out.data;
+}
+
+/* ---- What becomes of the locks ---------------------------------------------------------- */
+
+static bool relies(const struct run *r)
+{
+    return r->child.pid != 0 && !r->child.over && !r->lost;
+}
+
+static int loss_signal(const struct run *r)
+{
+    return r->cli->loss_signal != 0 ? r->cli->loss_signal : SIGTERM;
+}
+
+static void on_late(uv_timer_t *timer);
+
+static void on_grace_end(struct boot_timer *timer)
+{
+    struct run *r = timer->arg;
+    if (r->child.over)
+        return;
+    child_stop(&r->child, SIGKILL);
+    (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Never fails. */
+    cli_report("the grace period has ended; SIGKILL sent to %s%s",
+               r->child.ended ? "the descendants of " : "", r->cli->command[0]);
+}
+
+static void begin_grace(struct run *r)
+{
+    child_begin_grace(&r->child);
+    (void)uv_timer_stop(&r->patience);
+    r->grace = (struct boot_timer){.cb = on_grace_end, .arg = r};
+    boot_timer_set(client_timers(r->cli->client), &r->grace, run_hold_grace_end_boot_ns(r));
+}
+
+void run_lose(struct run *r, const char *why)
+{
+    int number = loss_signal(r);
+    const char *known = sigabbrev_np(number);
+    char name[32];
+    if (!relies(r))
+        return;
+    r->lost = true;
+    child_stop(&r->child, number);
+    if (r->cli->grace_ms != 0)
+        begin_grace(r);
+    else
+        (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Never fails. */
+    char *names = run_names(r);
+    if (known != NULL)
+        (void)snprintf(name, sizeof name, "SIG%s", known);
+    else
+        (void)snprintf(name, sizeof name, "signal %d", number);
+    cli_report("%s: lost: %s; %s sent to %s%s", names, why, name,
+               r->child.ended ? "what is left of " : "", r->cli->command[0]);
+    free(names);
+}
+
+const char run_lost_silence[] = "the cluster did not answer for so long that it may give "
+                                "them to others";
+
+static void on_session(void *arg, enum client_session_event event)
+{
+    struct run *r = arg;
+    if (event == CLIENT_SESSION_ENDED)
+        r->n_ended++;
+    if (run_leases(r)) /* They outlive it. */
+        return;
+    if (event == CLIENT_SESSION_LOST)
+        run_lose(r, run_lost_silence);
+    if (event == CLIENT_SESSION_ENDED)
+        run_lose(r, "the cluster ended the session");
+}
+
+static void on_event(void *arg, const Hf__Event *e)
+{
+    struct run *r = arg;
+    if (e->type == WIRE_EFFECT_ENDED && r->token != 0 && e->token - r->token < r->n)
+        run_lose(r, e->code == WIRE_CODE_BROKEN ? "taken away by an operator"
+                                                : "ended by the cluster");
+}
+
+static void on_again(uv_timer_t *timer);
+
+static void on_token(void *arg, const struct client_reply *reply)
+{
+    struct run *r = arg;
+    if (reply->status == 0 && reply->query->code == WIRE_CODE_NOT_FOUND)
+        run_lose(r, "ended by the cluster");
+    else if (reply->status == -EBUSY && relies(r))              /* That says nothing. */
+        (void)uv_timer_start(&r->again, on_again, AGAIN_MS, 0); /* Never fails. */
+}
+
+/* Events were missed: is everything still there?  Asked until it is answered. */
+static void on_gap(void *arg)
+{
+    struct run *r = arg;
+    for (unsigned i = 0; i < r->n && relies(r); i++) {
+        Hf__Query query = HF__QUERY__INIT;
+        query.what = HF__QUERY__WHAT__TOKEN;
+        query.token = r->token + i;
+        /* Fails only when the client is closing. */
+        (void)client_query(r->cli->client, &query, CLIENT_NO_TIMEOUT, false, on_token, r);
+    }
+}
+
+static void on_again(uv_timer_t *timer)
+{
+    on_gap(timer->data);
+}
+
+/* The timer of the deadline may be late: we may have been stopped. */
+static void check_deadline(struct run *r)
+{
+    if (!run_hold_is_live(r))
+        run_lose(r, run_lost_silence);
+}
+
+/* ---- Signals ---------------------------------------------------------------------------- */
+
+static void on_signal(void *arg, int number)
+{
+    struct run *r = arg;
+    r->stop_signal = number;
+    r->cli->interrupted = true;
+}
+
+static void on_continue(void *arg)
+{
+    struct run *r = arg;
+    if (r->cli->client != NULL)
+        check_deadline(r);
+}
+
+/* ---- The paths -------------------------------------------------------------------------- */
+
+static int find_places(struct run *r)
+{
+    struct stat first = {0}, st;
+    for (unsigned i = 0; i < r->n_words; i++) {
+        struct place *p = &r->places[i];
+        int code = place_find(r->words[i], r->cli->tree, p);
+        if (code != EXIT_DONE)
+            return code;
+        if (stat(p->root, &st) < 0)
+            return cli_fail(EXIT_AWAY, "the mount at %s does not answer: %s", p->root,
+                            strerror(errno));
+        if (i == 0)
+            first = st;
+        if (st.st_dev != first.st_dev)
+            return cli_fail(EXIT_USAGE, "%s and %s are on different mounts", r->words[0],
+                            r->words[i]);
+        for (unsigned k = 0; k < i; k++) {
+            struct bytes path = bytes_str(p->path), other = bytes_str(r->places[k].path);
+            if (bytes_equal(path, other))
+                return cli_fail(EXIT_USAGE, "%s and %s are one lock", r->words[k], r->words[i]);
+            if (!r->cli->any && (lock_covers(path, other) || lock_covers(other, path)))
+                return cli_fail(EXIT_USAGE, "%s and %s: one is in the other, which locks it, too",
+                                r->words[k], r->words[i]);
+        }
+    }
+    free(r->cli->cluster);
+    r->cli->cluster = xstrdup(r->places[0].cluster);
+    r->cli->by_mount = true;
+    cli_use_mount(r->cli, r->places[0].root);
+    return EXIT_DONE;
+}
+
+/* The shell leaves a pattern as it is that no file fits.  Other names are not looked at: each look would
+ * take the mount's whole timeout while the cluster is away. */
+static int check_pool(const struct run *r)
+{
+    struct stat st;
+    for (unsigned i = 0; i < r->n_words && r->cli->any; i++)
+        if (strpbrk(r->words[i], "*?") != NULL && stat(r->words[i], &st) < 0 && errno == ENOENT)
+            return cli_fail(EXIT_USAGE,
+                            "%s: there is no such file, so the shell has left the pattern as it "
+                            "is; make a file for each lock of the pool",
+                            r->words[i]);
+    return EXIT_DONE;
+}
+
+static int check_pgoptions(const struct run *r)
+{
+    if (!r->cli->pgoptions)
+        return EXIT_DONE;
+    unsigned n = r->cli->any ? 1 : r->n_words;
+    size_t size = 0;
+    for (unsigned i = 0; i < r->n_words; i += n) {
+        char *longest = pgoptions_new(getenv("PGOPTIONS"), r->places + i, n, UINT64_MAX - n);
+        size = strlen(longest) > size ? strlen(longest) : size;
+        free(longest);
+    }
+    if (size > PGOPTIONS_BYTES_MAX)
+        return cli_fail(EXIT_USAGE,
+                        "--pgoptions: PGOPTIONS would have %zu bytes, and PostgreSQL takes no more "
+                        "than %u; name fewer locks, or shorter ones",
+                        size, PGOPTIONS_BYTES_MAX);
+    return EXIT_DONE;
+}
+
+/* ---- The command ------------------------------------------------------------------------ */
+
+static void set_environment(const struct run *r)
+{
+    struct buf all = BUF_INIT;
+    char first[24];
+    (void)snprintf(first, sizeof first, "%llu", (unsigned long long)r->token);
+    for (unsigned i = 0; i < r->n; i++)
+        buf_printf(&all, "%s%llu", i > 0 ? " " : "", (unsigned long long)r->token + i);
+    buf_add(&all, "", 1);
+    (void)setenv("HOLDFAST_TOKEN", first, 1);
+    (void)setenv("HOLDFAST_TOKENS", (const char *)all.data, 1);
+    (void)setenv("HOLDFAST_LOCK", r->words[r->first], 1);
+    run_tell_below(r);
+    cli_tracing_environment(r->cli);
+    buf_deinit(&all);
+    if (!r->cli->pgoptions)
+        return;
+    char *options = pgoptions_new(getenv("PGOPTIONS"), r->places + r->first, r->n, r->token);
+    (void)setenv("PGOPTIONS", options, 1);
+    free(options);
+}
+
+/* A blocking write to standard error would hold up the keepalives. */
+static void on_left(uv_timer_t *timer)
+{
+    const struct run *r = timer->data;
+    char *left = descendants_text(&r->child.descendants);
+    if (left != NULL)
+        cli_report("%s has ended; the locks are kept for what it left: %s", r->cli->command[0],
+                   left);
+    free(left);
+}
+
+/* They were told long ago, and there is nothing to keep for them. */
+static void on_late(uv_timer_t *timer)
+{
+    struct run *r = timer->data;
+    int last_signal = r->child.in_grace ? SIGKILL : loss_signal(r);
+    if (!r->child.ended && !process_awaits(r->child.pid, last_signal))
+        return; /* It got that, and what it does about it may take its time. */
+    char *left = descendants_text(&r->child.descendants);
+    if (left != NULL)
+        (void)cli_fail(0, "not waiting any longer for %s", left);
+    free(left);
+    r->gave_up = true;
+}
+
+/* @ret_ran: it was executed, whatever came of it. */
+static int run_it(struct run *r, bool *ret_ran)
+{
+    struct cli *cli = r->cli;
+    *ret_ran = false;
+    set_environment(r);
+    int error = child_start(&r->child, cli->command);
+    if (error < 0)
+        return cli_fail(EXIT_OS, "no process can be made: %s", strerror(-error));
+    while (!r->child.ended && !r->gave_up)
+        (void)uv_run(&cli->loop, UV_RUN_ONCE);
+    error = child_exec_error(&r->child);
+    *ret_ran = error == 0;
+    if (error < 0)
+        (void)cli_fail(0, "%s: %s", cli->command[0], strerror(-error));
+    if (!r->lost)
+        (void)uv_timer_start(&r->patience, on_left, LEFT_MS, 0); /* Never fails. */
+    while (!r->child.over && !r->gave_up)
+        (void)uv_run(&cli->loop, UV_RUN_ONCE);
+    (void)uv_timer_stop(&r->patience);
+    boot_timer_stop(client_timers(cli->client), &r->grace);
+    return child_exit_code(r->child.status);
+}
+
+static int hold_and_run_it(struct run *r)
+{
+    bool ran;
+    int code = cli_connect(r->cli, true);
+    if (code == EXIT_DONE)
+        code = run_check_above(r);
+    if (code == EXIT_DONE)
+        code = run_acquire(r);
+    if (!r->held)
+        return code;
+    code = run_it(r, &ran);
+    /* While we were stopped, it may have gone on beyond the deadline. */
+    bool overslept = !r->lost && r->child.pid != 0 && !run_hold_is_live(r);
+    if (overslept)
+        (void)cli_fail(0, "lost before %s ended: %s", r->cli->command[0], run_lost_silence);
+    if (r->lost || overslept) {
+        if (run_leases(r)) /* Of several some may be ours yet. */
+            run_release(r);
+        return EXIT_LOST;
+    }
+    if (ran)
+        run_hold_end(r, code);
+    else
+        run_release(r);
+    return code;
+}
+
+static int hold_and_run(struct run *r)
+{
+    struct span *span = cli_tracing_span(r->cli, "run");
+    int code = hold_and_run_it(r);
+    span_text(span, "holdfast.lock", bytes_str(r->places[r->first].path));
+    span_text(span, "process.command", bytes_str(r->cli->command[0]));
+    span_number(span, "process.exit.code", code);
+    if (r->lost)
+        span_set_status(span, SPAN_ERROR, "the locks were lost");
+    span_end(span);
+    return code;
+}
+
+static int check_usage(const struct cli *cli, int n)
+{
+    if (cli->command == NULL || cli->command[0] == NULL)
+        return cli_fail(EXIT_USAGE, "run needs a command behind '--': holdfast run PATH... -- CMD");
+    unsigned n_max = cli->any ? RUN_POOL_MAX : WIRE_PATHS_MAX;
+    if (n < 1 || n > (int)n_max)
+        return cli_fail(EXIT_USAGE, "run takes 1 to %u paths%s", n_max,
+                        cli->any ? " with --any" : "");
+    if (cli->shared && cli->limit != 0)
+        return cli_fail(EXIT_USAGE, "--shared and --limit exclude each other");
+    if (cli->tree && cli->limit != 0)
+        return cli_fail(EXIT_USAGE, "--tree and --limit exclude each other");
+    if (cli->pgoptions && (cli->shared || cli->limit != 0))
+        return cli_fail(EXIT_USAGE, "--pgoptions is for exclusive locks: of several holders at "
+                                    "once, PostgreSQL would refuse all but the newest");
+    if (cli->note != NULL && strlen(cli->note) > WIRE_NOTE_BYTES_MAX)
+        return cli_fail(EXIT_USAGE, "a note has at most %u bytes", WIRE_NOTE_BYTES_MAX);
+    return EXIT_DONE;
+}
+
+int cli_run_command(struct cli *cli, int n, char **words)
+{
+    int code = check_usage(cli, n);
+    if (code != EXIT_DONE)
+        return code;
+    struct run r = {.cli = cli, .words = words, .n_words = (unsigned)n, .n = (unsigned)n};
+    const struct child_callbacks callbacks = {on_signal, on_continue, &r};
+    TAILQ_INIT(&r.requests);
+    code = find_places(&r);
+    if (code == EXIT_DONE)
+        code = check_pool(&r);
+    if (code == EXIT_DONE)
+        code = check_pgoptions(&r);
+    int error =
+        code == EXIT_DONE ? child_init(&r.child, &cli->loop, &callbacks, &cli->old_pipe) : 0;
+    if (error < 0)
+        code = cli_fail(EXIT_OS, "the signals can't be watched: %s", strerror(-error));
+    if (code == EXIT_DONE) {
+        (void)uv_timer_init(&cli->loop, &r.again); /* Never fails. */
+        (void)uv_timer_init(&cli->loop, &r.patience);
+        (void)uv_timer_init(&cli->loop, &r.keeper);
+        r.again.data = r.patience.data = r.keeper.data = &r;
+        r.child.command_only = cli->command_only;
+        cli->own_signals = true;
+        cli->session_ttl_ms = cli->ttl_ms != 0 ? cli->ttl_ms : CLI_SESSION_TTL_MS;
+        cli->grace_ms = cli->grace_given ? cli->grace_ms : CLI_RUN_GRACE_MS;
+        cli->on_session = on_session;
+        cli->on_event = on_event;
+        cli->on_gap = on_gap;
+        cli->watch_arg = &r;
+        code = hold_and_run(&r);
+        uv_close((uv_handle_t *)&r.again, NULL);
+        uv_close((uv_handle_t *)&r.patience, NULL);
+        run_hold_deinit(&r);
+        cli_disconnect(cli); /* Before what its callbacks use is gone. */
+        child_deinit(&r.child);
+    }
+    for (unsigned i = 0; i < r.n_words; i++)
+        place_deinit(&r.places[i]);
+    return code;
+}

@@ -1,0 +1,84 @@
+/* run: somebody sits at the terminal, and nothing happens.  Whom does he wait for?
+ *
+ * The cluster tells who has the lock itself, or else the lock of a directory above it, or, if that of a
+ * directory is wanted, one in there. */
+#include "tools/cli/run/run.h"
+
+#include "raftstore/base/lock_name.h"
+
+#include <stdlib.h>
+
+static void say(const struct run *r, unsigned i, struct bytes held, const Hf__Hold *h)
+{
+    struct bytes wanted = bytes_str(r->places[i].path);
+    struct buf text = BUF_INIT;
+    text_add(&text, bytes_str(r->words[i]));
+    if (lock_covers(held, wanted)) {
+        buf_printf(&text, ": all locks in ");
+        text_add(&text, lock_name_tree(held));
+        buf_printf(&text, " are held by ");
+    } else if (lock_covers(wanted, held)) {
+        buf_printf(&text, ": in there, ");
+        text_add(&text, held);
+        buf_printf(&text, " is held by ");
+    } else {
+        buf_printf(&text, ", held by ");
+    }
+    text_add(&text, pack_bytes(h->owner));
+    if (h->note.len > 0) {
+        buf_printf(&text, " (");
+        text_add(&text, pack_bytes(h->note));
+        buf_printf(&text, ")");
+    }
+    (void)cli_fail(0, "waiting for %.*s", (int)text.size, (const char *)text.data);
+    buf_deinit(&text);
+}
+
+/* The first one that is in the way of the first lock that it concerns.  Return: was there any? */
+static bool say_holder(struct run *r, const Hf__Node *node)
+{
+    struct bytes held = pack_bytes(node->path);
+    for (unsigned i = 0; i < r->n_words; i++) {
+        struct bytes wanted = bytes_str(r->places[i].path);
+        if (!bytes_equal(held, wanted) && !lock_covers(held, wanted) && !lock_covers(wanted, held))
+            continue;
+        for (size_t k = 0; k < node->n_holds; k++) {
+            if (r->cli->shared && node->holds[k]->mode == WIRE_MODE_SHARED)
+                continue;
+            if (node->holds[k]->token != r->told) /* He may be in the way of several. */
+                say(r, i, held, node->holds[k]);
+            r->told = node->holds[k]->token;
+            return true;
+        }
+    }
+    return false;
+}
+
+static void on_holder(void *arg, const struct client_reply *reply)
+{
+    struct run *r = arg;
+    const Hf__QueryReply *q = reply->status == 0 ? reply->query : NULL;
+    if (!r->waits || q == NULL || q->n_nodes == 0)
+        return;
+    if (!say_holder(r, q->nodes[0]) && q->blocked_by != NULL)
+        (void)say_holder(r, q->blocked_by);
+}
+
+void run_on_waiting(uv_timer_t *timer)
+{
+    struct run *r = timer->data;
+    if (run_is_pool(r)) {
+        char *names = run_names(r);
+        (void)cli_fail(0, "waiting for any one of %s", names);
+        free(names);
+        return;
+    }
+    for (unsigned i = 0; i < r->n_words; i++) {
+        Hf__Query query = HF__QUERY__INIT;
+        query.what = HF__QUERY__WHAT__SHOW;
+        query.path = pack_binary(bytes_str(r->places[i].path));
+        query.brief = true;
+        /* Without an answer nothing is said. */
+        (void)client_query(r->cli->client, &query, r->cli->timeout_ms, false, on_holder, r);
+    }
+}

@@ -1,0 +1,307 @@
+#include "tools/cli/setup/admission.h"
+
+#include "raftstore/base/log.h"
+#include "raftstore/tls/authority.h"
+
+#include <errno.h>
+#include <glob.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* A question, taken apart; texts are the JSON's. */
+struct question {
+    uint8_t secret[JOIN_SECRET_BYTES];
+    const char *request; /* PEM */
+    const char *host;
+    const char *raft, *client; /* Of a node; NULL = it is to be none. */
+    json_int_t clock_s;
+};
+
+char *admission_invitations(const char *dir)
+{
+    return xasprintf("%s/invitations", dir);
+}
+
+static char *refuse(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+static char *refuse(const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    char *sentence = xvasprintf(format, args);
+    va_end(args);
+    return sentence;
+}
+
+/* ---- What is asked ------------------------------------------------------------------------------ */
+
+static bool read_secret(const char *text, uint8_t out[JOIN_SECRET_BYTES])
+{
+    if (strlen(text) != 2 * JOIN_SECRET_BYTES || strspn(text, "0123456789abcdef") != strlen(text))
+        return false;
+    for (unsigned i = 0; i < JOIN_SECRET_BYTES; i++) {
+        const char digits[3] = {text[2 * i], text[2 * i + 1], '\0'};
+        out[i] = (uint8_t)strtoul(digits, NULL, 16);
+    }
+    return true;
+}
+
+/* Return: NULL; or why it is refused. */
+static char *read_question(json_t *o, struct question *ret)
+{
+    json_int_t format = 0;
+    const char *secret = "";
+    *ret = (struct question){.host = "", .request = ""};
+    if (o == NULL || json_unpack(o, "{s:I}", "format", &format) < 0)
+        return refuse("that was no question of a machine that wants to join");
+    if (format != ADMISSION_FORMAT)
+        return refuse("the versions of Holdfast differ too much: install the same one on both "
+                      "machines");
+    if (json_unpack(o, "{s:s, s:s, s:s, s:I, s?s, s?s}", "secret", &secret, "request",
+                    &ret->request, "host", &ret->host, "clock_s", &ret->clock_s, "raft", &ret->raft,
+                    "client", &ret->client) < 0 ||
+        !read_secret(secret, ret->secret) || (ret->raft == NULL) != (ret->client == NULL))
+        return refuse("a part of the question is missing");
+    return NULL;
+}
+
+/* ---- The rules ---------------------------------------------------------------------------------- */
+
+/* Is there an invitation for this?
+ *
+ * @known: it was let in before, by whatever word. */
+static char *
+judge_word(const struct admission *a, const struct question *q, bool known, struct invitation *ret)
+{
+    char *dir = admission_invitations(a->dir);
+    int rv = invitation_find(dir, q->secret, ret);
+    free(dir);
+    const char *kind = q->raft != NULL ? "node" : "mount";
+    if (rv < 0)
+        return refuse(
+            "the join word is not valid, or was ended: 'holdfast cluster invite %s' there "
+            "makes another",
+            kind);
+    if (ret->ends_s <= a->now_s)
+        return refuse("the join word has run out: 'holdfast cluster invite %s' there makes another",
+                      kind);
+    if (ret->uses_left == 0 && !known)
+        return refuse("the join word is used up: 'holdfast cluster invite %s' there makes another",
+                      kind);
+    if ((ret->kind == IDENTITY_NODE) != (q->raft != NULL))
+        return refuse("the join word is for another kind of machine");
+    return NULL;
+}
+
+static char *judge_clock(const struct admission *a, const struct question *q)
+{
+    int64_t ahead_s = q->clock_s - a->now_s;
+    if (ahead_s >= -ADMISSION_CLOCK_S_MAX && ahead_s <= ADMISSION_CLOCK_S_MAX)
+        return NULL;
+    return refuse("the clocks differ by %" PRId64 " minutes, with that of %s %s: set the wrong one "
+                  "right ('timedatectl set-ntp true'), and type the same again",
+                  (ahead_s > 0 ? ahead_s : -ahead_s) / 60, q->host,
+                  ahead_s > 0 ? "ahead" : "behind");
+}
+
+static char *judge_address(const struct admission *a, const char *text)
+{
+    struct address address;
+    if (address_parse(text, &address) < 0 || address.is_unix || address.port == 0)
+        return refuse("'%.300s' is no address of a node", text);
+    if (address_is_loopback(&address) || !a->resolves(a->arg, address.host))
+        return refuse(
+            "the other nodes can't find '%s': type the same again with --name and a name or "
+            "an IP address by which they can",
+            address.host);
+    return NULL;
+}
+
+/* Ids are never used again: a node that is gone, or was never added, keeps its own. */
+static uint64_t next_id(const struct admission *a, const json_t *members)
+{
+    uint64_t last = 0;
+    size_t i;
+    json_t *member;
+    glob_t found = {0};
+    char *pattern = xasprintf("%s/node-*", a->dir);
+    (void)glob(pattern, 0, NULL, &found);
+    for (i = 0; i < found.gl_pathc; i++) {
+        uint64_t id = strtoull(strrchr(found.gl_pathv[i], '/') + strlen("/node-"), NULL, 10);
+        last = id > last ? id : last;
+    }
+    globfree(&found);
+    free(pattern);
+    json_array_foreach(members, i, member)
+    {
+        uint64_t id = (uint64_t)json_integer_value(json_object_get(member, "id"));
+        last = id > last ? id : last;
+    }
+    return last + 1;
+}
+
+/* ---- The answer --------------------------------------------------------------------------------- */
+
+/* A certificate for `identity`, under its kind.  Return: NULL; or why not. */
+static char *add_certificate(const struct admission *a,
+                             const struct question *q,
+                             const struct identity *identity,
+                             json_t *answer)
+{
+    struct buf crt = BUF_INIT;
+    char *sentence = NULL;
+    int rv =
+        authority_sign(a->dir, identity, bytes_str(q->request), ADMISSION_DAYS, &crt, &sentence);
+    if (rv == 0)
+        (void)json_object_set_new(answer, identity_kind_name(identity->kind),
+                                  json_stringn((const char *)crt.data, crt.size));
+    buf_deinit(&crt);
+    if (rv != -EEXIST)
+        return sentence;
+    free(sentence);
+    return refuse(
+        "another machine has joined as '%s'.  If it was this one, before it was installed "
+        "anew, remove %s/%s-%s on the inviting machine; else give this one a name of its "
+        "own ('hostnamectl hostname NAME').  Then type the same again",
+        identity->name, a->dir, identity_kind_name(identity->kind), identity->name);
+}
+
+/* A mount is for its host, so that no machine speaks for another one. */
+static char *host_identity(const struct question *q, struct identity *ret)
+{
+    char *uri = xasprintf("holdfast:mount/%s", q->host);
+    int rv = identity_parse(bytes_str(uri), ret);
+    free(uri);
+    if (rv == 0)
+        return NULL;
+    return refuse(
+        "'%.64s' can't be the name of a machine here: give it one of letters, digits, '.' "
+        "and '-' ('hostnamectl hostname NAME')",
+        q->host);
+}
+
+static void node_identity(const struct admission *a,
+                          const struct question *q,
+                          json_t *members,
+                          struct identity *ret)
+{
+    if (authority_find(a->dir, IDENTITY_NODE, bytes_str(q->request), ret) == 0)
+        return;
+    *ret = (struct identity){.kind = IDENTITY_NODE, .node_id = next_id(a, members)};
+    (void)snprintf(ret->name, sizeof ret->name, "%" PRIu64, ret->node_id);
+}
+
+/* A node that is gone may have left its place in the cluster. */
+static char *judge_place(const struct question *q, json_t *members, uint64_t own_id)
+{
+    size_t i;
+    json_t *member;
+    json_array_foreach(members, i, member)
+    {
+        json_int_t id = json_integer_value(json_object_get(member, "id"));
+        const char *raft = json_string_value(json_object_get(member, "raft"));
+        if ((uint64_t)id != own_id && raft != NULL && strcmp(raft, q->raft) == 0)
+            return refuse(
+                "node %lld has the address %s.  If it is gone for good, type 'holdfast member "
+                "remove %lld' on the inviting machine, and the same again here",
+                (long long)id, raft, (long long)id);
+    }
+    return NULL;
+}
+
+/* With the lock held.  Return: NULL; or why not. */
+static char *admit(const struct admission *a,
+                   const struct question *q,
+                   bool known,
+                   json_t *members,
+                   json_t *answer)
+{
+    struct invitation invitation;
+    struct identity host, node;
+    char *why = judge_word(a, q, known, &invitation);
+    if (why == NULL)
+        why = host_identity(q, &host);
+    if (why == NULL && q->raft != NULL) {
+        node_identity(a, q, members, &node);
+        why = judge_place(q, members, node.node_id);
+    }
+    if (why == NULL)
+        why = add_certificate(a, q, &host, answer);
+    if (why == NULL && q->raft != NULL) {
+        (void)json_object_set_new(answer, "id", json_integer((json_int_t)node.node_id));
+        why = add_certificate(a, q, &node, answer);
+    }
+    if (why != NULL || known)
+        return why;
+    char *dir = admission_invitations(a->dir);
+    invitation.uses_left--;
+    int rv = invitation_save(dir, &invitation);
+    free(dir);
+    return rv == 0 ? NULL : refuse("the inviting machine can't write: %s", strerror(-rv));
+}
+
+static char *judge(const struct admission *a, const struct question *q, bool known)
+{
+    struct invitation invitation;
+    char *why = judge_word(a, q, known, &invitation);
+    if (why == NULL)
+        why = judge_clock(a, q);
+    if (why == NULL && q->raft != NULL)
+        why = judge_address(a, q->raft);
+    if (why == NULL && q->raft != NULL)
+        why = judge_address(a, q->client);
+    return why;
+}
+
+static char *answer(const struct admission *a, const struct question *q, json_t *ret)
+{
+    struct identity identity;
+    bool known = authority_find(a->dir, q->raft != NULL ? IDENTITY_NODE : IDENTITY_MOUNT,
+                                bytes_str(q->request), &identity) == 0;
+    char *why = judge(a, q, known);
+    if (why != NULL)
+        return why;
+    json_t *shared = q->raft != NULL ? a->shared(a->arg, &why) : json_object();
+    if (shared == NULL)
+        return why;
+    (void)json_object_update(ret, shared);
+    json_decref(shared);
+    json_t *members = a->members(a->arg, &why); /* It may take a while: without the lock. */
+    if (members == NULL)
+        return why;
+    char *dir = admission_invitations(a->dir);
+    int fd = invitation_lock(dir);
+    free(dir);
+    why = fd < 0 ? refuse("the inviting machine can't read its invitations: %s", strerror(-fd))
+                 : admit(a, q, known, members, ret);
+    if (fd >= 0)
+        (void)close(fd);
+    (void)json_object_set_new(ret, "members", members);
+    return why;
+}
+
+json_t *admission_answer(const struct admission *a, struct bytes question, char **ret_log)
+{
+    struct question q;
+    json_t *o = json_loadb(question.data, question.size, 0, NULL);
+    json_t *ret = json_pack("{s:i}", "format", ADMISSION_FORMAT);
+    char *why = read_question(o, &q);
+    if (why == NULL)
+        why = answer(a, &q, ret);
+    if (why == NULL) {
+        *ret_log = xasprintf("host=%s node=%" PRId64, log_quote(bytes_str(q.host)),
+                             (int64_t)json_integer_value(json_object_get(ret, "id")));
+    } else {
+        *ret_log =
+            xasprintf("host=%s why=%s", log_quote(bytes_str(q.host)), log_quote(bytes_str(why)));
+        json_decref(ret);
+        ret = json_pack("{s:i, s:s}", "format", ADMISSION_FORMAT, "error", why);
+    }
+    free(why);
+    json_decref(o);
+    return ret;
+}

@@ -1,0 +1,185 @@
+#include "tools/cli/setup/host.h"
+
+#include "raftstore/base/text_file.h"
+#include "raftstore/tls/authority.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define SBIN           ":/usr/local/sbin:/usr/sbin:/sbin"
+#define FILE_BYTES_MAX (1024u * 1024u)
+#define NODE_USER      "holdfastd"
+#define TLS_GROUP      "holdfast"
+
+int machine_need_root(const char *what)
+{
+    if (geteuid() == 0)
+        return EXIT_DONE;
+    return cli_fail(EXIT_NOT_ALLOWED, "%s sets up this machine: only root can do that (sudo)",
+                    what);
+}
+
+/* ---- Files -------------------------------------------------------------------------------------- */
+
+static int write_all(const char *path, const char *text, size_t size, mode_t mode)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, mode);
+    if (fd < 0)
+        return -errno;
+    ssize_t n = write(fd, text, size); /* Of a small file all, or the disk is full. */
+    int rv = n < 0 ? -errno : (size_t)n < size ? -ENOSPC : fsync(fd) < 0 ? -errno : 0;
+    if (close(fd) < 0 && rv == 0)
+        rv = -errno;
+    return rv;
+}
+
+int machine_write(const char *path, const char *text, size_t size, mode_t mode)
+{
+    struct buf old = BUF_INIT;
+    int rv = text_file_read(path, FILE_BYTES_MAX, &old);
+    bool same = rv == 0 && old.size == size && memcmp(old.data, text, size) == 0;
+    buf_deinit(&old);
+    if (same)
+        return EXIT_DONE;
+    if (rv != -ENOENT)
+        return cli_fail(EXIT_REFUSED, "%s is there already, and is not changed", path);
+    char *new = xasprintf("%s.new", path);
+    rv = write_all(new, text, size, mode);
+    if (rv == 0 && rename(new, path) < 0)
+        rv = -errno;
+    if (rv < 0)
+        (void)unlink(new);
+    free(new);
+    return rv == 0 ? EXIT_DONE
+                   : cli_fail(EXIT_CANT_WRITE, "%s can't be written: %s", path, strerror(-rv));
+}
+
+int machine_make_dir(const char *path, mode_t mode)
+{
+    char *copy = xstrdup(path);
+    int rv = 0;
+    for (char *slash = strchr(copy + 1, '/'); slash != NULL && rv == 0;
+         slash = strchr(slash, '/')) {
+        *slash = '\0';
+        rv = mkdir(copy, 0755) < 0 && errno != EEXIST ? -errno : 0;
+        *slash++ = '/';
+    }
+    if (rv == 0 && mkdir(path, mode) < 0 && errno != EEXIST)
+        rv = -errno;
+    free(copy);
+    return rv == 0 ? EXIT_DONE
+                   : cli_fail(EXIT_CANT_WRITE, "%s can't be made: %s", path, strerror(-rv));
+}
+
+int machine_request(const char *dir, struct buf *ret_request)
+{
+    char *key = xasprintf("%s/tls.key", dir), *sentence = NULL;
+    int code = machine_make_dir(dir, 0700);
+    if (code == EXIT_DONE && authority_request(key, ret_request, &sentence) < 0)
+        code = cli_fail(EXIT_CANT_WRITE, "%s", sentence);
+    free(sentence);
+    free(key);
+    return code;
+}
+
+int machine_need_user(void)
+{
+    if (getpwnam(NODE_USER) != NULL)
+        return EXIT_DONE;
+    return cli_fail(EXIT_REFUSED,
+                    "there is no user '" NODE_USER "' for the node: type 'systemd-sysusers', or "
+                    "'useradd --system " NODE_USER "', and the same again");
+}
+
+static int give_away(const char *dir, const char *key)
+{
+    const struct passwd *user = getpwnam(NODE_USER);
+    const struct group *group = getgrnam(TLS_GROUP);
+    bool is_node = strcmp(dir, MACHINE_NODE_TLS) == 0;
+    if (is_node && user == NULL)
+        return machine_need_user();
+    gid_t gid = !is_node ? 0 : group != NULL ? group->gr_gid : user->pw_gid;
+    if (chown(key, 0, gid) == 0 && chmod(key, is_node ? 0640 : 0600) == 0 &&
+        chown(dir, 0, gid) == 0 && chmod(dir, is_node ? 0750 : 0700) == 0)
+        return EXIT_DONE;
+    return cli_fail(EXIT_CANT_WRITE, "%s: %s", dir, strerror(errno));
+}
+
+int machine_write_tls(const char *dir, struct bytes crt, struct bytes authority)
+{
+    char *crt_path = xasprintf("%s/tls.crt", dir), *authority_path = xasprintf("%s/ca.crt", dir);
+    char *key_path = xasprintf("%s/tls.key", dir);
+    int code = machine_write(authority_path, authority.data, authority.size, 0644);
+    if (code == EXIT_DONE)
+        code = machine_write(crt_path, crt.data, crt.size, 0644);
+    if (code == EXIT_DONE)
+        code = give_away(dir, key_path);
+    free(key_path);
+    free(authority_path);
+    free(crt_path);
+    return code;
+}
+
+/* ---- Programs ----------------------------------------------------------------------------------- */
+
+void machine_exec(const char *const *argv)
+{
+    const char *path = getenv("PATH");
+    char *longer = xasprintf("%s%s", path != NULL ? path : "/usr/bin:/bin", SBIN);
+    (void)setenv("PATH", longer, 1);
+    (void)execvp(argv[0], (char *const *)(uintptr_t)argv);
+    (void)fprintf(stderr, "holdfast: %s can't be run: %s\n", argv[0], strerror(errno));
+    _exit(127);
+}
+
+int machine_need_program(const char *name)
+{
+    const char *path = getenv("PATH"), *dir;
+    char *all = xasprintf("%s%s", path != NULL ? path : "/usr/bin:/bin", SBIN), *rest = all;
+    bool found = false;
+    while (!found && (dir = strsep(&rest, ":")) != NULL) {
+        char *file = xasprintf("%s/%s", dir, name);
+        found = access(file, X_OK) == 0;
+        free(file);
+    }
+    free(all);
+    return found ? EXIT_DONE
+                 : cli_fail(EXIT_REFUSED,
+                            "%s is not installed here: install it, and type the same again", name);
+}
+
+int machine_run(const char *const *argv)
+{
+    int status = 0;
+    (void)fflush(stdout);
+    pid_t pid = fork();
+    if (pid == 0) {
+        (void)dup2(STDERR_FILENO, STDOUT_FILENO);
+        machine_exec(argv);
+    }
+    while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    return pid > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+bool machine_has_systemd(void)
+{
+    return access("/run/systemd/system", F_OK) == 0; /* As sd_booted(3) has it. */
+}
+
+int machine_start_service(const char *name)
+{
+    const char *const argv[] = {"systemctl", "--quiet", "enable", "--now", name, NULL};
+    if (machine_run(argv) == 0)
+        return EXIT_DONE;
+    return cli_fail(EXIT_OS,
+                    "%s does not start: 'journalctl -u %s' says why.  Then type the same again",
+                    name, name);
+}

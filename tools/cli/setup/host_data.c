@@ -1,0 +1,164 @@
+/* The data of this machine's node, when it changes over to another cluster.
+ *
+ * All happens within the data directory, which may be a disk of its own.  The node is stopped meanwhile.  A
+ * take-over can end at any instant, and goes on by what it finds there:
+ *
+ *     new-cluster/         being made: begin anew
+ *     new-cluster.whole/   complete; the old files are on their way to old-cluster/
+ *     new-cluster.coming/  its files are on their way to where they belong
+ *     old-cluster/ alone   all is in its place: start the node
+ *
+ * A node's data are files, so what is a directory there belongs to this program. */
+#include "tools/cli/setup/host.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define NEW       MACHINE_NODE_DATA "/new-cluster"
+#define WHOLE     MACHINE_NODE_DATA "/new-cluster.whole"
+#define COMING    MACHINE_NODE_DATA "/new-cluster.coming"
+#define OLD       MACHINE_NODE_DATA "/old-cluster"
+#define NODE_USER "holdfastd"
+
+static int fail(const char *path)
+{
+    return cli_fail(EXIT_CANT_WRITE, "%s: %s", path, strerror(errno));
+}
+
+static int sync_data(void)
+{
+    int fd = open(MACHINE_NODE_DATA, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int code = fd < 0 || fsync(fd) < 0 ? fail(MACHINE_NODE_DATA) : EXIT_DONE;
+    if (fd >= 0)
+        (void)close(fd); /* Only read from. */
+    return code;
+}
+
+/* Move the files, but no directories.  Can be repeated. */
+static int move_files(const char *from, const char *to)
+{
+    const struct dirent *entry;
+    DIR *list = opendir(from);
+    int code = EXIT_DONE;
+    if (list == NULL)
+        return fail(from);
+    while (code == EXIT_DONE && (entry = readdir(list)) != NULL) {
+        struct stat st;
+        char *source = xasprintf("%s/%s", from, entry->d_name);
+        char *target = xasprintf("%s/%s", to, entry->d_name);
+        if (lstat(source, &st) < 0 || (!S_ISDIR(st.st_mode) && rename(source, target) < 0))
+            code = fail(source);
+        free(target);
+        free(source);
+    }
+    (void)closedir(list);
+    return code == EXIT_DONE ? sync_data() : code;
+}
+
+static int remove_all(const char *path)
+{
+    const char *const argv[] = {"rm", "-rf", "--", path, NULL};
+    return machine_run(argv) == 0 ? EXIT_DONE
+                                  : cli_fail(EXIT_CANT_WRITE, "%s can't be removed", path);
+}
+
+int machine_data_leave(char **ret_aside)
+{
+    char *aside = xasprintf(MACHINE_NODE_DATA "/left-%llu",
+                            (unsigned long long)(clock_wall_ns(clock_system()) / NS_PER_S));
+    int code = machine_make_dir(aside, 0700);
+    if (code == EXIT_DONE)
+        code = move_files(MACHINE_NODE_DATA, aside);
+    *ret_aside = aside;
+    return code;
+}
+
+bool machine_data_is_changing(void)
+{
+    return access(WHOLE, F_OK) == 0 || access(COMING, F_OK) == 0 || access(OLD, F_OK) == 0;
+}
+
+bool machine_data_is_changed(void)
+{
+    return access(OLD, F_OK) == 0 && access(WHOLE, F_OK) < 0 && access(COMING, F_OK) < 0;
+}
+
+/* An empty directory that the node's user can write to. */
+static int make_new(void)
+{
+    const struct passwd *user = getpwnam(NODE_USER);
+    if (user == NULL)
+        return machine_need_user();
+    int code = remove_all(NEW);
+    if (code == EXIT_DONE)
+        code = machine_make_dir(NEW, 0700);
+    if (code == EXIT_DONE && chown(NEW, user->pw_uid, user->pw_gid) < 0)
+        code = fail(NEW);
+    return code;
+}
+
+int machine_data_make(const struct machine_node *node, const char *wait)
+{
+    static const char target[] = NEW;
+    char *id = xasprintf("%llu", (unsigned long long)node->id);
+    char *member = xasprintf("%s=%s,%s", id, node->raft, node->client);
+    const char *const argv[] = {"holdfastd",
+                                "--restore",
+                                MACHINE_NODE_DATA,
+                                "--take-over",
+                                "--data",
+                                target,
+                                "--id",
+                                id,
+                                "--member",
+                                member,
+                                "--tls",
+                                node->tls,
+                                wait != NULL ? "--restore-wait" : NULL,
+                                wait,
+                                NULL};
+    int code = make_new();
+    if (code == EXIT_DONE && machine_run_as_node(argv) != 0)
+        code = cli_fail(EXIT_REFUSED, "no new cluster was made, and the old data is unchanged");
+    free(member);
+    free(id);
+    return code;
+}
+
+int machine_data_change(void)
+{
+    int code = EXIT_DONE;
+    if (access(NEW, F_OK) == 0 && rename(NEW, WHOLE) < 0)
+        return fail(NEW);
+    if (access(WHOLE, F_OK) == 0) {
+        code = machine_make_dir(OLD, 0700);
+        if (code == EXIT_DONE)
+            code = move_files(MACHINE_NODE_DATA, OLD);
+        if (code == EXIT_DONE && rename(WHOLE, COMING) < 0)
+            code = fail(WHOLE);
+        if (code == EXIT_DONE)
+            code = sync_data();
+    }
+    if (code != EXIT_DONE || access(COMING, F_OK) < 0)
+        return code;
+    code = move_files(COMING, MACHINE_NODE_DATA);
+    if (code == EXIT_DONE && rmdir(COMING) < 0)
+        code = fail(COMING);
+    return code;
+}
+
+int machine_data_give_up(void)
+{
+    return remove_all(NEW);
+}
+
+int machine_data_forget(void)
+{
+    return remove_all(OLD);
+}

@@ -1,0 +1,424 @@
+/* The node of a machine: its addresses, its configuration and the first data of a cluster. */
+#include "tools/cli/core/probe.h"
+#include "tools/cli/setup/host.h"
+#include "tools/cli/status/query_nodes.h"
+
+#include "raftstore/base/address.h"
+#include "raftstore/base/config_file.h"
+#include "raftstore/base/text_file.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <grp.h>
+#include <ifaddrs.h>
+#include <inttypes.h>
+#include <net/if.h>
+#include <netdb.h>
+#include <poll.h>
+#include <pwd.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define FOUND_MS          30000
+#define NODE_USER         "holdfastd"
+#define CONF_BYTES_MAX    65536u
+#define OPTIONS_BYTES_MAX (1024u * 1024u)
+
+/* ---- node.conf ---------------------------------------------------------------------------------- */
+
+static void add_address(char **list, const char *address)
+{
+    char *old = *list;
+    *list = old != NULL ? xasprintf("%s,%s", old, address) : xstrdup(address);
+    free(old);
+}
+
+/* ID=RAFT,CLIENT */
+static void take_member(struct machine_node *node, uint64_t own_id, const char *value)
+{
+    char *copy = xstrdup(value), *raft = strchr(copy, '=');
+    char *client = raft != NULL ? strchr(raft, ',') : NULL;
+    uint64_t id = 0;
+    if (client != NULL) {
+        *raft++ = *client++ = '\0';
+        add_address(&node->clients, client);
+        if (text_number(copy, &id) < 0 || id != own_id) {
+            add_address(&node->others, client);
+        } else if (node->raft == NULL) {
+            node->raft = xstrdup(raft);
+            node->client = xstrdup(client);
+        }
+    }
+    free(copy);
+}
+
+int machine_read_node(struct machine_node *ret)
+{
+    struct config_file file;
+    char *sentence = NULL;
+    *ret = (struct machine_node){0};
+    int rv = config_file_read(MACHINE_NODE_CONF, &file, &sentence);
+    free(sentence);
+    for (unsigned i = 0; i < file.n_lines; i++) {
+        const struct config_line *line = &file.lines[i];
+        if (strcmp(line->name, "id") == 0 && line->value != NULL)
+            (void)text_number(line->value, &ret->id);
+        if (strcmp(line->name, "tls") == 0 && line->value != NULL && ret->tls == NULL)
+            ret->tls = xstrdup(line->value);
+        if (strcmp(line->name, "data") == 0 && line->value != NULL)
+            ret->is_elsewhere = strcmp(line->value, MACHINE_NODE_DATA) != 0;
+        ret->standby |= strcmp(line->name, "standby") == 0;
+        if (strcmp(line->name, "policy") == 0 && line->value != NULL && ret->policy == NULL)
+            ret->policy = xstrdup(line->value);
+    }
+    for (unsigned i = 0; i < file.n_lines; i++)
+        if (strcmp(file.lines[i].name, "member") == 0 && file.lines[i].value != NULL)
+            take_member(ret, ret->id, file.lines[i].value);
+    config_file_deinit(&file);
+    if (rv == 0 && (ret->id == 0 || ret->raft == NULL || ret->tls == NULL))
+        rv = -EINVAL;
+    if (rv < 0)
+        machine_node_deinit(ret);
+    return rv;
+}
+
+void machine_node_deinit(struct machine_node *node)
+{
+    free(node->raft);
+    free(node->client);
+    free(node->tls);
+    free(node->policy);
+    free(node->clients);
+    free(node->others);
+    *node = (struct machine_node){0};
+}
+
+int machine_write_node(uint64_t id, const char *const *members, bool has_policy, bool standby)
+{
+    struct buf text = BUF_INIT;
+    buf_printf(&text,
+               "# A node of a Holdfast cluster: see holdfast.conf(5).\nid %" PRIu64 "\ntls %s\n",
+               id, MACHINE_NODE_TLS);
+    for (; *members != NULL; members++)
+        buf_printf(&text, "member %s\n", *members);
+    if (has_policy)
+        buf_printf(&text, "policy " MACHINE_POLICY "\n");
+    if (standby)
+        buf_printf(&text, "standby\n");
+    buf_printf(&text,
+               "# With an empty disk it waits to be added, and founds no second cluster.\njoin\n");
+    int code = machine_write(MACHINE_NODE_CONF, (const char *)text.data, text.size, 0644);
+    buf_deinit(&text);
+    return code;
+}
+
+/* Is a line about this option? */
+static bool is_option(const char *line, const char *name)
+{
+    line += strspn(line, " \t");
+    size_t size = strlen(name);
+    return strncmp(line, name, size) == 0 && strchr(" \t=\r", line[size]) != NULL;
+}
+
+static void add_members(struct buf *text, const char *const *members, bool standby)
+{
+    for (; *members != NULL; members++)
+        buf_printf(text, "member %s\n", *members);
+    buf_printf(text, "%sjoin\n", standby ? "standby\n" : "");
+}
+
+int machine_set_members(const char *const *members, bool standby)
+{
+    static const char *const own[] = {"member", "standby", "join", "found"};
+    struct buf old = BUF_INIT, text = BUF_INIT;
+    bool added = false;
+    if (text_file_read(MACHINE_NODE_CONF, CONF_BYTES_MAX, &old) < 0)
+        return cli_fail(EXIT_CANT_WRITE, MACHINE_NODE_CONF " can't be read");
+    buf_add(&old, "", 1);
+    char *rest = (char *)old.data, *line;
+    while ((line = strsep(&rest, "\n")) != NULL) {
+        bool ours = false;
+        for (unsigned i = 0; i < sizeof own / sizeof own[0]; i++)
+            ours |= is_option(line, own[i]);
+        if (!ours && (rest != NULL || line[0] != '\0'))
+            buf_printf(&text, "%s\n", line);
+        if (ours && !added)
+            add_members(&text, members, standby);
+        added |= ours;
+    }
+    (void)unlink(MACHINE_NODE_CONF ".changed");
+    int code =
+        machine_write(MACHINE_NODE_CONF ".changed", (const char *)text.data, text.size, 0644);
+    if (code == EXIT_DONE && rename(MACHINE_NODE_CONF ".changed", MACHINE_NODE_CONF) < 0)
+        code = cli_fail(EXIT_CANT_WRITE, MACHINE_NODE_CONF ": %s", strerror(errno));
+    buf_deinit(&text);
+    buf_deinit(&old);
+    return code;
+}
+
+bool machine_has_option(const char *option)
+{
+    struct buf text = BUF_INIT;
+    bool found = false;
+    if (text_file_read(MACHINE_NODE_OPTIONS, OPTIONS_BYTES_MAX, &text) == 0) {
+        buf_add(&text, "", 1);
+        char *rest = (char *)text.data, *line;
+        while ((line = strsep(&rest, "\n")) != NULL)
+            found |= line[strspn(line, " \t")] != '#' && strstr(line, option) != NULL;
+    }
+    buf_deinit(&text);
+    return found;
+}
+
+/* ---- Addresses ---------------------------------------------------------------------------------- */
+
+static bool is_useful(const struct sockaddr *sa)
+{
+    if (sa != NULL && sa->sa_family == AF_INET) {
+        uint32_t ip = ntohl(((const struct sockaddr_in *)(const void *)sa)->sin_addr.s_addr);
+        return ip >> 24 != 127 && ip >> 16 != 0xa9fe; /* Loopback, 169.254.0.0/16. */
+    }
+    if (sa == NULL || sa->sa_family != AF_INET6)
+        return false;
+    const struct in6_addr *ip = &((const struct sockaddr_in6 *)(const void *)sa)->sin6_addr;
+    return !IN6_IS_ADDR_LOOPBACK(ip) && !IN6_IS_ADDR_LINKLOCAL(ip);
+}
+
+/* Has it an address that is not only this machine's?  Debian gives a host name 127.0.1.1. */
+static bool is_found_by_others(const char *name)
+{
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list = NULL;
+    bool found = getaddrinfo(name, NULL, &hints, &list) == 0 && list != NULL;
+    for (const struct addrinfo *i = list; i != NULL; i = i->ai_next)
+        found = found && is_useful(i->ai_addr);
+    if (list != NULL)
+        freeaddrinfo(list);
+    return found;
+}
+
+/* The interface of the default route; "": there is none. */
+static void default_interface(char out[IF_NAMESIZE])
+{
+    char line[256];
+    FILE *f = fopen("/proc/net/route", "re");
+    out[0] = '\0';
+    while (f != NULL && out[0] == '\0' && fgets(line, sizeof line, f) != NULL) {
+        char name[IF_NAMESIZE], target[16];
+        if (sscanf(line, "%15s %15s", name, target) == 2 && strcmp(target, "00000000") == 0)
+            (void)snprintf(out, IF_NAMESIZE, "%s", name);
+    }
+    if (f != NULL)
+        (void)fclose(f);
+}
+
+/* The address by which this machine is reached, if there is no doubt.  Return: owned; NULL. */
+static char *own_address(void)
+{
+    struct ifaddrs *list = NULL;
+    char interface[IF_NAMESIZE], text[INET6_ADDRSTRLEN], *found = NULL;
+    unsigned n = 0;
+    default_interface(interface);
+    if (getifaddrs(&list) < 0)
+        return NULL;
+    for (const struct ifaddrs *i = list; i != NULL; i = i->ifa_next) {
+        if (!is_useful(i->ifa_addr) || i->ifa_addr->sa_family != AF_INET ||
+            (interface[0] != '\0' && strcmp(i->ifa_name, interface) != 0))
+            continue;
+        const struct sockaddr_in *sin = (const struct sockaddr_in *)(const void *)i->ifa_addr;
+        if (n++ == 0)
+            found = xstrdup(inet_ntop(AF_INET, &sin->sin_addr, text, sizeof text));
+    }
+    freeifaddrs(list);
+    if (n == 1 || interface[0] != '\0')
+        return found;
+    free(found);
+    return NULL;
+}
+
+int machine_addresses(
+    const char *name, const char *near, unsigned port, char **ret_raft, char **ret_client)
+{
+    char host[256] = "", text[300], *own = NULL;
+    struct address address = {0};
+    (void)gethostname(host, sizeof host - 1);
+    if (name == NULL && is_found_by_others(host))
+        name = host;
+    if (name == NULL)
+        name = near != NULL ? near : (own = own_address());
+    if (name == NULL)
+        return cli_fail(EXIT_USAGE,
+                        "'%s' has no address that other machines can reach: say with "
+                        "--name by which name or IP address they find this one",
+                        host);
+    if (strlen(name) > ADDRESS_HOST_BYTES_MAX || strpbrk(name, " /[],=#\"'") != NULL ||
+        address_host_is_loopback(name)) {
+        free(own);
+        return cli_fail(EXIT_USAGE,
+                        "--name %s: not a name or an IP address by which others find this machine",
+                        name);
+    }
+    (void)snprintf(address.host, sizeof address.host, "%s", name);
+    address.port = (uint16_t)port;
+    *ret_raft = xstrdup(address_format(&address, text, sizeof text));
+    address.port = (uint16_t)(port + MACHINE_PORT_CLIENTS);
+    *ret_client = xstrdup(address_format(&address, text, sizeof text));
+    free(own);
+    return EXIT_DONE;
+}
+
+/* ---- Data and services --------------------------------------------------------------------------- */
+
+int machine_make_data(void)
+{
+    const struct passwd *user = getpwnam(NODE_USER);
+    if (user == NULL)
+        return machine_need_user();
+    int code = machine_make_dir(MACHINE_NODE_DATA, 0700);
+    if (code == EXIT_DONE && chown(MACHINE_NODE_DATA, user->pw_uid, user->pw_gid) < 0)
+        code = cli_fail(EXIT_CANT_WRITE, MACHINE_NODE_DATA ": %s", strerror(errno));
+    return code;
+}
+
+int machine_start_node(const struct machine_node *node)
+{
+    if (machine_has_systemd())
+        return machine_start_service("holdfastd");
+    if (probe_finish(probe_address(node->client), NULL, NULL) == PROBE_FINE)
+        return EXIT_DONE;
+    return cli_fail(EXIT_REFUSED,
+                    "systemd does not run here.  Start the node with 'runuser -u " NODE_USER
+                    " -- holdfastd --config " MACHINE_NODE_CONF "', let it run, and type the same "
+                    "again");
+}
+
+int machine_need_plain(const struct machine_node *node)
+{
+    static const char *const options[] = {"--member", "--data", "--id"};
+    bool plain = !node->is_elsewhere;
+    for (unsigned i = 0; i < sizeof options / sizeof options[0]; i++)
+        plain = plain && !machine_has_option(options[i]);
+    return plain
+               ? EXIT_DONE
+               : cli_fail(EXIT_REFUSED,
+                          "the options of this machine's node don't all stand in " MACHINE_NODE_CONF
+                          ", or its data is not in " MACHINE_NODE_DATA
+                          ".  How to do it by hand is in the manual, under Regions");
+}
+
+int machine_stop_node(const struct machine_node *node)
+{
+    const char *const argv[] = {"systemctl", "--quiet", "disable", "--now", "holdfastd", NULL};
+    if (machine_has_systemd())
+        return machine_run(argv) == 0 ? EXIT_DONE
+                                      : cli_fail(EXIT_OS, "the service holdfastd does not stop");
+    if (probe_finish(probe_address(node->client), NULL, NULL) != PROBE_FINE)
+        return EXIT_DONE;
+    return cli_fail(EXIT_REFUSED,
+                    "systemd does not run here.  Stop the node, and type the same again");
+}
+
+/* ---- Founding ----------------------------------------------------------------------------------- */
+
+/* A socket to which the node says that it serves, as to systemd.  Return: a descriptor, or -1. */
+static int notify_socket(char out[64])
+{
+    struct sockaddr_un sun = {.sun_family = AF_UNIX};
+    (void)snprintf(out, 64, "@holdfast-found-%d", (int)getpid());
+    memcpy(sun.sun_path + 1, out + 1, strlen(out) - 1);
+    int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    socklen_t size = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(out));
+    if (fd >= 0 && bind(fd, (const struct sockaddr *)&sun, size) == 0)
+        return fd;
+    if (fd >= 0)
+        (void)close(fd);
+    return -1;
+}
+
+/* @socket_name: NULL = it tells nobody. */
+static void __attribute__((noreturn))
+become_node(const struct passwd *user, const char *socket_name, const char *const *argv)
+{
+    if (socket_name != NULL)
+        (void)setenv("NOTIFY_SOCKET", socket_name, 1);
+    if (initgroups(user->pw_name, user->pw_gid) < 0 || setgid(user->pw_gid) < 0 ||
+        setuid(user->pw_uid) < 0)
+        _exit(126);
+    machine_exec(argv);
+}
+
+/* Return: it serves. */
+static bool wait_until_ready(int fd, pid_t pid)
+{
+    char text[256];
+    for (unsigned waited_ms = 0; waited_ms < FOUND_MS; waited_ms += 100) {
+        struct pollfd p = {.fd = fd, .events = POLLIN};
+        siginfo_t info = {0};
+        if (poll(&p, 1, 100) > 0) {
+            ssize_t n = read(fd, text, sizeof text - 1);
+            text[n > 0 ? n : 0] = '\0';
+            if (strstr(text, "READY=1") != NULL)
+                return true;
+        }
+        if (waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) < 0 || info.si_pid == pid)
+            return false;
+    }
+    return false;
+}
+
+int machine_run_as_node(const char *const *argv)
+{
+    const struct passwd *user = getpwnam(NODE_USER);
+    pid_t self = getpid();
+    int status = 0;
+    if (user == NULL)
+        return machine_need_user();
+    (void)fflush(stdout);
+    pid_t pid = fork();
+    if (pid == 0) {
+        /* It must not go on beside the next try. */
+        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+        if (getppid() == self)
+            become_node(user, NULL, argv);
+        _exit(126);
+    }
+    while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    return pid > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+int machine_found(uint64_t id, const char *member)
+{
+    char number[24], socket_name[64];
+    const struct passwd *user = getpwnam(NODE_USER);
+    const char *const argv[] = {
+        "holdfastd",      "--id",     number, "--data",      MACHINE_NODE_DATA, "--tls",
+        MACHINE_NODE_TLS, "--member", member, "--log-level", "error",           NULL};
+    (void)snprintf(number, sizeof number, "%" PRIu64, id);
+    int code = machine_make_data();
+    if (code != EXIT_DONE)
+        return code;
+    int fd = notify_socket(socket_name), status = 0;
+    (void)fflush(stdout);
+    pid_t pid = fd >= 0 ? fork() : -1;
+    if (pid == 0)
+        become_node(user, socket_name, argv);
+    bool ready = pid > 0 && wait_until_ready(fd, pid);
+    if (fd >= 0)
+        (void)close(fd);
+    if (pid > 0)
+        (void)kill(pid, SIGTERM);
+    while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    if (ready && WIFEXITED(status) && WEXITSTATUS(status) == 0)
+        return EXIT_DONE;
+    return cli_fail(
+        EXIT_REFUSED,
+        "the node does not start, as it says above: mend that, and type the same again");
+}

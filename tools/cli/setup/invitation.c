@@ -1,0 +1,104 @@
+#include "tools/cli/setup/invitation.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <jansson.h>
+
+#define ENDED_S                                                                                    \
+    86400 /* For so long it is remembered that there was one, to say why it is no good. */
+
+int invitation_lock(const char *dir)
+{
+    if (mkdir(dir, 0700) < 0 && errno != EEXIST)
+        return -errno;
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    while (fd >= 0 && flock(fd, LOCK_EX) < 0 && errno == EINTR) {
+    }
+    return fd >= 0 ? fd : -errno;
+}
+
+void invitation_set_name(struct invitation *invitation, const uint8_t secret[JOIN_SECRET_BYTES])
+{
+    uint8_t digest[32];
+    exchange_digest(bytes_of(secret, JOIN_SECRET_BYTES), digest);
+    for (unsigned i = 0; i < sizeof digest; i++)
+        (void)snprintf(invitation->name + 2 * i, 3, "%02x", digest[i]);
+}
+
+int invitation_save(const char *dir, const struct invitation *invitation)
+{
+    char *path = xasprintf("%s/%s.json", dir, invitation->name), *new = xasprintf("%s.new", path);
+    json_t *o =
+        json_pack("{s:s, s:I, s:I}", "kind", identity_kind_name(invitation->kind), "ends_s",
+                  (json_int_t)invitation->ends_s, "uses_left", (json_int_t)invitation->uses_left);
+    int rv = json_dump_file(o, new, JSON_COMPACT) < 0 || rename(new, path) < 0 ? -errno : 0;
+    if (rv < 0)
+        (void)unlink(new);
+    json_decref(o);
+    free(new);
+    free(path);
+    return rv;
+}
+
+static int load(const char *path, struct invitation *ret)
+{
+    json_int_t ends_s = 0, uses_left = 0;
+    const char *kind = "", *name = strrchr(path, '/');
+    json_t *o = json_load_file(path, 0, NULL);
+    int rv = o == NULL ? -ENOENT : 0;
+    if (rv == 0 && json_unpack(o, "{s:s, s:I, s:I}", "kind", &kind, "ends_s", &ends_s, "uses_left",
+                               &uses_left) < 0)
+        rv = -EINVAL;
+    *ret = (struct invitation){.kind = strcmp(kind, "node") == 0 ? IDENTITY_NODE : IDENTITY_MOUNT,
+                               .ends_s = ends_s,
+                               .uses_left = (unsigned)uses_left};
+    (void)snprintf(ret->name, sizeof ret->name, "%s", name + 1);
+    json_decref(o);
+    return rv;
+}
+
+int invitation_find(const char *dir,
+                    const uint8_t secret[JOIN_SECRET_BYTES],
+                    struct invitation *ret)
+{
+    struct invitation named;
+    invitation_set_name(&named, secret);
+    char *path = xasprintf("%s/%s.json", dir, named.name);
+    int rv = load(path, ret);
+    free(path);
+    return rv;
+}
+
+void invitation_end(const char *dir, const struct invitation *invitation)
+{
+    char *path = xasprintf("%s/%s.json", dir, invitation->name);
+    (void)unlink(path); /* It may have ended by itself. */
+    free(path);
+}
+
+unsigned invitation_list(const char *dir, int64_t now_s, struct invitation *ret)
+{
+    glob_t found = {0};
+    unsigned n = 0;
+    char *pattern = xasprintf("%s/*.json", dir);
+    (void)glob(pattern, 0, NULL, &found); /* In order; none: nothing is found. */
+    free(pattern);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        struct invitation one;
+        int rv = load(found.gl_pathv[i], &one);
+        if (rv == 0 && one.ends_s <= now_s - ENDED_S)
+            invitation_end(dir, &one);
+        else if (rv == 0 && one.ends_s > now_s && n < INVITATIONS_MAX)
+            ret[n++] = one;
+    }
+    globfree(&found);
+    return n;
+}

@@ -1,0 +1,224 @@
+/* cluster invite: join words, made, listed and ended. */
+#include "tools/cli/setup/invite.h"
+#include "tools/cli/setup/admission.h"
+
+#include "raftstore/base/random.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define FOR_MS     3600000u
+#define USES_NODE  2u /* One machine has made the cluster: that makes three. */
+#define USES_MOUNT 100u
+
+static int64_t now_s(void)
+{
+    return (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
+}
+
+int invite_address(const struct machine_node *node, struct address *ret)
+{
+    if (address_parse(node->client, ret) < 0 || ret->is_unix || ret->port == 0 ||
+        ret->port == UINT16_MAX)
+        return cli_fail(EXIT_REFUSED,
+                        "node %" PRIu64
+                        " has the address %s for clients: other machines can't join "
+                        "there",
+                        node->id, node->client);
+    ret->port++;
+    return EXIT_DONE;
+}
+
+/* ---- Making ------------------------------------------------------------------------------------- */
+
+static int fill_word(const struct machine_node *node, struct join_word *word)
+{
+    char *path = xasprintf("%s/ca.crt", MACHINE_AUTHORITY), *sentence = NULL;
+    int code = invite_address(node, &word->address);
+    if (code == EXIT_DONE && exchange_fingerprint(path, word->fingerprint, &sentence) < 0)
+        code = cli_fail(EXIT_REFUSED,
+                        "this machine has no authority to let others in (%s): go to the one where "
+                        "the cluster was made",
+                        sentence);
+    for (unsigned i = 0; i < JOIN_SECRET_BYTES; i += sizeof(uint64_t)) {
+        uint64_t part = random_system();
+        memcpy(word->secret + i, &part, sizeof part);
+    }
+    free(sentence);
+    free(path);
+    return code;
+}
+
+static int save(const struct invitation *invitation)
+{
+    struct invitation all[INVITATIONS_MAX];
+    char *dir = admission_invitations(MACHINE_AUTHORITY);
+    int fd = invitation_lock(dir), rv = fd < 0 ? fd : 0;
+    bool full = rv == 0 && invitation_list(dir, now_s(), all) == INVITATIONS_MAX;
+    if (rv == 0 && !full)
+        rv = invitation_save(dir, invitation);
+    if (fd >= 0)
+        (void)close(fd);
+    int code = full     ? cli_fail(EXIT_REFUSED,
+                                   "there are %u join words already: end some first ('holdfast "
+                                       "cluster invite --end ID')",
+                                   INVITATIONS_MAX)
+               : rv < 0 ? cli_fail(EXIT_CANT_WRITE, "%s: %s", dir, strerror(-rv))
+                        : EXIT_DONE;
+    free(dir);
+    return code;
+}
+
+static json_t *describe(const struct invitation *invitation)
+{
+    char ends[32];
+    return json_pack("{s:s%, s:s, s:s, s:I}", "id", invitation->name, (size_t)INVITATION_ID_CHARS,
+                     "kind", identity_kind_name(invitation->kind), "ends",
+                     text_of_wall((uint64_t)invitation->ends_s * 1000, ends), "uses_left",
+                     (json_int_t)invitation->uses_left);
+}
+
+int invite_make(const struct cli *cli,
+                const struct machine_node *node,
+                enum identity_kind kind,
+                json_t **ret)
+{
+    struct join_word word = {.kind = kind};
+    unsigned uses = kind == IDENTITY_NODE ? USES_NODE : USES_MOUNT;
+    uint64_t for_ms = cli->for_ms != 0 ? cli->for_ms : FOR_MS;
+    struct invitation invitation = {.kind = kind,
+                                    .ends_s = now_s() + (int64_t)(for_ms / 1000),
+                                    .uses_left = cli->uses != 0 ? cli->uses : uses};
+    char text[JOIN_WORD_BYTES];
+    int code = fill_word(node, &word);
+    invitation_set_name(&invitation, word.secret);
+    if (code == EXIT_DONE)
+        code = save(&invitation);
+    if (code == EXIT_DONE) {
+        *ret = describe(&invitation);
+        (void)json_object_set_new(*ret, "word", json_string(join_word_format(&word, text)));
+    }
+    return code;
+}
+
+void invite_print(const json_t *invitation)
+{
+    const char *kind = json_string_value(json_object_get(invitation, "kind"));
+    const char *word = json_string_value(json_object_get(invitation, "word"));
+    json_int_t uses = json_integer_value(json_object_get(invitation, "uses_left"));
+    const char *quote = word[0] == '[' ? "'" : ""; /* Shells look for files by brackets. */
+    (void)printf("\nOn %s, type as root (on up to %lld, until %s):\n\n"
+                 "    holdfast cluster join %s%s%s\n",
+                 strcmp(kind, "node") == 0 ? "machines that are to be nodes and keep the locks"
+                                           : "machines that only use the locks",
+                 (long long)uses, json_string_value(json_object_get(invitation, "ends")), quote,
+                 word, quote);
+}
+
+int invite_serve(void)
+{
+    const char *const argv[] = {"systemctl", "start", "holdfast-invitations", NULL};
+    if (!machine_has_systemd()) {
+        (void)fflush(stdout); /* It is about what stands there. */
+        (void)fprintf(stderr,
+                      "\nsystemd does not run here.  So that others can join, type: holdfast "
+                      "cluster serve\n");
+        return EXIT_DONE;
+    }
+    if (machine_run(argv) == 0)
+        return EXIT_DONE;
+    return cli_fail(EXIT_OS,
+                    "the service that answers joins does not start.  To run it by hand, type: "
+                    "holdfast cluster serve");
+}
+
+/* ---- The others --------------------------------------------------------------------------------- */
+
+static int print_list(const struct cli *cli, const struct invitation *all, unsigned n)
+{
+    static const char *const heading[] = {"ID", "FOR", "MACHINES", "ENDS"};
+    struct table t;
+    json_t *list = json_array();
+    table_init(&t, 4, heading);
+    for (unsigned i = 0; i < n; i++) {
+        char ends[32];
+        (void)json_array_append_new(list, describe(&all[i]));
+        table_add(&t, bytes_of(all[i].name, INVITATION_ID_CHARS));
+        table_add(&t, bytes_str(identity_kind_name(all[i].kind)));
+        table_addf(&t, "%u", all[i].uses_left);
+        table_add(&t, bytes_str(text_of_wall((uint64_t)all[i].ends_s * 1000, ends)));
+    }
+    if (cli->json) {
+        table_deinit(&t);
+        return print_json(json_pack("{s:o}", "invitations", list));
+    }
+    table_print(&t);
+    table_deinit(&t);
+    json_decref(list);
+    return EXIT_DONE;
+}
+
+static int end_one(const char *dir, const struct invitation *all, unsigned n, const char *id)
+{
+    for (unsigned i = 0; i < n; i++) {
+        if (strlen(id) != INVITATION_ID_CHARS || strncmp(all[i].name, id, INVITATION_ID_CHARS) != 0)
+            continue;
+        invitation_end(dir, &all[i]);
+        return EXIT_DONE;
+    }
+    return cli_fail(EXIT_REFUSED,
+                    "there is no join word '%s': 'holdfast cluster invite --list' has "
+                    "their IDs",
+                    id);
+}
+
+/* --list or --end. */
+static int look_after(const struct cli *cli)
+{
+    struct invitation all[INVITATIONS_MAX];
+    char *dir = admission_invitations(MACHINE_AUTHORITY);
+    int fd = access(MACHINE_AUTHORITY, F_OK) == 0 ? invitation_lock(dir) : -ENOENT;
+    unsigned n = fd >= 0 ? invitation_list(dir, now_s(), all) : 0;
+    int code = cli->end != NULL ? end_one(dir, all, n, cli->end) : EXIT_DONE;
+    if (code == EXIT_DONE && (cli->list || cli->json)) {
+        n = fd >= 0 ? invitation_list(dir, now_s(), all) : 0;
+        code = print_list(cli, all, n);
+    }
+    if (fd >= 0)
+        (void)close(fd);
+    free(dir);
+    return code;
+}
+
+int cli_cluster_invite(struct cli *cli, int n, char **words)
+{
+    struct machine_node node;
+    json_t *invitation = NULL;
+    enum identity_kind kind = IDENTITY_NODE;
+    if (n == 2 && strcmp(words[1], "mount") == 0)
+        kind = IDENTITY_MOUNT;
+    else if (n > 2 || (n == 2 && strcmp(words[1], "node") != 0))
+        return cli_fail(EXIT_USAGE, "cluster invite [node|mount]");
+    int code = machine_need_root("cluster invite");
+    if (code != EXIT_DONE)
+        return code;
+    if (cli->list || cli->end != NULL)
+        return look_after(cli);
+    if (machine_read_node(&node) < 0)
+        return cli_fail(EXIT_REFUSED,
+                        "this machine has no node with certificates in " MACHINE_NODE_CONF
+                        ": go to the one where the cluster was made");
+    code = invite_make(cli, &node, kind, &invitation);
+    machine_node_deinit(&node);
+    if (code == EXIT_DONE && !cli->json)
+        invite_print(invitation);
+    if (code == EXIT_DONE)
+        code = invite_serve();
+    if (invitation != NULL && cli->json)
+        return print_json(json_pack("{s:[o]}", "invitations", invitation));
+    json_decref(invitation);
+    return code;
+}

@@ -1,0 +1,552 @@
+/* cluster join: this machine becomes what a join word says. */
+#include "tools/cli/setup/join.h"
+#include "tools/cli/admin/members.h"
+#include "tools/cli/setup/admission.h"
+#include "tools/cli/setup/host.h"
+#include "tools/cli/status/query_nodes.h"
+
+#include "raftstore/base/text_file.h"
+#include "raftstore/net/connect.h"
+#include "raftstore/net/resolver.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define CONNECT_MS    5000
+#define ANSWER_MS     40000 /* The other side may have to wait for its cluster. */
+#define CHANGE_MS     60000
+#define PART_MS       15000 /* Whoever was started just now takes part by then, however busy. */
+#define PART_POLL_MS  100
+#define KEY_BYTES_MAX 65536
+#define VOTERS_MAX    7u
+#define BEHIND        "Type the same again then"
+
+struct join {
+    struct cli *cli;
+    struct join_word word;
+    char *inviter; /* Owned: HOST:PORT. */
+};
+
+/* ---- The way there ------------------------------------------------------------------------------ */
+
+struct dial {
+    bool done;
+    int status, fd;
+};
+
+static void on_reached(void *arg, int status, int fd)
+{
+    struct dial *d = arg;
+    *d = (struct dial){.done = true, .status = status, .fd = fd};
+}
+
+static int fail_dial(const struct join *j, int status)
+{
+    const char *host = j->word.address.host;
+    if (status == UV_ECONNREFUSED)
+        return cli_fail(
+            EXIT_AWAY,
+            "nobody answers joins at %s: the join word has ended, or 'holdfast cluster serve' "
+            "does not run there.  'holdfast cluster invite' on %s makes another word",
+            j->inviter, host);
+    if (status == UV_ETIMEDOUT || status == UV_EHOSTUNREACH || status == UV_ENETUNREACH)
+        return cli_fail(EXIT_AWAY,
+                        "%s does not answer: does a firewall keep port %u closed, or is %s off?",
+                        j->inviter, j->word.address.port, host);
+    return cli_fail(EXIT_AWAY,
+                    "%s can't be reached: %s.  If its name is not known here, add it to /etc/hosts",
+                    j->inviter, names_error_text(status));
+}
+
+/* @ret_near: by which address we came there; owned.  Return: EXIT_DONE; else a sentence is printed. */
+static int dial(const struct join *j, int *ret_fd, char **ret_near)
+{
+    struct dial d = {.fd = -1};
+    struct sockaddr_storage own;
+    socklen_t size = sizeof own;
+    char near[INET6_ADDRSTRLEN + 1];
+    struct reach *r = reach_start(&j->cli->loop, &j->word.address, CONNECT_MS, on_reached, &d);
+    (void)cli_run(j->cli, &d.done);
+    reach_close(r);
+    (void)uv_run(&j->cli->loop, UV_RUN_NOWAIT);
+    if (!d.done)
+        return cli_fail(EXIT_SIGNAL, "interrupted");
+    if (d.status != 0)
+        return fail_dial(j, d.status);
+    *ret_fd = d.fd;
+    if (getsockname(d.fd, (struct sockaddr *)&own, &size) == 0 &&
+        getnameinfo((const struct sockaddr *)&own, size, near, sizeof near, NULL, 0,
+                    NI_NUMERICHOST) == 0)
+        *ret_near = xstrdup(near);
+    return EXIT_DONE;
+}
+
+/* ---- Asking to be let in ------------------------------------------------------------------------ */
+
+static const char *tls_dir(const struct join *j)
+{
+    return j->word.kind == IDENTITY_NODE ? MACHINE_NODE_TLS : MACHINE_MOUNT_TLS;
+}
+
+static json_t *
+make_question(const struct join *j, const struct buf *request, const char *raft, const char *client)
+{
+    char secret[2 * JOIN_SECRET_BYTES + 1], host[256] = "";
+    (void)gethostname(host, sizeof host - 1);
+    for (unsigned i = 0; i < JOIN_SECRET_BYTES; i++)
+        (void)snprintf(secret + 2 * i, 3, "%02x", j->word.secret[i]);
+    json_t *o = json_pack("{s:i, s:s, s:s%, s:s, s:I}", "format", ADMISSION_FORMAT, "secret",
+                          secret, "request", (const char *)request->data, request->size, "host",
+                          host, "clock_s", (json_int_t)(clock_wall_ns(clock_system()) / NS_PER_S));
+    if (raft != NULL) {
+        (void)json_object_set_new(o, "raft", json_string(raft));
+        (void)json_object_set_new(o, "client", json_string(client));
+    }
+    return o;
+}
+
+static int read_answer(const struct join *j, struct buf *answer, json_t **ret)
+{
+    const char *error = NULL;
+    json_t *o = json_loadb((const char *)answer->data, answer->size, 0, NULL);
+    if (o == NULL)
+        return cli_fail(EXIT_AWAY, "%s gave no answer that can be made out: " BEHIND, j->inviter);
+    if (json_unpack(o, "{s:s}", "error", &error) == 0) {
+        int code = cli_fail(EXIT_REFUSED, "%s: %s", j->inviter, error);
+        json_decref(o);
+        return code;
+    }
+    *ret = o;
+    return EXIT_DONE;
+}
+
+/* A machine has one key, for its node and for its mount: who has the node's may do all that the mount may.
+ *
+ * @from, @to: directories of certificates.  A key in `to` without a certificate was refused one, and goes. */
+static int share_key(const char *from, const char *to)
+{
+    struct buf key = BUF_INIT;
+    char *source = xasprintf("%s/tls.key", from), *target = xasprintf("%s/tls.key", to);
+    char *crt = xasprintf("%s/tls.crt", to);
+    int code = machine_make_dir(to, 0700);
+    if (access(crt, F_OK) < 0)
+        (void)unlink(target); /* Else machine_write() tells. */
+    if (code == EXIT_DONE && text_file_read(source, KEY_BYTES_MAX, &key) < 0)
+        code = cli_fail(EXIT_CANT_WRITE, "%s can't be read", source);
+    if (code == EXIT_DONE)
+        code = machine_write(target, (const char *)key.data, key.size, 0600);
+    if (key.size > 0)
+        explicit_bzero(key.data, key.size);
+    buf_deinit(&key);
+    free(crt);
+    free(target);
+    free(source);
+    return code;
+}
+
+/* The request for certificates.  Where there is a mount, the node that comes takes its key. */
+static int make_request(const struct join *j, struct buf *ret_request)
+{
+    int code = EXIT_DONE;
+    if (j->word.kind == IDENTITY_NODE && access(MACHINE_MOUNT_TLS "/tls.key", F_OK) == 0)
+        code = share_key(MACHINE_MOUNT_TLS, MACHINE_NODE_TLS);
+    return code == EXIT_DONE ? machine_request(tls_dir(j), ret_request) : code;
+}
+
+/* @ret_answer: the caller's.  @ret_authority: PEM. */
+static int ask(const struct join *j,
+               json_t **ret_answer,
+               struct buf *ret_authority,
+               char **ret_raft,
+               char **ret_client)
+{
+    struct buf request = BUF_INIT, answer = BUF_INIT;
+    char *near = NULL, *sentence = NULL;
+    int fd = -1, code = dial(j, &fd, &near);
+    unsigned port = j->cli->port != 0 ? j->cli->port : MACHINE_PORT;
+    if (code == EXIT_DONE && j->word.kind == IDENTITY_NODE)
+        code = machine_addresses(j->cli->name, near, port, ret_raft, ret_client);
+    if (code == EXIT_DONE)
+        code = make_request(j, &request);
+    if (code == EXIT_DONE) {
+        json_t *o = make_question(j, &request, *ret_raft, *ret_client);
+        char *text = json_dumps(o, JSON_COMPACT);
+        if (exchange_ask(fd, j->word.fingerprint, bytes_str(text), ANSWER_MS, &answer,
+                         ret_authority, &sentence) < 0)
+            code = cli_fail(EXIT_AWAY, "%s did not let this machine in: %s", j->inviter, sentence);
+        explicit_bzero(text, strlen(text));
+        free(text);
+        json_decref(o);
+    }
+    if (fd >= 0)
+        (void)close(fd);
+    if (code == EXIT_DONE)
+        code = read_answer(j, &answer, ret_answer);
+    free(sentence);
+    free(near);
+    buf_deinit(&request);
+    buf_deinit(&answer);
+    return code;
+}
+
+/* ---- What comes of it --------------------------------------------------------------------------- */
+
+/* Does this directory's certificate come from the authority that the word names? */
+static bool is_same_cluster(const struct join *j, const char *dir)
+{
+    uint8_t fingerprint[FINGERPRINT_BYTES];
+    char *path = xasprintf("%s/ca.crt", dir), *sentence = NULL;
+    bool same = exchange_fingerprint(path, fingerprint, &sentence) == 0 &&
+                memcmp(fingerprint, j->word.fingerprint, sizeof fingerprint) == 0;
+    free(sentence);
+    free(path);
+    return same;
+}
+
+static int write_certificate(const json_t *answer,
+                             const char *kind,
+                             const char *dir,
+                             const struct buf *authority)
+{
+    const char *crt = json_string_value(json_object_get(answer, kind));
+    if (crt == NULL)
+        return cli_fail(EXIT_AWAY, "the answer has no certificate for a %s", kind);
+    return machine_write_tls(dir, bytes_str(crt), bytes_of(authority->data, authority->size));
+}
+
+/* Members as a node's options have them, ended by NULL; and their addresses for clients, with commas between.
+ *
+ * @own: this node, in the same form, and its id; NULL = it is none. */
+static char **
+members_of(const json_t *answer, const char *own, json_int_t own_id, char **ret_clients)
+{
+    const json_t *list = json_object_get(answer, "members");
+    size_t n = 0, i;
+    json_t *member;
+    struct buf clients = BUF_INIT;
+    char **ret = xcalloc(json_array_size(list) + 2, sizeof *ret);
+    json_array_foreach(list, i, member)
+    {
+        json_int_t id = 0;
+        const char *raft = "", *client = "";
+        if (json_unpack(member, "{s:I, s:s, s:s}", "id", &id, "raft", &raft, "client", &client) <
+                0 ||
+            id == own_id)
+            continue;
+        ret[n++] = xasprintf("%lld=%s,%s", (long long)id, raft, client);
+        buf_printf(&clients, "%s%s", clients.size > 0 ? "," : "", client);
+    }
+    if (own != NULL)
+        ret[n++] = xstrdup(own);
+    buf_add(&clients, "", 1);
+    *ret_clients = (char *)clients.data;
+    return ret;
+}
+
+static void free_members(char **members, char *clients)
+{
+    for (char **m = members; *m != NULL; m++)
+        free(*m);
+    free(members);
+    free(clients);
+}
+
+/* What must be the same on all nodes: a text, if the answer has it. */
+static int write_shared(const json_t *answer, const char *name, const char *path)
+{
+    const char *text = json_string_value(json_object_get(answer, name));
+    return text != NULL ? machine_write(path, text, strlen(text), 0644) : EXIT_DONE;
+}
+
+/* All that a node is by files. */
+static int write_node(const json_t *answer,
+                      const struct buf *authority,
+                      const char *raft,
+                      const char *client,
+                      bool standby)
+{
+    json_int_t id = json_integer_value(json_object_get(answer, "id"));
+    char *own = xasprintf("%lld=%s,%s", (long long)id, raft, client), *clients;
+    char **members = members_of(answer, own, id, &clients);
+    int code = id > 0 ? EXIT_DONE : cli_fail(EXIT_AWAY, "the answer has no id for this node");
+    if (code == EXIT_DONE)
+        code = write_certificate(answer, "node", MACHINE_NODE_TLS, authority);
+    if (code == EXIT_DONE)
+        code = share_key(MACHINE_NODE_TLS, MACHINE_MOUNT_TLS);
+    if (code == EXIT_DONE)
+        code = write_certificate(answer, "mount", MACHINE_MOUNT_TLS, authority);
+    if (code == EXIT_DONE && symlink("tls", MACHINE_ROOT_TLS) < 0 && errno != EEXIST)
+        code = cli_fail(EXIT_CANT_WRITE, MACHINE_ROOT_TLS ": %s", strerror(errno));
+    if (code == EXIT_DONE)
+        code = machine_make_data();
+    if (code == EXIT_DONE)
+        code = write_shared(answer, "revoked", MACHINE_NODE_TLS "/ca.crl");
+    if (code == EXIT_DONE)
+        code = write_shared(answer, "policy", MACHINE_POLICY);
+    if (code == EXIT_DONE)
+        code = machine_write_node((uint64_t)id, (const char *const *)(uintptr_t)members,
+                                  json_object_get(answer, "policy") != NULL, standby);
+    free_members(members, clients);
+    free(own);
+    return code;
+}
+
+/* ---- A node among others ------------------------------------------------------------------------ */
+
+/* Does it say that it would take a vote?  Some are to stay standbys, as those of another region. */
+static bool wants_vote(struct cli *cli, const struct member *m)
+{
+    struct survey *s = survey_ask(cli, m->client);
+    const Hf__Status *status = s->nodes[0].status;
+    bool wants =
+        status != NULL && status->node_id == m->id && survey_metric(status, "stays_standby") == 0;
+    survey_free(s);
+    return wants;
+}
+
+/* Standbys that can be given a vote now. */
+static unsigned find_standbys(struct cli *cli,
+                              const struct members *all,
+                              uint64_t ret[MEMBERS_MAX],
+                              unsigned *ret_voters)
+{
+    unsigned n = 0;
+    *ret_voters = 0;
+    for (unsigned i = 0; i < all->n; i++) {
+        *ret_voters += all->list[i].role == HF__MEMBER__ROLE__VOTER;
+        if (all->list[i].role == HF__MEMBER__ROLE__STANDBY && members_is_heard(&all->list[i]) &&
+            wants_vote(cli, &all->list[i]))
+            ret[n++] = all->list[i].id;
+    }
+    return n;
+}
+
+/* An odd number of voters: two more at a time, or one where somebody stopped half way.  Then the new node leads:
+ * mounts that run have not heard of it, and learn all nodes from the one that leads. */
+static int vote(struct cli *cli, uint64_t own_id)
+{
+    struct members all;
+    uint64_t standbys[MEMBERS_MAX];
+    unsigned n_voters;
+    int status = members_get(cli, &all), code = EXIT_DONE;
+    if (status != 0)
+        return cli_fail_status(cli, status, "cluster join", NULL);
+    unsigned n = find_standbys(cli, &all, standbys, &n_voters), n_more = n_voters % 2 == 0 ? 1 : 2;
+    if (n < n_more || n_voters + n_more > VOTERS_MAX)
+        return EXIT_DONE;
+    for (unsigned i = 0; i < n_more && code == EXIT_DONE; i++)
+        code = members_promote(cli, standbys[n - 1 - i]);
+    for (unsigned i = 0; i < n_more && code == EXIT_DONE; i++)
+        if (standbys[n - 1 - i] == own_id && members_lead(cli, own_id) != EXIT_DONE)
+            (void)cli_fail(EXIT_DONE,
+                           "mounts that run now learn of the new nodes when one of these leads: "
+                           "'holdfast leader transfer' does that");
+    return code;
+}
+
+/* With a policy a node need not be allowed to change members. */
+static int fail_policy(const struct member *own)
+{
+    return cli_fail(
+        EXIT_NOT_ALLOWED,
+        "the cluster's policy keeps this node from adding itself: type 'holdfast member add "
+        "%" PRIu64 "=%s,%s' where the cluster was made, and then the same again here",
+        own->id, own->raft, own->client);
+}
+
+/* @ret_own: the node as the cluster has it; its role is -1 if it is no member. */
+static int find_own(struct cli *cli, const struct machine_node *node, struct member *ret_own)
+{
+    struct members all;
+    int status = members_get(cli, &all);
+    *ret_own = (struct member){.id = node->id, .role = -1};
+    (void)snprintf(ret_own->raft, sizeof ret_own->raft, "%s", node->raft);
+    (void)snprintf(ret_own->client, sizeof ret_own->client, "%s", node->client);
+    for (unsigned i = 0; i < all.n; i++)
+        if (all.list[i].id == node->id)
+            *ret_own = all.list[i];
+    return status == 0 ? EXIT_DONE : cli_fail_status(cli, status, "cluster join", NULL);
+}
+
+/* Of a member.  The others refuse one that has lost its data, and it ends a moment after its start; but until then it
+ * answers, and the leader may have heard of it not long ago. */
+static int need_part(struct cli *cli, const struct machine_node *node)
+{
+    uint64_t end_ns = clock_mono_ns(clock_system()) + PART_MS * NS_PER_MS;
+    while (!cli->interrupted && clock_mono_ns(clock_system()) < end_ns) {
+        struct survey *s = survey_ask(cli, node->client);
+        const Hf__Status *status = s->nodes[0].status;
+        bool takes_part =
+            status != NULL && status->node_id == node->id && status->applied_index > 0;
+        survey_free(s);
+        if (takes_part)
+            return EXIT_DONE;
+        cli_sleep(cli, PART_POLL_MS);
+    }
+    if (cli->interrupted)
+        return cli_fail_status(cli, -EINTR, "cluster join", NULL);
+    return cli_fail(EXIT_REFUSED,
+                    "node %" PRIu64
+                    " is a member, but takes no part in the cluster: its log says why "
+                    "('journalctl -u holdfastd -n 20').  If its data was lost, it needs another "
+                    "number: see 'Replace a damaged node' in the manual",
+                    node->id);
+}
+
+static int become_member(struct cli *cli, const struct machine_node *node, bool *ret_votes)
+{
+    struct member own;
+    free(cli->cluster);
+    cli->cluster = xstrdup(node->others != NULL ? node->others : node->clients);
+    cli->tls_dir = node->tls;
+    if (!cli->timeout_given)
+        cli->timeout_ms = CHANGE_MS;
+    int code = cli_connect(cli, false);
+    if (code == EXIT_DONE)
+        code = cli_need_majority(cli, "cluster join");
+    if (code == EXIT_DONE)
+        code = find_own(cli, node, &own);
+    if (code == EXIT_DONE)
+        code = own.role == -1 ? cli_need_node(cli, "cluster join", node->id, node->client)
+                              : need_part(cli, node);
+    if (code == EXIT_DONE && own.role == -1) {
+        code = members_add(cli, &own);
+        if (code == EXIT_NOT_ALLOWED)
+            return fail_policy(&own);
+    }
+    if (code == EXIT_DONE)
+        code = members_wait(cli, node->id);
+    if (code == EXIT_DONE && !node->standby)
+        code = vote(cli, node->id);
+    if (code == EXIT_NOT_ALLOWED)
+        code = EXIT_DONE; /* It has been said, and the node is of use as a standby. */
+    if (code == EXIT_DONE)
+        code = find_own(cli, node, &own);
+    *ret_votes = code == EXIT_DONE && own.role == HF__MEMBER__ROLE__VOTER;
+    return code;
+}
+
+static void print_node(const struct machine_node *node, bool votes)
+{
+    const char *what = votes           ? ""
+                       : node->standby ? ", a standby, which gets no vote by itself"
+                                       : ", a standby: with one more node both get a vote";
+    (void)printf("This machine is node %" PRIu64 "%s.  Its locks are in " MACHINE_LOCKS ".\n",
+                 node->id, what);
+}
+
+int join_start_node(struct cli *cli)
+{
+    struct machine_node node;
+    bool votes = false;
+    if (machine_read_node(&node) < 0)
+        return cli_fail(EXIT_REFUSED, MACHINE_NODE_CONF " is not as it was made");
+    int code = EXIT_DONE;
+    if (cli->standby && !node.standby)
+        code = cli_fail(EXIT_REFUSED,
+                        "this machine has joined without --standby.  If it got a vote, 'holdfast "
+                        "member demote %" PRIu64 "' takes that away",
+                        node.id);
+    if (code == EXIT_DONE)
+        code = machine_start_node(&node);
+    if (code == EXIT_DONE)
+        code = become_member(cli, &node, &votes);
+    if (code == EXIT_DONE)
+        code = machine_mount(node.clients);
+    if (code == EXIT_DONE && !cli->json)
+        print_node(&node, votes);
+    if (code == EXIT_DONE && cli->json)
+        code = print_json(json_pack("{s:I, s:b, s:s}", "id", (json_int_t)node.id, "voter",
+                                    (int)votes, "mount", MACHINE_LOCKS));
+    cli->tls_dir = NULL; /* It is the node's. */
+    machine_node_deinit(&node);
+    return code;
+}
+
+/* ---- The two kinds ------------------------------------------------------------------------------ */
+
+/* @is_there: it has been let in before, and only the rest is missing, if anything. */
+static int join_as_node(struct join *j, bool is_there)
+{
+    struct buf authority = BUF_INIT;
+    json_t *answer = NULL;
+    char *raft = NULL, *client = NULL;
+    int code = is_there ? EXIT_DONE : ask(j, &answer, &authority, &raft, &client);
+    if (code == EXIT_DONE && !is_there)
+        code = write_node(answer, &authority, raft, client, j->cli->standby);
+    if (code == EXIT_DONE)
+        code = join_start_node(j->cli);
+    json_decref(answer);
+    buf_deinit(&authority);
+    free(raft);
+    free(client);
+    return code;
+}
+
+static int join_as_mount(struct join *j, bool is_there)
+{
+    struct buf authority = BUF_INIT;
+    json_t *answer = NULL;
+    char *clients = NULL, *raft = NULL, *client = NULL, **members = NULL;
+    int code = is_there ? EXIT_DONE : ask(j, &answer, &authority, &raft, &client);
+    if (code == EXIT_DONE && !is_there)
+        code = write_certificate(answer, "mount", MACHINE_MOUNT_TLS, &authority);
+    if (code == EXIT_DONE && !is_there)
+        members = members_of(answer, NULL, 0, &clients);
+    if (code == EXIT_DONE)
+        code = machine_mount(clients);
+    if (members != NULL)
+        free_members(members, clients);
+    if (code == EXIT_DONE && j->cli->json)
+        code = print_json(json_pack("{s:s}", "mount", MACHINE_LOCKS));
+    else if (code == EXIT_DONE)
+        (void)printf("The locks are in " MACHINE_LOCKS ".\n");
+    json_decref(answer);
+    buf_deinit(&authority);
+    return code;
+}
+
+static int check_machine(bool is_node)
+{
+    int code = machine_need_root("cluster join");
+    if (code == EXIT_DONE)
+        code = machine_need_program("mount.holdfast");
+    if (code == EXIT_DONE && is_node)
+        code = machine_need_program("holdfastd");
+    return code == EXIT_DONE && is_node ? machine_need_user() : code;
+}
+
+int cli_cluster_join(struct cli *cli, int n, char **words)
+{
+    struct join j = {.cli = cli};
+    char text[300];
+    if (n != 2)
+        return cli_fail(EXIT_USAGE,
+                        "cluster join WORD: 'holdfast cluster invite' on a node makes such a word");
+    if (strchr(words[1], '/') == NULL && strrchr(words[1], ':') != NULL)
+        return join_change(cli, words[1]);
+    const char *wrong = join_word_parse(words[1], &j.word);
+    if (wrong != NULL)
+        return cli_fail(EXIT_USAGE, "the join word can't be right: %s", wrong);
+    bool is_node = j.word.kind == IDENTITY_NODE;
+    if (!is_node && cli->standby)
+        return cli_fail(EXIT_USAGE, "--standby is for nodes, and this join word makes a mount");
+    int code = check_machine(is_node);
+    if (code != EXIT_DONE)
+        return code;
+    j.inviter = xstrdup(address_format(&j.word.address, text, sizeof text));
+    const char *conf = is_node ? MACHINE_NODE_CONF : MACHINE_MOUNT_CONF;
+    bool is_there = access(conf, F_OK) == 0;
+    if (is_there && !is_same_cluster(&j, tls_dir(&j)))
+        code = cli_fail(EXIT_REFUSED, "this machine belongs to another cluster: it has %s", conf);
+    else
+        code = is_node ? join_as_node(&j, is_there) : join_as_mount(&j, is_there);
+    free(j.inviter);
+    return code;
+}

@@ -1,0 +1,268 @@
+/* cluster serve: the network around admission.h.
+ *
+ * Each machine that joins gets a process of its own, which ends after seconds, so that none holds up the others and
+ * what it sends can harm no more than that.  Only so many of them run at once; further ones wait in line. */
+#include "tools/cli/admin/members.h"
+#include "tools/cli/setup/admission.h"
+#include "tools/cli/setup/invite.h"
+
+#include "raftstore/base/log.h"
+#include "raftstore/base/notify.h"
+#include "raftstore/base/text_file.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <netdb.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define CHILDREN_MAX 16u
+#define BACKLOG      64
+#define LOOK_MS      1000
+#define QUESTION_MS  10000
+#define ANSWER_MS    5000
+#define V4_IN_V6     "::ffff:"
+#define MEMBERS_MS   10000
+#define ALL_S        60 /* Whatever hangs: the process ends then. */
+#define REFUSED_S                                                                                  \
+    1 /* So much later a refusal is told: who guesses gets nowhere, and no flood of log lines. */
+
+#define SHARED_BYTES_MAX (1024u * 1024u)
+
+/* ---- One machine -------------------------------------------------------------------------------- */
+
+/* Each node judges its clients by itself, so all must have the same policy, and the same list of revoked
+ * certificates.
+ *
+ * Return: NULL: a file can't be read, as a sentence says. */
+static json_t *read_shared(void *arg, char **ret_message)
+{
+    const struct machine_node *node = arg;
+    char *list = xasprintf("%s/ca.crl", node->tls);
+    const char *const files[][2] = {{"revoked", access(list, F_OK) == 0 ? list : NULL},
+                                    {"policy", node->policy}};
+    json_t *shared = json_object();
+    for (unsigned i = 0; i < 2 && shared != NULL; i++) {
+        struct buf text = BUF_INIT;
+        if (files[i][1] != NULL && text_file_read(files[i][1], SHARED_BYTES_MAX, &text) == 0) {
+            (void)json_object_set_new(shared, files[i][0],
+                                      json_stringn((const char *)text.data, text.size));
+        } else if (files[i][1] != NULL) {
+            *ret_message =
+                xasprintf("the inviting machine can't read %s, which all nodes need", files[i][1]);
+            json_decref(shared);
+            shared = NULL;
+        }
+        buf_deinit(&text);
+    }
+    free(list);
+    if (shared == NULL || !machine_has_option("--policy"))
+        return shared;
+    *ret_message = xstrdup("the inviting node has its policy in " MACHINE_NODE_OPTIONS
+                           ": name it in " MACHINE_NODE_CONF
+                           " there, so that new nodes get it.  Then type the same again");
+    json_decref(shared);
+    return NULL;
+}
+
+static json_t *ask_members(void *arg, char **ret_message)
+{
+    const struct machine_node *node = arg;
+    struct cli cli = {
+        .timeout_ms = MEMBERS_MS, .cluster = xstrdup(node->clients), .tls_dir = node->tls};
+    struct members all = {0};
+    json_t *list = NULL;
+    int status = uv_loop_init(&cli.loop);
+    free(cli_fail_quietly(true));
+    int code = status == 0 ? cli_connect(&cli, false) : EXIT_AWAY;
+    status = code == EXIT_DONE ? members_get(&cli, &all) : -ETIMEDOUT;
+    if (status == 0)
+        list = json_array();
+    for (unsigned i = 0; i < all.n && list != NULL; i++)
+        (void)json_array_append_new(
+            list, json_pack("{s:I, s:s, s:s}", "id", (json_int_t)all.list[i].id, "raft",
+                            all.list[i].raft, "client", all.list[i].client));
+    if (list == NULL)
+        *ret_message =
+            xstrdup("the cluster does not answer the inviting machine: 'holdfast status' there "
+                    "says more.  Then type the same again");
+    return list; /* The process ends soon, and the client with it. */
+}
+
+static bool resolves(void *arg, const char *host)
+{
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list = NULL;
+    (void)arg;
+    int rv = getaddrinfo(host, NULL, &hints, &list);
+    if (list != NULL)
+        freeaddrinfo(list);
+    return rv == 0;
+}
+
+/* Later starts of this machine's mount must find the new node, too. */
+static void learn(const json_t *o)
+{
+    const char *client = json_string_value(json_object_get(o, "client"));
+    if (client != NULL)
+        machine_mount_learn(client);
+}
+
+static void answer(int fd, const char *from)
+{
+    struct machine_node node; /* Read anew: it may have got a policy since the last one. */
+    if (machine_read_node(&node) < 0)
+        return;
+    struct admission admission = {.dir = MACHINE_AUTHORITY,
+                                  .now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S),
+                                  .members = ask_members,
+                                  .shared = read_shared,
+                                  .resolves = resolves,
+                                  .arg = &node};
+    struct buf question = BUF_INIT;
+    struct exchange *x;
+    char *sentence = NULL, *told = NULL;
+    if (exchange_accept(fd, node.tls, MACHINE_AUTHORITY "/ca.crt", QUESTION_MS, &x, &question,
+                        &sentence) < 0) {
+        (void)sleep(REFUSED_S);
+        LOG_WARN("a machine did not ask to join as one does", "from=%s why=%s", from,
+                 log_quote(bytes_str(sentence)));
+        return;
+    }
+    json_t *reply = admission_answer(&admission, bytes_of(question.data, question.size), &told);
+    bool refused = json_object_get(reply, "error") != NULL;
+    if (refused)
+        (void)sleep(REFUSED_S);
+    char *text = json_dumps(reply, JSON_COMPACT);
+    int rv = exchange_answer(x, bytes_str(text), ANSWER_MS);
+    if (refused)
+        LOG_WARN("a machine was refused", "from=%s %s", from, told);
+    else
+        LOG_INFO("a machine has joined", "from=%s %s answered=%s", from, told,
+                 rv == 0 ? "yes" : "no");
+    json_t *asked =
+        refused ? NULL : json_loadb((const char *)question.data, question.size, 0, NULL);
+    learn(asked);
+}
+
+/* ---- All of them -------------------------------------------------------------------------------- */
+
+/* On all addresses: by which of them others come, only they know. */
+static int listen_at(uint16_t port)
+{
+    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(port)};
+    struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(port)};
+    int on = 1, off = 0, fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    bool has_v6 = fd >= 0 && setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off) == 0;
+    if (!has_v6) {
+        if (fd >= 0)
+            (void)close(fd);
+        fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    }
+    if (fd < 0)
+        return -errno;
+    int rv = setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    if (rv == 0)
+        rv = has_v6 ? bind(fd, (const struct sockaddr *)&v6, sizeof v6)
+                    : bind(fd, (const struct sockaddr *)&v4, sizeof v4);
+    if (rv == 0)
+        rv = listen(fd, BACKLOG);
+    if (rv == 0)
+        return fd;
+    rv = -errno;
+    (void)close(fd);
+    return rv;
+}
+
+static void accept_one(int listener, unsigned *n_children)
+{
+    struct sockaddr_storage address;
+    socklen_t size = sizeof address;
+    char from[INET6_ADDRSTRLEN + 1] = "?";
+    int fd = accept4(listener, (struct sockaddr *)&address, &size, SOCK_CLOEXEC);
+    if (fd < 0)
+        return; /* It has gone again, or there are too many descriptors: the next look will tell. */
+    (void)getnameinfo((const struct sockaddr *)&address, size, from, sizeof from, NULL, 0,
+                      NI_NUMERICHOST);
+    bool is_v4 = strncmp(from, V4_IN_V6, strlen(V4_IN_V6)) == 0;
+    pid_t pid = fork();
+    if (pid == 0) {
+        (void)close(listener);
+        (void)alarm(ALL_S);
+        answer(fd, from + (is_v4 ? strlen(V4_IN_V6) : 0));
+        _exit(0);
+    }
+    if (pid > 0)
+        ++*n_children;
+    (void)close(fd);
+}
+
+/* Is there a word that is good, or was until it was used up?  Such a one may have to be answered again. */
+static bool is_wanted(void)
+{
+    struct invitation all[INVITATIONS_MAX];
+    char *dir = admission_invitations(MACHINE_AUTHORITY);
+    unsigned n = invitation_list(dir, (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S), all);
+    free(dir);
+    return n > 0;
+}
+
+static volatile sig_atomic_t stopped;
+
+static void on_signal(int number)
+{
+    (void)number;
+    stopped = 1;
+}
+
+static void serve(int listener)
+{
+    unsigned n_children = 0;
+    while (stopped == 0 && (n_children > 0 || is_wanted())) {
+        struct pollfd p = {.fd = listener, .events = POLLIN};
+        if (n_children < CHILDREN_MAX && poll(&p, 1, LOOK_MS) > 0)
+            accept_one(listener, &n_children);
+        else if (n_children == CHILDREN_MAX)
+            (void)usleep(100000);
+        while (n_children > 0 && waitpid(-1, NULL, WNOHANG) > 0)
+            n_children--;
+    }
+}
+
+int cli_cluster_serve(struct cli *cli, int n, char **words)
+{
+    struct sigaction action = {.sa_handler = on_signal};
+    struct machine_node node;
+    struct address address;
+    (void)cli;
+    (void)words;
+    if (n != 1)
+        return cli_fail(EXIT_USAGE, "cluster serve takes no further words");
+    int code = machine_need_root("cluster serve");
+    if (code != EXIT_DONE)
+        return code;
+    if (machine_read_node(&node) < 0)
+        return cli_fail(EXIT_REFUSED,
+                        "this machine has no node with certificates in " MACHINE_NODE_CONF);
+    code = invite_address(&node, &address);
+    int listener = code == EXIT_DONE ? listen_at(address.port) : -1;
+    if (code == EXIT_DONE && listener < 0)
+        code = cli_fail(EXIT_REFUSED, "port %u can't be listened at: %s", address.port,
+                        strerror(-listener));
+    if (code == EXIT_DONE) {
+        (void)sigaction(SIGTERM, &action, NULL);
+        (void)sigaction(SIGINT, &action, NULL);
+        LOG_INFO("machines can join", "port=%u", address.port);
+        notify_systemd("READY=1");
+        serve(listener);
+        LOG_INFO("no more machines can join", "why=%s",
+                 stopped != 0 ? "stopped" : "no-word-is-good");
+        (void)close(listener);
+    }
+    machine_node_deinit(&node);
+    return code;
+}

@@ -1,0 +1,111 @@
+#include "tools/cli/setup/join_token.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define SYMBOLS     "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
+#define BODY_BYTES  (1u + FINGERPRINT_BYTES + JOIN_SECRET_BYTES)
+#define BYTES       (BODY_BYTES + 2u)
+#define N_SYMBOLS   (BYTES * 8u / 5u)
+#define GROUP       8u
+#define KIND_NODE   1u /* Others may follow: they are wrong words for this version. */
+#define KIND_MOUNT  2u
+#define NOT_A_WORD  "it is no join word: HOST:PORT/ and 56 letters and digits"
+#define IS_MISTYPED "there is a typing error in it: copy the whole word again"
+
+/* CRC-16/CCITT. */
+static unsigned crc(const uint8_t *at, size_t size)
+{
+    unsigned sum = 0xffff;
+    for (size_t i = 0; i < size; i++) {
+        sum ^= (unsigned)at[i] << 8;
+        for (unsigned bit = 0; bit < 8; bit++)
+            sum = ((sum & 0x8000u) != 0 ? (sum << 1) ^ 0x1021u : sum << 1) & 0xffffu;
+    }
+    return sum;
+}
+
+char *join_word_format(const struct join_word *word, char out[JOIN_WORD_BYTES])
+{
+    uint8_t bytes[BYTES];
+    char address[300], text[N_SYMBOLS + N_SYMBOLS / GROUP + 1];
+    unsigned bits = 0, n_bits = 0, n = 0;
+    bytes[0] = word->kind == IDENTITY_NODE ? KIND_NODE : KIND_MOUNT;
+    memcpy(bytes + 1, word->fingerprint, FINGERPRINT_BYTES);
+    memcpy(bytes + 1 + FINGERPRINT_BYTES, word->secret, JOIN_SECRET_BYTES);
+    unsigned sum = crc(bytes, BODY_BYTES);
+    bytes[BODY_BYTES] = (uint8_t)(sum >> 8);
+    bytes[BODY_BYTES + 1] = (uint8_t)sum;
+    for (unsigned i = 0, n_symbols = 0; i < BYTES; i++) {
+        bits = (bits << 8 | bytes[i]) & 0xffffu;
+        for (n_bits += 8; n_bits >= 5; n_bits -= 5) {
+            if (n_symbols > 0 && n_symbols % GROUP == 0)
+                text[n++] = '-';
+            text[n++] = SYMBOLS[bits >> (n_bits - 5) & 31u];
+            n_symbols++;
+        }
+    }
+    text[n] = '\0';
+    (void)snprintf(out, JOIN_WORD_BYTES, "%s/%s",
+                   address_format(&word->address, address, sizeof address), text);
+    return out;
+}
+
+/* Return: 0 to 31; -1: it is none. */
+static int value_of(char c)
+{
+    const char upper = (char)(c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c);
+    if (upper == 'O')
+        return 0;
+    if (upper == 'I' || upper == 'L')
+        return 1;
+    const char *found = upper != '\0' ? strchr(SYMBOLS, upper) : NULL;
+    return found != NULL ? (int)(found - SYMBOLS) : -1;
+}
+
+/* @slash: what follows the address. */
+static const char *read_bytes(const char *slash, uint8_t out[BYTES])
+{
+    unsigned bits = 0, n_bits = 0, n = 0, n_symbols = 0;
+    for (const char *c = slash + 1; *c != '\0'; c++) {
+        if (*c == '-')
+            continue;
+        int value = value_of(*c);
+        if (value < 0)
+            return IS_MISTYPED;
+        if (++n_symbols > N_SYMBOLS)
+            return "it is too long: copy the whole word again, and nothing else";
+        bits = (bits << 5 | (unsigned)value) & 0xffffu;
+        n_bits += 5;
+        if (n_bits >= 8) {
+            n_bits -= 8;
+            out[n++] = (uint8_t)(bits >> n_bits);
+        }
+    }
+    return n_symbols < N_SYMBOLS ? "a part of it is missing: copy the whole word again" : NULL;
+}
+
+const char *join_word_parse(const char *text, struct join_word *ret)
+{
+    uint8_t bytes[BYTES];
+    char address[300];
+    const char *slash = strrchr(text, '/');
+    *ret = (struct join_word){0};
+    if (slash == NULL || (size_t)(slash - text) >= sizeof address)
+        return NOT_A_WORD;
+    memcpy(address, text, (size_t)(slash - text));
+    address[slash - text] = '\0';
+    if (address_parse(address, &ret->address) < 0 || ret->address.is_unix || ret->address.port == 0)
+        return NOT_A_WORD;
+    const char *wrong = read_bytes(slash, bytes);
+    if (wrong != NULL)
+        return wrong;
+    if (crc(bytes, BODY_BYTES) != ((unsigned)bytes[BODY_BYTES] << 8 | bytes[BODY_BYTES + 1]))
+        return IS_MISTYPED;
+    if (bytes[0] != KIND_NODE && bytes[0] != KIND_MOUNT)
+        return "it is of a later version of Holdfast: install that here";
+    ret->kind = bytes[0] == KIND_NODE ? IDENTITY_NODE : IDENTITY_MOUNT;
+    memcpy(ret->fingerprint, bytes + 1, FINGERPRINT_BYTES);
+    memcpy(ret->secret, bytes + 1 + FINGERPRINT_BYTES, JOIN_SECRET_BYTES);
+    return NULL;
+}

@@ -1,0 +1,186 @@
+/* cluster join HOST:PORT: a machine that has a node changes over to another cluster of the same authority, as one
+ * that has taken over from its own.  It keeps its certificates and its id, which that cluster has never seen. */
+#include "tools/cli/core/probe.h"
+#include "tools/cli/setup/join.h"
+#include "tools/cli/status/query_nodes.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+const struct survey_node *survey_find(const struct survey *s, uint64_t id)
+{
+    for (unsigned i = 0; i < s->n; i++)
+        if (s->nodes[i].id == id && s->nodes[i].status != NULL)
+            return &s->nodes[i];
+    return NULL;
+}
+
+bool join_node_runs(const struct machine_node *node)
+{
+    return probe_finish(probe_address(node->client), NULL, NULL) == PROBE_FINE;
+}
+
+int join_survey(struct cli *cli, const struct machine_node *node, struct survey **ret)
+{
+    if (!join_node_runs(node)) {
+        *ret = NULL;
+        return EXIT_DONE;
+    }
+    struct survey *own = survey_ask(cli, node->client);
+    struct buf addresses = BUF_INIT;
+    const Hf__QueryReply *reply = own->nodes[0].reply;
+    *ret = NULL;
+    for (size_t i = 0; reply != NULL && i < reply->n_members && i < CLIENT_ADDRESSES_MAX; i++)
+        buf_printf(&addresses, "%s%s", i > 0 ? "," : "", reply->members[i]->client_address);
+    bool is_member = addresses.size > 0;
+    buf_add(&addresses, "", 1);
+    survey_free(own);
+    free(cli->cluster);
+    cli->cluster = (char *)addresses.data;
+    return is_member ? survey_make(cli, "cluster", ret) : EXIT_DONE;
+}
+
+/* Is this node one of that cluster already, or waits to be added?  Then its data must stay.
+ *
+ * Return: EXIT_REFUSED: another node has its id there; a sentence is printed. */
+static int find_place(struct cli *cli,
+                      const struct machine_node *node,
+                      const struct survey_node *there,
+                      bool *ret_is_there)
+{
+    struct survey *s = survey_ask(cli, join_node_runs(node) ? node->client : "");
+    const Hf__Status *own = s->nodes[0].status;
+    const Hf__QueryReply *reply = there->reply;
+    uint64_t cluster = own != NULL ? survey_metric(own, "cluster_id") : 0;
+    *ret_is_there = own != NULL && (cluster == survey_metric(there->status, "cluster_id") ||
+                                    s->nodes[0].reply->n_members == 0);
+    survey_free(s);
+    for (size_t i = 0; i < reply->n_members; i++) {
+        const Hf__Member *m = reply->members[i];
+        if (m->node_id != node->id || node->raft == NULL)
+            continue;
+        if (strcmp(m->raft_address, node->raft) != 0)
+            return cli_fail(EXIT_REFUSED,
+                            "that cluster has another node %" PRIu64
+                            ", at %s: this machine needs a "
+                            "join word and a new id ('holdfast cluster invite' there)",
+                            node->id, m->raft_address);
+        *ret_is_there = true;
+    }
+    return EXIT_DONE;
+}
+
+/* Nobody leaves a cluster that works without its knowledge: it would count on this node. */
+static int need_end(struct cli *cli, const struct machine_node *node)
+{
+    struct survey *s;
+    int code = join_survey(cli, node, &s);
+    if (code != EXIT_DONE || s == NULL)
+        return code;
+    if (s->majority)
+        code =
+            cli_fail(EXIT_REFUSED,
+                     "the cluster of this machine's node works.  If it is to end, stop its nodes "
+                     "('systemctl stop holdfastd' on each); if not, take this one out ('holdfast "
+                     "member remove %" PRIu64 "').  Then type the same again",
+                     node->id);
+    survey_free(s);
+    cli_disconnect(cli);
+    return code;
+}
+
+/* Its options: the members there, and itself.  @ret_clients: their addresses for clients; owned. */
+static int change_options(const struct cli *cli,
+                          const struct machine_node *node,
+                          const Hf__QueryReply *there,
+                          char **ret_clients)
+{
+    struct buf clients = BUF_INIT;
+    char **members = xcalloc(there->n_members + 2, sizeof *members);
+    size_t n = 0;
+    for (size_t i = 0; i < there->n_members; i++) {
+        const Hf__Member *m = there->members[i];
+        if (m->node_id == node->id || n == MACHINE_MEMBERS_MAX - 1)
+            continue;
+        members[n++] =
+            xasprintf("%" PRIu64 "=%s,%s", m->node_id, m->raft_address, m->client_address);
+        buf_printf(&clients, "%s,", m->client_address);
+    }
+    members[n] = xasprintf("%" PRIu64 "=%s,%s", node->id, node->raft, node->client);
+    buf_printf(&clients, "%s", node->client);
+    buf_add(&clients, "", 1);
+    int code = machine_set_members((const char *const *)(uintptr_t)members, cli->standby);
+    for (size_t i = 0; i <= n; i++)
+        free(members[i]);
+    free(members);
+    *ret_clients = (char *)clients.data;
+    return code;
+}
+
+static int change(struct cli *cli, const struct machine_node *node, const struct survey_node *there)
+{
+    char *aside = NULL, *clients = NULL;
+    int code = need_end(cli, node);
+    if (code == EXIT_DONE)
+        code = machine_stop_node(node);
+    if (code == EXIT_DONE) /* Before the data: with these options no node begins a cluster. */
+        code = change_options(cli, node, there->reply, &clients);
+    if (code == EXIT_DONE)
+        code = machine_data_leave(&aside);
+    if (code == EXIT_DONE)
+        machine_mount_change(clients);
+    if (code == EXIT_DONE && !cli->json)
+        (void)printf("What the old cluster knew is in %s: remove it when nobody needs it.\n",
+                     aside);
+    free(clients);
+    free(aside);
+    return code;
+}
+
+static int check_machine(const struct cli *cli, struct machine_node *ret_node)
+{
+    if (cli->name != NULL || cli->port != 0)
+        return cli_fail(
+            EXIT_USAGE,
+            "--name and --port belong to a join word: this machine keeps its addresses");
+    int code = machine_need_root("cluster join");
+    if (code == EXIT_DONE && machine_read_node(ret_node) < 0)
+        code = cli_fail(EXIT_REFUSED,
+                        "this machine has no node with certificates in " MACHINE_NODE_CONF
+                        ".  A new one needs a join word: 'holdfast cluster invite' there makes it");
+    if (code == EXIT_DONE)
+        code = machine_need_plain(ret_node);
+    return code;
+}
+
+int join_change(struct cli *cli, const char *address)
+{
+    struct machine_node node = {0};
+    int code = check_machine(cli, &node);
+    if (code == EXIT_DONE) {
+        cli->tls_dir = node.tls;
+        code = cli_load_tls(cli);
+    }
+    if (code != EXIT_DONE) {
+        cli->tls_dir = NULL;
+        machine_node_deinit(&node);
+        return code;
+    }
+    struct survey *s = survey_ask(cli, address);
+    const struct survey_node *there = &s->nodes[0];
+    bool is_there = false;
+    if (there->status == NULL)
+        code = cli_fail(EXIT_AWAY, "no node answers at %s: %s", address, there->error);
+    else if (there->status->leader_id == 0)
+        code =
+            cli_fail(EXIT_AWAY, "the node at %s has no leader: %s", address, there->status->reason);
+    if (code == EXIT_DONE)
+        code = find_place(cli, &node, there, &is_there);
+    if (code == EXIT_DONE && !is_there)
+        code = change(cli, &node, there);
+    survey_free(s);
+    cli->tls_dir = NULL; /* It is the node's. */
+    machine_node_deinit(&node);
+    return code == EXIT_DONE ? join_start_node(cli) : code;
+}

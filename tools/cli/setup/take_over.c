@@ -1,0 +1,352 @@
+/* cluster take-over: a cluster that is out of reach goes on here, from what this machine's node knows.
+ *
+ *     ask everybody --> is it sure that the others are off? --> stop the node --> make a new cluster's data, which
+ *     waits for the holders of old locks --> are the others still silent? --> put it in its place --> start
+ *
+ * Until the new data is in its place nothing has changed, and an interrupted try begins anew.  From then on
+ * the next try goes on (host_data.c). */
+#include "tools/cli/core/probe.h"
+#include "tools/cli/setup/join.h"
+#include "tools/cli/status/query_nodes.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define OFF "off"
+
+struct take_over {
+    struct cli *cli;
+    struct machine_node node;
+    struct survey *survey; /* Owned. */
+    char *others;          /* Owned: their addresses, with commas between; NULL = none. */
+};
+
+/* ---- Who is there, and who knows most ------------------------------------------------------------ */
+
+/* Return: > 0: a's log has what b's has not, as the nodes themselves compare them. */
+static int compare(const Hf__Status *a, const Hf__Status *b)
+{
+    uint64_t term_a = survey_metric(a, "last_term"), term_b = survey_metric(b, "last_term");
+    if (term_a != term_b && term_a != 0 && term_b != 0)
+        return term_a > term_b ? 1 : -1;
+    return a->last_index > b->last_index ? 1 : a->last_index < b->last_index ? -1 : 0;
+}
+
+static int fail_voter(const struct survey_node *voter, const Hf__Status *own)
+{
+    if (compare(voter->status, own) > 0)
+        return cli_fail(EXIT_REFUSED,
+                        "node %" PRIu64 " at %s still runs, and knows more than this one: type "
+                        "'holdfast cluster take-over' there.  If that is not possible, stop it "
+                        "('systemctl stop holdfastd'), and type the same again here",
+                        voter->id, voter->address);
+    return cli_fail(EXIT_REFUSED,
+                    "node %" PRIu64 " at %s still runs: with others that come back it would grant "
+                    "locks again.  Stop it ('systemctl stop holdfastd'), and type the same again",
+                    voter->id, voter->address);
+}
+
+static bool is_member(const Hf__QueryReply *reply, uint64_t id)
+{
+    bool found = false;
+    for (size_t i = 0; i < reply->n_members; i++)
+        found |= reply->members[i]->node_id == id;
+    return found;
+}
+
+static int judge(const struct take_over *t)
+{
+    const struct survey *s = t->survey;
+    const struct survey_node *own = survey_find(s, t->node.id);
+    if (s->majority)
+        return cli_fail(EXIT_REFUSED,
+                        "the cluster works: a majority of its voters answers, so nothing needs to "
+                        "be lost.  To move it here, give nodes of this region votes ('holdfast "
+                        "member promote ID'), and then the lead ('holdfast leader transfer ID')");
+    if (own == NULL)
+        return cli_fail(EXIT_AWAY, "this machine's node does not answer any more");
+    if (!is_member(own->reply, t->node.id))
+        return cli_fail(EXIT_REFUSED,
+                        "this machine's node was taken out of its cluster, and does not "
+                        "know what happened since");
+    for (unsigned i = 0; i < s->n; i++)
+        if (s->nodes[i].status != NULL && s->nodes[i].votes && s->nodes[i].id != t->node.id)
+            return fail_voter(&s->nodes[i], own->status);
+    for (unsigned i = 0; i < s->n; i++)
+        if (s->nodes[i].status != NULL && compare(s->nodes[i].status, own->status) > 0)
+            return cli_fail(EXIT_REFUSED,
+                            "node %" PRIu64 " at %s knows more than this one: type 'holdfast "
+                            "cluster take-over' there",
+                            s->nodes[i].id, s->nodes[i].address);
+    return EXIT_DONE;
+}
+
+/* ---- What is to be known before ------------------------------------------------------------------ */
+
+/* Print the members of one role that don't answer.  Return: how many. */
+static unsigned print_silent(const struct take_over *t, Hf__Member__Role role, const char *heading)
+{
+    const Hf__QueryReply *own = survey_find(t->survey, t->node.id)->reply;
+    unsigned n = 0;
+    for (size_t i = 0; i < own->n_members; i++) {
+        const Hf__Member *m = own->members[i];
+        if (m->role == role && m->node_id != t->node.id &&
+            survey_find(t->survey, m->node_id) == NULL)
+            (void)printf("%snode %" PRIu64 " (%s)", n++ == 0 ? heading : ", ", m->node_id,
+                         m->client_address);
+    }
+    (void)printf("%s", n > 0 ? ".\n" : "");
+    return n;
+}
+
+static void print_age(const struct take_over *t)
+{
+    uint64_t ms = survey_metric(survey_find(t->survey, t->node.id)->status, "leader_heard_ms");
+    char age[32];
+    if (ms != 0) /* Else not since it was started. */
+        (void)printf("It has heard nothing of a leader for %s.\n",
+                     text_of_duration(ms / 1000 * 1000, age));
+}
+
+static int confirm(const struct take_over *t)
+{
+    char answer[16] = "";
+    (void)print_silent(t, HF__MEMBER__ROLE__VOTER, "These voters don't answer: ");
+    if (print_silent(t, HF__MEMBER__ROLE__STANDBY, "Nor do these standbys: ") > 0)
+        (void)printf("If one of them may know more than this node, start it first.  If one of them "
+                     "has taken over, follow it ('holdfast cluster join').\n");
+    (void)printf("\nA new cluster is to begin here, with what node %" PRIu64 " knows.\n",
+                 t->node.id);
+    print_age(t);
+    (void)printf(
+        "  - What the old one did in its last moments may be missing here.\n"
+        "  - Locks of flock, fcntl and 'holdfast run' end.  Leases stay.\n"
+        "  - The old cluster ends: its nodes stop for good when they hear of the new one.\n"
+        "\nAs long as a majority of the old voters runs where nobody can tell them, they grant the "
+        "same locks to others.\n");
+    if (t->cli->yes)
+        return EXIT_DONE;
+    (void)printf("Are they off, and will they stay off?  Then type '" OFF "': ");
+    (void)fflush(stdout);
+    if (fgets(answer, sizeof answer, stdin) == NULL)
+        (void)printf("\n");
+    answer[strcspn(answer, "\r\n")] = '\0';
+    if (strcmp(answer, OFF) == 0)
+        return EXIT_DONE;
+    return cli_fail(EXIT_REFUSED,
+                    "nothing was changed.  Switch them off first, or cut them off from "
+                    "all that uses the locks");
+}
+
+/* ---- Doing it ------------------------------------------------------------------------------------ */
+
+/* Those of these addresses at which somebody listens, with commas between; owned.  NULL: none. */
+static char *find_listeners(const char *addresses)
+{
+    struct probe *probes[SURVEY_NODES_MAX];
+    char *list = xstrdup(addresses), *rest = list, *words[SURVEY_NODES_MAX];
+    struct buf found = BUF_INIT;
+    unsigned n = 0;
+    while (n < SURVEY_NODES_MAX && (words[n] = strsep(&rest, ",")) != NULL) {
+        probes[n] = probe_address(words[n]);
+        n++;
+    }
+    for (unsigned i = 0; i < n; i++)
+        if (probe_finish(probes[i], NULL, NULL) == PROBE_FINE)
+            buf_printf(&found, "%s%s", found.size > 0 ? "," : "", words[i]);
+    if (found.size > 0)
+        buf_add(&found, "", 1);
+    free(list);
+    return (char *)found.data;
+}
+
+/* Of two standbys only one may take over: each stops its node for that. */
+static int need_standbys(const struct take_over *t, const struct survey *now)
+{
+    for (unsigned i = 0; t->survey != NULL && i < t->survey->n; i++) {
+        const struct survey_node *before = &t->survey->nodes[i];
+        if (before->status != NULL && before->id != t->node.id &&
+            (now == NULL || survey_find(now, before->id) == NULL))
+            return cli_fail(EXIT_REFUSED,
+                            "node %" PRIu64 " at %s has stopped since it was asked: does somebody "
+                            "take over there?",
+                            before->id, before->address);
+    }
+    return EXIT_DONE;
+}
+
+/* Old voters may have come back since they were asked, and a standby have one that took over. */
+static int need_silence(const struct take_over *t)
+{
+    char *listeners = t->others != NULL ? find_listeners(t->others) : NULL;
+    struct survey *s = listeners != NULL ? survey_ask(t->cli, listeners) : NULL;
+    int code = EXIT_DONE;
+    for (unsigned i = 0; s != NULL && i < s->n && code == EXIT_DONE; i++)
+        if (s->nodes[i].status != NULL && s->nodes[i].votes && s->nodes[i].id != t->node.id)
+            code = cli_fail(EXIT_REFUSED, "node %" PRIu64 " at %s answers, and has a vote",
+                            s->nodes[i].id, s->nodes[i].address);
+    if (code == EXIT_DONE)
+        code = need_standbys(t, s);
+    if (s != NULL)
+        survey_free(s);
+    free(listeners);
+    return code;
+}
+
+/* Add the other members with or without a vote, as far as there is room.
+ *
+ * @members: as a node's options have them, owned.  @others: their addresses for clients. */
+static void
+add_others(const struct take_over *t, bool votes, char **members, unsigned *n, struct buf *others)
+{
+    const Hf__QueryReply *own = survey_find(t->survey, t->node.id)->reply;
+    for (size_t i = 0; i < own->n_members && *n < MACHINE_MEMBERS_MAX; i++) {
+        const Hf__Member *m = own->members[i];
+        if (m->node_id == t->node.id || (m->role == HF__MEMBER__ROLE__VOTER) != votes)
+            continue;
+        members[(*n)++] =
+            xasprintf("%" PRIu64 "=%s,%s", m->node_id, m->raft_address, m->client_address);
+        buf_printf(others, "%s%s", others->size > 0 ? "," : "", m->client_address);
+    }
+}
+
+/* The next try must know the members of now, too, and may find no node to ask. */
+static int note_members(struct take_over *t)
+{
+    char *members[MACHINE_MEMBERS_MAX + 1] = {NULL};
+    struct buf others = BUF_INIT;
+    unsigned n = 0;
+    members[n++] = xasprintf("%" PRIu64 "=%s,%s", t->node.id, t->node.raft, t->node.client);
+    add_others(t, true, members, &n, &others);
+    add_others(t, false, members, &n, &others);
+    if (others.size > 0)
+        buf_add(&others, "", 1);
+    t->others = (char *)others.data;
+    int code = machine_set_members((const char *const *)members, t->node.standby);
+    while (n > 0)
+        free(members[--n]);
+    return code;
+}
+
+/* All up to the new data, which is complete then, but not in its place. */
+static int prepare(struct take_over *t)
+{
+    char wait[32];
+    int code = join_node_runs(&t->node) ? EXIT_DONE : machine_start_node(&t->node);
+    if (code == EXIT_DONE)
+        code = join_survey(t->cli, &t->node, &t->survey);
+    if (code == EXIT_DONE)
+        code = t->survey != NULL
+                   ? judge(t)
+                   : cli_fail(EXIT_REFUSED, "this machine's node belongs to no cluster yet");
+    if (code == EXIT_DONE)
+        code = confirm(t);
+    if (code == EXIT_DONE)
+        code = note_members(t);
+    cli_disconnect(t->cli); /* It looks after signals, which are to end all that follows. */
+    if (code != EXIT_DONE)
+        return code;
+    (void)snprintf(wait, sizeof wait, "%" PRIu64 "ms", t->cli->wait_ms);
+    code = machine_stop_node(&t->node);
+    if (code == EXIT_DONE)
+        code = machine_data_make(&t->node, t->cli->wait_given ? wait : NULL);
+    if (code == EXIT_DONE)
+        code = need_silence(t);
+    if (code == EXIT_DONE)
+        return code;
+    (void)machine_data_give_up();
+    if (machine_start_node(&t->node) == EXIT_DONE)
+        (void)fprintf(stderr, "holdfast: nothing was changed, and the node runs as before\n");
+    return code;
+}
+
+/* An earlier try ended when the new data was complete.  If the node has run with it, others may have locks by it;
+ * until then the old cluster must not be back. */
+static int resume(struct take_over *t)
+{
+    if (machine_data_is_changed() && join_node_runs(&t->node))
+        return EXIT_DONE;
+    t->others = t->node.others != NULL ? xstrdup(t->node.others) : NULL;
+    int code = need_silence(t);
+    if (code == EXIT_DONE)
+        return machine_stop_node(&t->node);
+    return cli_fail(code,
+                    "an earlier try has changed this machine's data already.  To go on here, "
+                    "stop the old nodes, and type the same again.  To stay with the old "
+                    "cluster, take this node out there ('holdfast member remove %" PRIu64
+                    "'), remove /etc/holdfast and " MACHINE_NODE_DATA " here, and join anew",
+                    t->node.id);
+}
+
+static void print_next(const struct machine_node *node)
+{
+    (void)printf("The cluster goes on: this machine is its node %" PRIu64 ", and locks can be "
+                 "taken.\n"
+                 "\nOn the other machines of this region that have a node, type as root:\n"
+                 "\n    holdfast cluster join %s\n"
+                 "\nOn those of the other region, when they are back:\n"
+                 "\n    holdfast cluster join %s --standby\n",
+                 node->id, node->client, node->client);
+}
+
+static int finish(struct take_over *t)
+{
+    char *member = xasprintf("%" PRIu64 "=%s,%s", t->node.id, t->node.raft, t->node.client);
+    const char *const members[] = {member, NULL};
+    int code = machine_data_change();
+    if (code == EXIT_DONE)
+        code = machine_start_node(&t->node);
+    if (code == EXIT_DONE) /* Not earlier: see resume(). */
+        code = machine_set_members(members, false);
+    if (code == EXIT_DONE)
+        machine_mount_change(t->node.client);
+    free(member);
+    free(t->cli->cluster);
+    t->cli->cluster = xstrdup(t->node.client);
+    if (code == EXIT_DONE)
+        code = cli_connect(t->cli, false);
+    if (code == EXIT_DONE)
+        code = cli_need_majority(t->cli, "cluster take-over");
+    if (code == EXIT_DONE) {
+        print_next(&t->node);
+        code = machine_data_forget();
+    }
+    return code;
+}
+
+static int check_machine(struct machine_node *ret_node)
+{
+    int code = machine_need_root("cluster take-over");
+    if (code == EXIT_DONE)
+        code = machine_need_program("holdfastd");
+    if (code == EXIT_DONE && machine_read_node(ret_node) < 0)
+        code = cli_fail(EXIT_REFUSED,
+                        "this machine has no node with certificates in " MACHINE_NODE_CONF
+                        ".  For one that was set up otherwise, see Regions in the manual");
+    return code == EXIT_DONE ? machine_need_plain(ret_node) : code;
+}
+
+int cli_cluster_take_over(struct cli *cli, int n, char **words)
+{
+    struct take_over t = {.cli = cli};
+    (void)words;
+    if (n != 1)
+        return cli_fail(EXIT_USAGE, "cluster take-over takes no further words");
+    int code = check_machine(&t.node);
+    if (code == EXIT_DONE) {
+        cli->tls_dir = t.node.tls;
+        code = cli_load_tls(cli);
+    }
+    if (code == EXIT_DONE)
+        code = machine_data_is_changing() ? resume(&t) : prepare(&t);
+    if (code == EXIT_DONE)
+        code = finish(&t);
+    if (t.survey != NULL)
+        survey_free(t.survey);
+    cli->tls_dir = NULL; /* It is the node's. */
+    free(t.others);
+    machine_node_deinit(&t.node);
+    return code;
+}

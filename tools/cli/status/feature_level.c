@@ -1,0 +1,125 @@
+/* cluster level: what all nodes know, so that the cluster uses it (raftstore/wire/level.h); and an
+ * operator's wish to keep it, which each node remembers for itself. */
+#include "tools/cli/status/query_nodes.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+static bool knows_levels(const struct survey_node *node)
+{
+    return node->status->level_newest > 0;
+}
+
+static json_t *level_json(const struct survey *s)
+{
+    json_t *nodes = json_array();
+    for (unsigned i = 0; i < s->n; i++) {
+        const struct survey_node *node = &s->nodes[i];
+        json_t *o = json_pack("{s:I, s:b}", "id", (json_int_t)node->id, "answers",
+                              (int)(node->status != NULL));
+        if (node->status != NULL) {
+            (void)json_object_set_new(o, "version", text_json(bytes_str(node->status->version)));
+            (void)json_object_set_new(o, "level_newest", json_integer(node->status->level_newest));
+            (void)json_object_set_new(o, "level_held", json_boolean(node->status->level_held));
+        }
+        (void)json_array_append_new(nodes, o);
+    }
+    return json_pack("{s:I, s:I, s:I, s:o, s:o}", "level", (json_int_t)survey_level(s),
+                     "level_newest", (json_int_t)survey_level_newest(s), "level_rises_ms",
+                     (json_int_t)survey_best(s)->status->level_rises_ms, "level_kept_by",
+                     survey_level_kept_by(s), "nodes", nodes);
+}
+
+static void print_level(const struct survey *s)
+{
+    static const char *const heading[] = {"NODE", "VERSION", "KNOWS", "HOLDS"};
+    struct table t;
+    table_init(&t, 4, heading);
+    for (unsigned i = 0; i < s->n; i++) {
+        const struct survey_node *node = &s->nodes[i];
+        table_addf(&t, "%" PRIu64, node->id);
+        table_add(&t, bytes_str(node->status != NULL ? node->status->version : "no answer"));
+        if (node->status != NULL)
+            table_addf(&t, "%" PRIu32, node->status->level_newest);
+        else
+            table_add(&t, bytes_str(""));
+        table_add(&t, bytes_str(node->status != NULL && node->status->level_held ? "yes" : ""));
+    }
+    table_print(&t);
+    table_deinit(&t);
+    survey_print_level(s);
+}
+
+/* Say what each node did.
+ *
+ * @ret_n_done: so many did it.
+ * Return: the first that should have done it and did not; NULL: none. */
+static const struct survey_node *
+print_told(const struct cli *cli, const struct survey *s, unsigned *ret_n_done)
+{
+    const struct survey_node *failed = NULL;
+    FILE *out = cli->json ? stderr : stdout;
+    *ret_n_done = 0;
+    for (unsigned i = 0; i < s->n; i++) {
+        const struct survey_node *node = &s->nodes[i];
+        if (node->status == NULL) {
+            (void)fprintf(out, "node %" PRIu64 " (%s): %s\n", node->id, node->address, node->error);
+        } else if (!knows_levels(node)) {
+            (void)fprintf(out, "node %" PRIu64 ": runs %s, which knows no levels\n", node->id,
+                          node->status->version);
+            continue;
+        } else if (node->told != 0) {
+            (void)fprintf(out, "node %" PRIu64 ": %s\n", node->id,
+                          node->error[0] != '\0' ? node->error : strerror(-node->told));
+        } else {
+            if (!cli->json)
+                (void)printf("node %" PRIu64 ": %s\n", node->id,
+                             cli->hold ? "holds the level" : "lets the level rise");
+            node->status->level_held = cli->hold;
+            ++*ret_n_done;
+            continue;
+        }
+        if (failed == NULL)
+            failed = node;
+    }
+    return failed;
+}
+
+/* One node that holds is enough; to let the level rise it takes all. */
+static int tell(struct cli *cli, struct survey *s)
+{
+    const char *what = cli->hold ? "cluster level --hold" : "cluster level --release";
+    unsigned n_done;
+    survey_tell(cli, s, cli->hold ? HF__ADMIN__WHAT__LEVEL_HOLD : HF__ADMIN__WHAT__LEVEL_RELEASE,
+                knows_levels);
+    const struct survey_node *failed = print_told(cli, s, &n_done);
+    if (failed == NULL && n_done == 0)
+        return cli_fail(EXIT_REFUSED, "%s: no node knows of levels yet: upgrade one first", what);
+    if (failed == NULL || (cli->hold && n_done > 0))
+        return EXIT_DONE;
+    if (failed->status == NULL || failed->told == -ETIMEDOUT)
+        return cli_fail(EXIT_AWAY, "%s: node %" PRIu64 " does not answer%s", what, failed->id,
+                        cli->hold ? "" : ", and may hold it");
+    return cli_fail_status(cli, failed->told, what, failed->error);
+}
+
+int cli_cluster(struct cli *cli, int n, char **words)
+{
+    struct survey *s;
+    if (n != 1 || strcmp(words[0], "level") != 0)
+        return cli_fail(EXIT_USAGE, "cluster level [--hold | --release]");
+    if (cli->hold && cli->release)
+        return cli_fail(EXIT_USAGE, "--hold and --release exclude each other");
+    int code = survey_make(cli, "cluster level", &s);
+    if (code != EXIT_DONE)
+        return code;
+    if (cli->hold || cli->release)
+        code = tell(cli, s);
+    else if (!cli->json)
+        print_level(s);
+    if (cli->json)
+        (void)print_json(level_json(s));
+    survey_free(s);
+    return code;
+}

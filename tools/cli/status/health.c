@@ -1,0 +1,279 @@
+/* Is a cluster well?  Judged by what its nodes said. */
+#include "tools/cli/status/query_nodes.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+/* The same bounds as the alert rules' (packaging/prometheus). */
+#define DAY_S             INT64_C(86400)
+#define VERSIONS_MS       ((uint64_t)DAY_S * 1000) /* No upgrade takes so long. */
+#define DISK_FREE_BYTES   UINT64_C(1000000000)
+#define DISK_FREE_PERCENT 10
+#define LAG_ENTRIES       4096
+#define SILENT_MS         3000
+
+const struct survey_node *survey_best(const struct survey *s)
+{
+    const struct survey_node *found = NULL;
+    for (unsigned i = 0; i < s->n; i++) {
+        const struct survey_node *node = &s->nodes[i];
+        if (node->status == NULL)
+            continue;
+        if (strcmp(node->status->state, "leader") == 0)
+            return node;
+        if (found == NULL || node->status->applied_index > found->status->applied_index)
+            found = node;
+    }
+    return found;
+}
+
+bool survey_tables_differ(const struct survey *s)
+{
+    for (unsigned i = 0; i < s->n; i++) {
+        const Hf__Status *a = s->nodes[i].status;
+        if (a != NULL && a->tables_differ)
+            return true;
+        for (unsigned k = 0; k < i; k++) {
+            const Hf__Status *b = s->nodes[k].status;
+            if (a != NULL && b != NULL && a->applied_index == b->applied_index &&
+                (a->digest_lo != b->digest_lo || a->digest_hi != b->digest_hi))
+                return true;
+        }
+    }
+    return false;
+}
+
+/* ---- Texts ------------------------------------------------------------------------------ */
+
+static void add_text(struct buf *out, const char *text)
+{
+    text_add(out, bytes_str(text));
+}
+
+/* "node 3", or its address while its number is not known. */
+static void add_name(struct buf *out, const struct survey_node *node)
+{
+    char text[32];
+    (void)snprintf(text, sizeof text, "node %" PRIu64, node->id);
+    add_text(out, node->id != 0 ? text : node->address);
+}
+
+static json_t *take_text(struct buf *text)
+{
+    json_t *value = text_json(bytes_of(text->data, text->size));
+    buf_deinit(text);
+    return value;
+}
+
+/* ---- Level ------------------------------------------------------------------------------ */
+
+uint32_t survey_level(const struct survey *s)
+{
+    const struct survey_node *top = survey_best(s);
+    return top != NULL ? top->status->level : 0;
+}
+
+uint32_t survey_level_newest(const struct survey *s)
+{
+    uint32_t newest = survey_level(s);
+    for (unsigned i = 0; i < s->n; i++)
+        if (s->nodes[i].status != NULL && s->nodes[i].status->level_newest > newest)
+            newest = s->nodes[i].status->level_newest;
+    return newest;
+}
+
+/* Return: false: this node does not keep it. */
+static bool add_keeper(struct buf *out, const struct survey_node *node, uint32_t newest)
+{
+    const Hf__Status *status = node->status;
+    if (status != NULL && status->level_newest >= newest && !status->level_held && !node->cut_off)
+        return false;
+    add_name(out, node);
+    if (status == NULL) {
+        add_text(out, " does not answer");
+    } else if (status->level_newest < newest) {
+        add_text(out, " runs ");
+        add_text(out, status->version);
+    } else if (status->level_held) {
+        add_text(out, ": an operator holds it");
+    } else {
+        add_text(out, " is not connected to the leader");
+    }
+    return true;
+}
+
+json_t *survey_level_kept_by(const struct survey *s)
+{
+    json_t *list = json_array();
+    uint32_t newest = survey_level_newest(s);
+    for (unsigned i = 0; newest > survey_level(s) && i < s->n; i++) {
+        struct buf text = BUF_INIT;
+        if (add_keeper(&text, &s->nodes[i], newest))
+            (void)json_array_append_new(list, take_text(&text));
+    }
+    return list;
+}
+
+void survey_print_level(const struct survey *s)
+{
+    json_t *keepers = survey_level_kept_by(s);
+    const struct survey_node *top = survey_best(s);
+    uint32_t level = survey_level(s), newest = survey_level_newest(s);
+    char left[32];
+    (void)printf("level: %" PRIu32, level);
+    if (json_array_size(keepers) > 0) {
+        (void)printf(", not %" PRIu32 " yet: ", newest);
+        for (size_t i = 0; i < json_array_size(keepers); i++)
+            (void)printf("%s%s", i > 0 ? ", " : "", json_string_value(json_array_get(keepers, i)));
+    } else if (newest > level && top->status->level_rises_ms > 0) {
+        (void)printf(", rises to %" PRIu32 " in %s", newest,
+                     text_of_duration((top->status->level_rises_ms + 999) / 1000 * 1000, left));
+    } else if (newest > level && top->status->leader_id != 0) {
+        (void)printf(", not %" PRIu32 " yet: the leader has to hear of all nodes first", newest);
+    }
+    (void)printf("\n");
+    json_decref(keepers);
+}
+
+/* ---- Problems --------------------------------------------------------------------------- */
+
+/* @node: NULL = it is about all; else the sentence begins with its name. */
+static void __attribute__((format(printf, 4, 5)))
+add(json_t *list, const char *word, const struct survey_node *node, const char *format, ...)
+{
+    struct buf text = BUF_INIT;
+    char rest[900];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(rest, sizeof rest, format, arguments);
+    va_end(arguments);
+    if (node != NULL)
+        add_name(&text, node);
+    add_text(&text, rest);
+    json_t *o = json_pack("{s:s}", "problem", word);
+    if (node != NULL && node->id != 0)
+        (void)json_object_set_new(o, "node", json_integer((json_int_t)node->id));
+    (void)json_object_set_new(o, "text", take_text(&text));
+    (void)json_array_append_new(list, o);
+}
+
+static void check_leader(const struct survey *s, json_t *list)
+{
+    const struct survey_node *top = survey_best(s);
+    unsigned there = 0;
+    if (s->majority && top->status->leader_id != 0)
+        return;
+    for (unsigned i = 0; i < s->n; i++)
+        there += s->nodes[i].status != NULL && s->nodes[i].votes;
+    if (2 * there <= s->n_voters)
+        add(list, "majority", NULL, "no majority: %u of %u voting nodes answer%s", there,
+            s->n_voters, there == 1 ? "s" : "");
+    else
+        add(list, "leader", NULL, "no node leads: do the nodes reach one another?");
+}
+
+static void check_presence(const struct survey *s, const struct survey_node *node, json_t *list)
+{
+    const struct survey_node *top = survey_best(s);
+    char silent[32];
+    if (node->status == NULL)
+        add(list, "away", node, " does not answer: %s", node->error);
+    else if (node->status->level_newest < top->status->level)
+        add(list, "old", node, " runs %s, which is too old for the cluster's level %" PRIu32,
+            node->status->version, top->status->level);
+    else if (node->silent_ms > SILENT_MS)
+        add(list, "silent", node, " is not heard by the leader for %s",
+            text_of_duration(node->silent_ms, silent));
+    else if (top->status->leader_id != 0 && node->status->leader_id == 0)
+        add(list, "leaderless", node, " knows no leader");
+    else if (top->status->commit_index > node->status->applied_index + LAG_ENTRIES)
+        add(list, "lag", node, " lags %" PRIu64 " log entries behind",
+            top->status->commit_index - node->status->applied_index);
+}
+
+uint64_t survey_metric(const Hf__Status *status, const char *name)
+{
+    for (size_t i = 0; i < status->n_metrics; i++)
+        if (strcmp(status->metrics[i]->name, name) == 0)
+            return status->metrics[i]->value;
+    return 0;
+}
+
+static void
+check_certificate(json_t *list, const struct survey_node *node, int64_t now_s, int64_t expires_s)
+{
+    const char *whose = node != NULL ? ": its" : "your own";
+    char left[32];
+    if (expires_s == 0 || expires_s - now_s >= SURVEY_CERTIFICATE_S)
+        return;
+    if (expires_s <= now_s)
+        add(list, "certificate", node, "%s certificate has ended", whose);
+    else
+        add(list, "certificate", node, "%s certificate ends in %s", whose,
+            text_of_duration((uint64_t)(expires_s - now_s) * 1000, left));
+}
+
+bool survey_disk_is_low(uint64_t free_bytes, uint64_t size_bytes)
+{
+    return free_bytes < DISK_FREE_BYTES || free_bytes < size_bytes / 100 * DISK_FREE_PERCENT;
+}
+
+static void check_disk(const struct survey_node *node, json_t *list)
+{
+    uint64_t free_bytes = survey_metric(node->status, "store_free_bytes");
+    uint64_t size =
+        survey_metric(node->status, "store_size_bytes"); /* 0: 0.1.0 does not tell it. */
+    if (free_bytes == 0 && size == 0)
+        return; /* Not known; a full disk stops the node. */
+    if (survey_disk_is_low(free_bytes, size))
+        add(list, "disk", node, ": little room is left for its data: %" PRIu64 " MB",
+            free_bytes / 1000000);
+}
+
+/* Since when two versions run beside each other is not known; but for so long at least as the
+ * younger process of the two has run. */
+static void check_versions(const struct survey *s, json_t *list)
+{
+    const struct survey_node *one = NULL, *other = NULL;
+    uint64_t longest_ms = VERSIONS_MS;
+    char since[32];
+    for (unsigned i = 0; i < s->n; i++) {
+        for (unsigned k = 0; k < i; k++) {
+            const Hf__Status *a = s->nodes[k].status, *b = s->nodes[i].status;
+            if (a == NULL || b == NULL || strcmp(a->version, b->version) == 0)
+                continue;
+            uint64_t both_ms = a->uptime_ms < b->uptime_ms ? a->uptime_ms : b->uptime_ms;
+            if (both_ms <= longest_ms)
+                continue;
+            longest_ms = both_ms;
+            one = &s->nodes[k];
+            other = &s->nodes[i];
+        }
+    }
+    if (one != NULL)
+        add(list, "versions", NULL,
+            "versions differ for %s: node %" PRIu64 " runs %s, node %" PRIu64 " runs %s",
+            text_of_duration(longest_ms, since), one->id, one->status->version, other->id,
+            other->status->version);
+}
+
+json_t *survey_problems(const struct survey *s, int64_t now_s, int64_t own_expires_s)
+{
+    json_t *list = json_array();
+    check_leader(s, list);
+    if (survey_tables_differ(s))
+        add(list, "digests", NULL, "nodes at the same index have different digests");
+    for (unsigned i = 0; i < s->n; i++) {
+        const struct survey_node *node = &s->nodes[i];
+        check_presence(s, node, list);
+        if (node->status == NULL)
+            continue;
+        check_certificate(list, node, now_s,
+                          (int64_t)survey_metric(node->status, "certificate_expires_s"));
+        check_disk(node, list);
+    }
+    check_certificate(list, NULL, now_s, own_expires_s);
+    check_versions(s, list);
+    return list;
+}

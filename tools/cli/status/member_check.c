@@ -1,0 +1,50 @@
+/* member check: can the cluster do without a node?  For whoever stops one after the other. */
+#include "tools/cli/status/query_nodes.h"
+
+#include <inttypes.h>
+
+#define LAG_ENTRIES 4096 /* As health.c has it. */
+#define SILENT_MS   3000
+
+/* Would this one's vote count if another node stopped now? */
+static bool is_fit(const struct survey_node *node, uint64_t committed)
+{
+    return node->status != NULL && node->votes && !node->cut_off && node->silent_ms <= SILENT_MS &&
+           node->status->leader_id != 0 && node->status->applied_index + LAG_ENTRIES >= committed;
+}
+
+static int judge(const struct survey *s, uint64_t id)
+{
+    const struct survey_node *top = survey_best(s);
+    unsigned n_fit = 0;
+    bool votes = false;
+    if (!s->majority || top->status->leader_id == 0)
+        return cli_fail(EXIT_AWAY, "there is no majority now, with or without node %" PRIu64, id);
+    for (unsigned i = 0; i < s->n; i++)
+        if (s->nodes[i].id == id)
+            votes = s->nodes[i].role == HF__MEMBER__ROLE__VOTER;
+        else
+            n_fit += is_fit(&s->nodes[i], top->status->commit_index);
+    if (!votes || 2 * n_fit > s->n_voters)
+        return EXIT_DONE;
+    return cli_fail(EXIT_REFUSED,
+                    "node %" PRIu64 " is needed: without it %u of %u voting nodes would be left "
+                    "(holdfast status --check says what is wrong with the others)",
+                    id, n_fit, s->n_voters);
+}
+
+int cli_member_check(struct cli *cli, int n, char **words)
+{
+    struct survey *s;
+    uint64_t id;
+    if (n != 2)
+        return cli_fail(EXIT_USAGE, "member check takes a node's id");
+    if (text_number(words[1], &id) < 0 || id == 0)
+        return cli_fail(EXIT_USAGE, "'%s' is no node id: a number above 0", words[1]);
+    int code = survey_make(cli, "member check", &s);
+    if (code != EXIT_DONE)
+        return code;
+    code = judge(s, id);
+    survey_free(s);
+    return code;
+}

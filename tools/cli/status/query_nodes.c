@@ -1,0 +1,278 @@
+#include "tools/cli/status/query_nodes.h"
+
+#include "raftstore/base/version.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define NODE_ASK_MS 2000
+
+static struct survey_node *find(struct survey *s, uint64_t id)
+{
+    for (unsigned i = 0; i < s->n; i++)
+        if (s->nodes[i].id == id)
+            return &s->nodes[i];
+    return NULL;
+}
+
+static void on_members(void *arg, const struct client_reply *reply)
+{
+    struct survey *s = arg;
+    for (size_t i = 0; reply->query != NULL && i < reply->query->n_members; i++) {
+        const Hf__Member *m = reply->query->members[i];
+        if (s->n == SURVEY_NODES_MAX)
+            break;
+        struct survey_node *node = &s->nodes[s->n++];
+        node->id = m->node_id;
+        node->role = (int)m->role;
+        (void)snprintf(node->address, sizeof node->address, "%s", m->client_address);
+    }
+    s->majority = s->n > 0;
+}
+
+static void nodes_of_client(struct survey *s, const struct cli *cli)
+{
+    struct client_node known[SURVEY_NODES_MAX];
+    unsigned n = client_nodes(cli->client, known, SURVEY_NODES_MAX);
+    for (unsigned i = 0; i < n; i++) {
+        if (strncmp(known[i].address, "unix:", 5) == 0 &&
+            strcmp(known[i].address + 5, cli->socket) == 0)
+            continue; /* The mount, which is no node. */
+        struct survey_node *node = &s->nodes[s->n++];
+        node->role = -1;
+        (void)snprintf(node->address, sizeof node->address, "%s", known[i].address);
+    }
+}
+
+/* Without a majority nobody can say who the members are: ask at the addresses that we know. */
+static void nodes_of_addresses(struct survey *s, const char *cluster)
+{
+    char *list = xstrdup(cluster), *rest = list, *word;
+    while ((word = strsep(&rest, ",")) != NULL && s->n < SURVEY_NODES_MAX) {
+        struct survey_node *node = &s->nodes[s->n++];
+        node->role = -1;
+        (void)snprintf(node->address, sizeof node->address, "%s", word);
+    }
+    free(list);
+}
+
+static Hf__QueryReply *reply_copy(const Hf__QueryReply *reply)
+{
+    size_t size = hf__query_reply__get_packed_size(reply);
+    uint8_t *packed = xmalloc(size + 1);
+    (void)hf__query_reply__pack(reply, packed);
+    Hf__QueryReply *copy = hf__query_reply__unpack(NULL, size, packed);
+    free(packed);
+    return copy;
+}
+
+/* Without a majority only addresses are known until a node has answered: it names them, and those of
+ * nodes that don't answer. */
+static struct survey_node *name(struct survey *s, const Hf__Member *m)
+{
+    struct survey_node *node = find(s, m->node_id);
+    for (unsigned i = 0; i < s->n && node == NULL; i++)
+        if (s->nodes[i].id == 0 && strcmp(s->nodes[i].address, m->client_address) == 0)
+            node = &s->nodes[i];
+    if (node != NULL && node->role < 0) {
+        node->id = m->node_id;
+        node->role = (int)m->role;
+    }
+    return node;
+}
+
+/* What a node says of the others: the leader knows whom it reaches. */
+static void learn_members(struct survey_node *from, const Hf__QueryReply *reply)
+{
+    struct survey *s = from->survey;
+    bool leads = strcmp(from->status->state, "leader") == 0;
+    unsigned n_voters = 0;
+    for (size_t i = 0; i < reply->n_members; i++) {
+        const Hf__Member *m = reply->members[i];
+        struct survey_node *node = name(s, m);
+        n_voters += m->role == HF__MEMBER__ROLE__VOTER;
+        if (m->node_id == from->id)
+            from->votes = m->role == HF__MEMBER__ROLE__VOTER;
+        else if (leads && node != NULL) {
+            node->silent_ms = m->silent_ms;
+            node->cut_off = from->status->level_newest > 0 && !m->level_known;
+        }
+    }
+    if (n_voters > s->n_voters)
+        s->n_voters = n_voters;
+}
+
+/* The sentences of a client begin with the node that they are about, and so do the lines of the answer. */
+static const char *skip_address(const char *text, const char *address)
+{
+    size_t n = strlen(address);
+    return strncmp(text, address, n) == 0 && strncmp(text + n, ": ", 2) == 0 ? text + n + 2 : text;
+}
+
+static void on_status(void *arg, const struct client_reply *reply)
+{
+    struct survey_node *node = arg;
+    if (reply->status == 0 && reply->query->status != NULL) {
+        node->reply = reply_copy(reply->query);
+        node->status = node->reply != NULL ? node->reply->status : NULL;
+        if (node->status != NULL) {
+            node->id = node->status->node_id;
+            learn_members(node, reply->query);
+        }
+    } else {
+        (void)snprintf(node->error, sizeof node->error, "%s",
+                       reply->text[0] != '\0' ? skip_address(reply->text, node->address)
+                                              : "no answer");
+    }
+    node->survey->done = --node->survey->n_open == 0;
+}
+
+static void on_told(void *arg, const struct client_reply *reply)
+{
+    struct survey_node *node = arg;
+    node->told = reply->status;
+    (void)snprintf(node->error, sizeof node->error, "%s", reply->text);
+    node->survey->done = --node->survey->n_open == 0;
+}
+
+static void on_closed(void *arg)
+{
+    struct survey *s = arg;
+    s->closed = --s->n_clients == 0;
+}
+
+/* @admin: what to ask for; NULL = its status. */
+static void ask(struct cli *cli, struct survey_node *node, const Hf__Admin *admin)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    char agent[VERSION_AGENT_BYTES];
+    struct client_config config = cli_client_config(cli);
+    config.addresses = node->address;
+    config.agent = version_agent("holdfast", agent);
+    config.pinned = true;
+    if (node->address[0] == '\0' || client_new(&config, &node->client) < 0) {
+        node->client = NULL;
+        (void)snprintf(node->error, sizeof node->error, "no address that can be used");
+        return;
+    }
+    node->survey->n_clients++;
+    query.what = HF__QUERY__WHAT__STATUS;
+    uint64_t ms = cli_left_ms(cli) < NODE_ASK_MS ? cli_left_ms(cli) : NODE_ASK_MS;
+    int rv = admin != NULL ? client_admin(node->client, admin, ms, on_told, node)
+                           : client_query(node->client, &query, ms, false, on_status, node);
+    if (rv == 0)
+        node->survey->n_open++;
+}
+
+/* Wait for the answers, and close the clients. */
+static void finish(struct cli *cli, struct survey *s)
+{
+    s->done = s->n_open == 0;
+    (void)cli_run(cli, &s->done);
+    s->closed = s->n_clients == 0;
+    for (unsigned i = 0; i < s->n; i++)
+        if (s->nodes[i].client != NULL)
+            client_abandon(s->nodes[i].client, on_closed, s);
+    while (!s->closed)
+        (void)uv_run(&cli->loop, UV_RUN_ONCE);
+    for (unsigned i = 0; i < s->n; i++)
+        s->nodes[i].client = NULL;
+}
+
+static void ask_all(struct cli *cli, struct survey *s)
+{
+    if (cli_left_ms(cli) < NODE_ASK_MS)
+        cli->end_mono_ns = clock_mono_ns(clock_system()) + NODE_ASK_MS * NS_PER_MS;
+    for (unsigned i = 0; i < s->n; i++) {
+        s->nodes[i].survey = s;
+        ask(cli, &s->nodes[i], NULL);
+    }
+    finish(cli, s);
+}
+
+/* Without a majority: ask those, too, of whom only the nodes that have answered know. */
+static void ask_others(struct cli *cli, struct survey *s)
+{
+    unsigned n_known = s->n;
+    for (unsigned i = 0; i < n_known; i++) {
+        const Hf__QueryReply *reply = s->nodes[i].reply;
+        for (size_t k = 0; reply != NULL && k < reply->n_members; k++) {
+            const Hf__Member *m = reply->members[k];
+            if (s->n == SURVEY_NODES_MAX || name(s, m) != NULL)
+                continue;
+            struct survey_node *node = &s->nodes[s->n++];
+            node->survey = s;
+            node->id = m->node_id;
+            node->role = (int)m->role;
+            (void)snprintf(node->address, sizeof node->address, "%s", m->client_address);
+            ask(cli, node, NULL);
+        }
+    }
+    finish(cli, s);
+}
+
+struct survey *survey_ask(struct cli *cli, const char *addresses)
+{
+    struct survey *s = xcalloc(1, sizeof *s);
+    nodes_of_addresses(s, addresses);
+    ask_all(cli, s);
+    return s;
+}
+
+int survey_make(struct cli *cli, const char *what, struct survey **ret_survey)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    int code = cli_connect(cli, false);
+    if (code != EXIT_DONE)
+        return code;
+    struct survey *s = xcalloc(1, sizeof *s);
+    query.what = HF__QUERY__WHAT__MEMBERS;
+    uint64_t end = cli->end_mono_ns;
+    if (!cli->timeout_given) /* A cluster without a leader is worth a quick answer too. */
+        cli->end_mono_ns = clock_mono_ns(clock_system()) + 3 * NS_PER_S;
+    int status = cli_query(cli, &query, on_members, s);
+    cli->end_mono_ns = end;
+    if (cli_is_refused(cli)) {
+        survey_free(s);
+        return cli_fail_status(cli, -ETIMEDOUT, what, NULL);
+    }
+    if ((status != 0 || s->n == 0) && cli->socket != NULL)
+        nodes_of_client(s, cli);
+    else if (status != 0 || s->n == 0)
+        nodes_of_addresses(s, cli->cluster);
+    ask_all(cli, s);
+    if (!s->majority)
+        ask_others(cli, s);
+    if (survey_best(s) == NULL) {
+        survey_free(s);
+        return cli_fail_status(cli, -ETIMEDOUT, what, NULL);
+    }
+    *ret_survey = s;
+    return EXIT_DONE;
+}
+
+void survey_tell(struct cli *cli,
+                 struct survey *s,
+                 Hf__Admin__What what,
+                 bool (*fit)(const struct survey_node *node))
+{
+    Hf__Admin admin = HF__ADMIN__INIT;
+    admin.what = what;
+    for (unsigned i = 0; i < s->n; i++) {
+        struct survey_node *node = &s->nodes[i];
+        if (node->status == NULL || !fit(node))
+            continue;
+        node->told = -ETIMEDOUT; /* Until it answers. */
+        ask(cli, node, &admin);
+    }
+    finish(cli, s);
+}
+
+void survey_free(struct survey *s)
+{
+    for (unsigned i = 0; i < s->n; i++)
+        if (s->nodes[i].reply != NULL)
+            hf__query_reply__free_unpacked(s->nodes[i].reply, NULL);
+    free(s);
+}

@@ -1,0 +1,13 @@
+/* The part of `holdfast status` that shows the quotas and their largest consumers. */
+#ifndef HOLDFAST_TOOLS_CLI_STATUS_QUOTAS_H
+#define HOLDFAST_TOOLS_CLI_STATUS_QUOTAS_H
+
+#include "tools/cli/core/cli.h"
+
+/* An array with one object per quota; empty for a cluster below feature level 5. */
+json_t *status_quotas_json(const Hf__Counts *counts);
+
+/* Print one line for each quota of which anything is used. */
+void status_quotas_print(const Hf__Counts *counts);
+
+#endif

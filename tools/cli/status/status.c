@@ -1,0 +1,301 @@
+/* status: what the nodes of the cluster say of themselves, for people, programs and monitoring. */
+#include "tools/cli/status/query_nodes.h"
+#include "tools/cli/status/quotas.h"
+
+#include "raftstore/base/text_file.h"
+#include "raftstore/tls/tls.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define MOUNT_STATUS_BYTES_MAX 65536u
+
+static const char *role_name(int role)
+{
+    return role == HF__MEMBER__ROLE__VOTER     ? "voter"
+           : role == HF__MEMBER__ROLE__STANDBY ? "standby"
+           : role == HF__MEMBER__ROLE__SPARE   ? "spare"
+                                               : "?";
+}
+
+static void number(json_t *o, const char *key, uint64_t value)
+{
+    (void)json_object_set_new(o, key, json_integer((json_int_t)value));
+}
+
+static json_t *node_json(const struct survey_node *node)
+{
+    json_t *o = json_object();
+    const Hf__Status *s = node->status;
+    char digest[40];
+    number(o, "id", node->id);
+    (void)json_object_set_new(o, "role", json_string(role_name(node->role)));
+    (void)json_object_set_new(o, "address", text_json(bytes_str(node->address)));
+    (void)json_object_set_new(o, "answers", json_boolean(s != NULL));
+    if (s == NULL) {
+        (void)json_object_set_new(o, "error", text_json(bytes_str(node->error)));
+        return o;
+    }
+    (void)snprintf(digest, sizeof digest, "%016" PRIx64 "%016" PRIx64, s->digest_hi, s->digest_lo);
+    (void)json_object_set_new(o, "state", text_json(bytes_str(s->state)));
+    (void)json_object_set_new(o, "reason", text_json(bytes_str(s->reason)));
+    (void)json_object_set_new(o, "version", text_json(bytes_str(s->version)));
+    (void)json_object_set_new(o, "digest", json_string(digest));
+    (void)json_object_set_new(o, "level_held", json_boolean(s->level_held));
+    const struct {
+        const char *key;
+        uint64_t value;
+    } numbers[] = {
+        {"term", s->term},
+        {"level_newest", s->level_newest},
+        {"leader", s->leader_id},
+        {"commit_index", s->commit_index},
+        {"applied_index", s->applied_index},
+        {"first_index", s->first_index},
+        {"last_index", s->last_index},
+        {"snapshot_index", s->snapshot_index},
+        {"snapshots", s->snapshots},
+        {"snapshot_ms", s->snapshot_ms},
+        {"stall_max_us", s->stall_max_us},
+        {"snapshot_stall_max_us", s->snapshot_stall_max_us},
+        {"uptime_ms", s->uptime_ms},
+        {"resident_bytes", s->resident_bytes},
+        {"entries", s->entries},
+        {"commands", s->commands},
+        {"reads", s->reads},
+        {"read_rounds", s->read_rounds},
+        {"commit_p50_us", s->commit_p50_us},
+        {"commit_p99_us", s->commit_p99_us},
+        {"store_p50_us", s->store_p50_us},
+        {"store_p99_us", s->store_p99_us},
+        {"connections", s->connections},
+        {"elections", s->elections},
+    };
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        number(o, numbers[i].key, numbers[i].value);
+    json_t *metrics = json_object();
+    for (size_t i = 0; i < s->n_metrics; i++)
+        number(metrics, s->metrics[i]->name, s->metrics[i]->value);
+    (void)json_object_set_new(o, "metrics", metrics);
+    return o;
+}
+
+/* ---- The mount by which the cluster was found ---- */
+
+struct mount_status {
+    char version[96];
+    uint64_t restarts;
+};
+
+/* Return: false: there is no such mount, or it does not tell. */
+static bool read_mount(const struct cli *cli, struct mount_status *ret)
+{
+    struct buf text = BUF_INIT;
+    *ret = (struct mount_status){0};
+    if (cli->found == NULL)
+        return false;
+    char *path = xasprintf("%s/.holdfast/status", cli->found);
+    if (text_file_read(path, MOUNT_STATUS_BYTES_MAX, &text) == 0) {
+        buf_add(&text, "", 1);
+        char *rest = (char *)text.data, *line;
+        while ((line = strsep(&rest, "\n")) != NULL)
+            if (strncmp(line, "version=", 8) == 0)
+                (void)snprintf(ret->version, sizeof ret->version, "%s", line + 8);
+            else if (strncmp(line, "restarts=", 9) == 0)
+                ret->restarts = strtoull(line + 9, NULL, 10);
+    }
+    free(path);
+    buf_deinit(&text);
+    return ret->version[0] != '\0';
+}
+
+static void add_mount(const struct cli *cli, json_t *o)
+{
+    struct mount_status m;
+    if (!read_mount(cli, &m))
+        return;
+    json_t *mount = json_object();
+    (void)json_object_set_new(mount, "directory", text_json(bytes_str(cli->found)));
+    (void)json_object_set_new(mount, "version", text_json(bytes_str(m.version)));
+    number(mount, "restarts", m.restarts);
+    (void)json_object_set_new(o, "mount", mount);
+}
+
+static void print_mount(const struct cli *cli)
+{
+    struct mount_status m;
+    if (read_mount(cli, &m))
+        (void)printf("mount: %s, version %s, %" PRIu64 " restarts of its daemon\n", cli->found,
+                     m.version, m.restarts);
+}
+
+/* ---- The cluster ---- */
+
+/* @problems: not consumed. */
+static json_t *status_json(const struct cli *cli, const struct survey *s, json_t *problems)
+{
+    json_t *o = json_object(), *nodes = json_array();
+    const struct survey_node *top = survey_best(s);
+    for (unsigned i = 0; i < s->n; i++)
+        (void)json_array_append_new(nodes, node_json(&s->nodes[i]));
+    number(o, "leader", top->status->leader_id);
+    number(o, "term", top->status->term);
+    (void)json_object_set_new(o, "majority", json_boolean(s->majority));
+    (void)json_object_set_new(o, "digests_differ", json_boolean(survey_tables_differ(s)));
+    number(o, "level", survey_level(s));
+    number(o, "level_newest", survey_level_newest(s));
+    number(o, "level_rises_ms", top->status->level_rises_ms);
+    (void)json_object_set_new(o, "level_kept_by", survey_level_kept_by(s));
+    (void)json_object_set(o, "problems", problems);
+    if (top->status->counts != NULL) {
+        const Hf__Counts *c = top->status->counts;
+        number(o, "locks", c->locks);
+        number(o, "holds", c->holds);
+        number(o, "holds_max", c->holds_max);
+        number(o, "waiters", c->waiters);
+        number(o, "sessions", c->sessions);
+        number(o, "sessions_lapsed", c->lapsed);
+        number(o, "directories", c->directories);
+        number(o, "files", c->files);
+        number(o, "file_bytes", c->file_bytes);
+        number(o, "last_token", c->last_token);
+        (void)json_object_set_new(o, "quotas", status_quotas_json(c));
+    }
+    (void)json_object_set_new(o, "nodes", nodes);
+    add_mount(cli, o);
+    return o;
+}
+
+static void add_row(struct table *t, const struct survey_node *node)
+{
+    const Hf__Status *s = node->status;
+    char up[32];
+    if (node->id != 0)
+        table_addf(t, "%" PRIu64, node->id);
+    else
+        table_add(t, bytes_str("")); /* No node that answers knows its address. */
+    table_add(t, bytes_str(role_name(node->role)));
+    table_add(t, bytes_str(node->address));
+    if (s == NULL) {
+        table_add(t, bytes_str("no answer"));
+        for (int i = 0; i < 9; i++)
+            table_add(t, bytes_str(""));
+        return;
+    }
+    table_add(t, bytes_str(s->state));
+    table_addf(t, "%" PRIu64, s->term);
+    table_addf(t, "%" PRIu64, s->applied_index);
+    table_addf(t, "%016" PRIx64, s->digest_hi ^ s->digest_lo);
+    table_addf(t, "%" PRIu64, s->connections);
+    table_addf(t, "%.1fms", (double)s->stall_max_us / 1000);
+    table_addf(t, "%.1fms", (double)s->snapshot_stall_max_us / 1000);
+    table_addf(t, "%.1fMiB", (double)s->resident_bytes / 1048576);
+    table_add(t, bytes_str(text_of_duration(s->uptime_ms, up)));
+    table_add(t, bytes_str(s->version)); /* Last: scripts count columns. */
+}
+
+/* What would be lost with the leader and all voters. */
+static void print_standbys(const struct survey_node *leader)
+{
+    const Hf__QueryReply *reply = leader->reply;
+    unsigned n = 0;
+    for (size_t i = 0; i < reply->n_members; i++) {
+        const Hf__Member *m = reply->members[i];
+        uint64_t last = leader->status->last_index;
+        char age[32];
+        if (m->role != HF__MEMBER__ROLE__STANDBY)
+            continue;
+        (void)printf("%snode %" PRIu64, n++ == 0 ? "standbys: " : ", ", m->node_id);
+        if (m->match_index >= last)
+            (void)printf(" has everything");
+        else
+            (void)printf(" is %" PRIu64 " entries behind, %s", last - m->match_index,
+                         text_of_duration(m->behind_ms, age));
+    }
+    (void)printf("%s", n > 0 ? "\n" : "");
+}
+
+static void print_counts(const Hf__Counts *c)
+{
+    (void)printf("locks: %" PRIu64 " (%" PRIu64 " holds of at most %" PRIu64 ", %" PRIu64
+                 " waiters), sessions: %" PRIu64 " (%" PRIu64 " run out), directories: %" PRIu64,
+                 c->locks, c->holds, c->holds_max, c->waiters, c->sessions, c->lapsed,
+                 c->directories);
+    if (c->files > 0)
+        (void)printf(", files: %" PRIu64 " (%" PRIu64 " bytes)", c->files, c->file_bytes);
+    (void)printf(", last token: %" PRIu64 "\n", c->last_token);
+    status_quotas_print(c);
+}
+
+static void print_status_text(const struct cli *cli, const struct survey *s)
+{
+    static const char *const heading[] = {"NODE",   "ROLE",   "ADDRESS",     "STATE", "TERM",
+                                          "INDEX",  "DIGEST", "CONNECTIONS", "STALL", "(SNAPSHOT)",
+                                          "MEMORY", "UP",     "VERSION"};
+    const struct survey_node *top = survey_best(s);
+    struct table t;
+    table_init(&t, 13, heading);
+    for (unsigned i = 0; i < s->n; i++)
+        add_row(&t, &s->nodes[i]);
+    table_print(&t);
+    table_deinit(&t);
+    for (unsigned i = 0; i < s->n; i++)
+        if (s->nodes[i].status == NULL)
+            (void)printf("%s: %s\n", s->nodes[i].address, s->nodes[i].error);
+        else if (s->nodes[i].status->reason[0] != '\0')
+            (void)printf("%s: %s\n", s->nodes[i].address, s->nodes[i].status->reason);
+    if (top->status->leader_id != 0 && s->majority)
+        (void)printf("leader: node %" PRIu64 ", term %" PRIu64 ", committed index %" PRIu64 "\n",
+                     top->status->leader_id, top->status->term, top->status->commit_index);
+    else
+        (void)printf("leader: none; a majority of the voting nodes is needed\n");
+    if (strcmp(top->status->state, "leader") == 0 && s->majority)
+        print_standbys(top);
+    survey_print_level(s);
+    if (top->status->counts != NULL)
+        print_counts(top->status->counts);
+    print_mount(cli);
+    if (survey_tables_differ(s))
+        (void)printf("ALARM: nodes at the same index have different digests\n");
+}
+
+/* One line for each thing that is wrong; none if all is well. */
+static void print_problems(const json_t *problems)
+{
+    for (size_t i = 0; i < json_array_size(problems); i++)
+        (void)printf("%s\n",
+                     json_string_value(json_object_get(json_array_get(problems, i), "text")));
+}
+
+int cli_status(struct cli *cli, int n, char **words)
+{
+    struct survey *s;
+    (void)words;
+    if (n != 0)
+        return cli_fail(EXIT_USAGE, "status takes no words");
+    cli->by_mount = true;
+    int code = survey_make(cli, "status", &s);
+    if (code != EXIT_DONE)
+        return code;
+    int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
+    json_t *problems =
+        survey_problems(s, now_s, cli->tls != NULL ? tls_context_expires_s(cli->tls) : 0);
+    bool wrong = json_array_size(problems) > 0;
+    if (cli->json)
+        (void)print_json(status_json(cli, s, problems));
+    else if (cli->check)
+        print_problems(problems);
+    else
+        print_status_text(cli, s);
+    if (!s->majority || survey_best(s)->status->leader_id == 0)
+        code = EXIT_AWAY;
+    else if (survey_tables_differ(s))
+        code = EXIT_DIFFER;
+    else if (cli->check && wrong)
+        code = EXIT_REFUSED;
+    json_decref(problems);
+    survey_free(s);
+    return code;
+}

@@ -1,0 +1,246 @@
+#include "tools/cli/term/terminal.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+/* The other screen, no cursor, and no wrapping: a character that is wider than was thought stays in its
+ * line. */
+#define BEGIN "\x1b[?1049h\x1b[?25l\x1b[?7l\x1b[H\x1b[2J"
+#define END   "\x1b[m\x1b[?7h\x1b[?25h\x1b[?1049l"
+
+#define LAST_WORD_MS 1000 /* For a terminal that takes nothing any more. */
+
+static void on_ready(uv_poll_t *poll_handle, int status, int events);
+
+bool terminal_is_there(void)
+{
+    const char *type = getenv("TERM");
+    return isatty(STDOUT_FILENO) == 1 && type != NULL && type[0] != '\0' &&
+           strcmp(type, "dumb") != 0;
+}
+
+/* ---- Writing --------------------------------------------------------------------------- */
+
+static void flush(struct terminal *t)
+{
+    size_t done = 0;
+    while (!t->ended && done < t->out.size) {
+        ssize_t n = write(t->fd, t->out.data + done, t->out.size - done);
+        if (n < 0 && errno == EAGAIN)
+            break;
+        t->ended = n < 0 && errno != EINTR;
+        done += n > 0 ? (size_t)n : 0;
+    }
+    buf_consume(&t->out, done);
+    (void)uv_poll_start(&t->poll, t->out.size > 0 ? UV_READABLE | UV_WRITABLE : UV_READABLE,
+                        on_ready); /* Never fails for one that was started. */
+}
+
+/* Write all, though it takes a moment. */
+static void flush_whole(struct terminal *t)
+{
+    struct pollfd p = {.fd = t->fd, .events = POLLOUT};
+    flush(t);
+    while (!t->ended && t->out.size > 0 && poll(&p, 1, LAST_WORD_MS) == 1)
+        flush(t);
+}
+
+bool terminal_is_ready(const struct terminal *t)
+{
+    return t->out.size == 0 && !t->ended;
+}
+
+void terminal_forget(struct terminal *t)
+{
+    for (unsigned i = 0; i < t->n_shown; i++)
+        free(t->shown[i]);
+    free(t->shown);
+    t->shown = NULL;
+    t->n_shown = 0;
+}
+
+void terminal_draw(struct terminal *t, const struct buf *lines)
+{
+    if (t->n_shown != t->height) {
+        terminal_forget(t);
+        t->shown = xcalloc(t->height, sizeof(char *));
+        t->n_shown = t->height;
+        buf_printf(&t->out, "\x1b[2J");
+    }
+    for (unsigned i = 0; i < t->height; i++) {
+        char *line = xasprintf("%.*s", (int)lines[i].size,
+                               lines[i].data != NULL ? (const char *)lines[i].data : "");
+        if (t->shown[i] != NULL && strcmp(t->shown[i], line) == 0) {
+            free(line);
+            continue;
+        }
+        buf_printf(&t->out, "\x1b[%u;1H\x1b[K%s", i + 1, line);
+        free(t->shown[i]);
+        t->shown[i] = line;
+    }
+    flush(t);
+}
+
+/* ---- Reading --------------------------------------------------------------------------- */
+
+static void read_keys(struct terminal *t)
+{
+    ssize_t n = read(t->fd, t->typed + t->n_typed, sizeof t->typed - t->n_typed);
+    t->ended = n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR);
+    t->n_typed += n > 0 ? (size_t)n : 0;
+    size_t at = 0;
+    while (at < t->n_typed) {
+        struct key key;
+        size_t size = key_read(t->typed + at, t->n_typed - at, &key);
+        if (size == 0)
+            break;
+        at += size;
+        t->on_key(t->arg, &key);
+    }
+    t->n_typed -= at;
+    memmove(t->typed, t->typed + at, t->n_typed);
+}
+
+static void on_ready(uv_poll_t *poll_handle, int status, int events)
+{
+    struct terminal *t = poll_handle->data;
+    bool waited = t->out.size > 0;
+    if (status < 0)
+        t->ended = true;
+    if (status == 0 && (events & UV_READABLE) != 0)
+        read_keys(t);
+    if (waited)
+        flush(t);
+    if (t->ended) {
+        (void)uv_poll_stop(poll_handle);
+        t->on_end(t->arg);
+    } else if (waited && t->out.size == 0) {
+        t->on_change(t->arg);
+    }
+}
+
+/* ---- Taking and giving back ------------------------------------------------------------ */
+
+static void measure(struct terminal *t)
+{
+    struct winsize size = {0};
+    bool known = ioctl(t->fd, TIOCGWINSZ, &size) == 0 && size.ws_col > 0 && size.ws_row > 0;
+    t->width = known ? size.ws_col : 80; /* A serial line does not know. */
+    t->height = known ? size.ws_row : 24;
+}
+
+static void set_raw(const struct terminal *t)
+{
+    struct termios raw = t->before;
+    raw.c_lflag &= ~(tcflag_t)(ICANON | ECHO); /* Ctrl-C and Ctrl-Z stay signals, */
+    raw.c_lflag |= NOFLSH;                     /* but throw away no half of what is being drawn. */
+    raw.c_cc[VMIN] = 1;
+    raw.c_cc[VTIME] = 0;
+    (void)tcsetattr(t->fd, TCSANOW, &raw); /* Else keys come with Enter. */
+}
+
+static void take(struct terminal *t)
+{
+    set_raw(t);
+    buf_printf(&t->out, BEGIN);
+    terminal_forget(t);
+    measure(t);
+    flush(t);
+}
+
+static void give_back(struct terminal *t)
+{
+    /* Ctrl-S may have stopped it, and TCOON starts again only what TCOOFF did. */
+    (void)tcflow(t->fd, TCOOFF);
+    (void)tcflow(t->fd, TCOON);
+    buf_printf(&t->out, END);
+    flush_whole(t);
+    (void)tcsetattr(t->fd, TCSANOW, &t->before); /* Fails if it is gone. */
+}
+
+static void on_resized(uv_signal_t *handle, int number)
+{
+    struct terminal *t = handle->data;
+    (void)number;
+    measure(t);
+    terminal_forget(t);
+    t->on_change(t->arg);
+}
+
+/* Ctrl-Z: the shell gets a terminal that is in order, and we take it again when we go on. */
+static void on_stopped(uv_signal_t *handle, int number)
+{
+    struct terminal *t = handle->data;
+    (void)number;
+    give_back(t);
+    (void)raise(SIGSTOP);
+    take(t);
+    t->on_change(t->arg);
+}
+
+/* After a SIGSTOP that nobody could catch, the shell has written here and changed the settings. */
+static void on_continued(uv_signal_t *handle, int number)
+{
+    struct terminal *t = handle->data;
+    (void)number;
+    set_raw(t);
+    terminal_forget(t);
+    t->on_change(t->arg);
+}
+
+/* Whoever sends these (Ctrl-\ does, too) wants us to end, but not without giving it back. */
+static void on_told_to_end(uv_signal_t *handle, int number)
+{
+    const struct terminal *t = handle->data;
+    (void)number;
+    t->on_end(t->arg);
+}
+
+static void watch_signal(uv_signal_t *handle, struct terminal *t, uv_signal_cb cb, int number)
+{
+    (void)uv_signal_init(t->poll.loop,
+                         handle); /* These never fail for a signal that can be caught. */
+    handle->data = t;
+    (void)uv_signal_start(handle, cb, number);
+}
+
+int terminal_open(struct terminal *t, uv_loop_t *loop)
+{
+    t->fd = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NONBLOCK);
+    if (t->fd < 0) /* Without a controlling terminal, as in some containers. */
+        t->fd = open("/proc/self/fd/1", O_RDWR | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    if (t->fd < 0)
+        return -errno;
+    if (tcgetattr(t->fd, &t->before) < 0 || uv_poll_init(loop, &t->poll, t->fd) < 0) {
+        int error = errno;
+        (void)close(t->fd);
+        return -error;
+    }
+    t->poll.data = t;
+    watch_signal(&t->resized, t, on_resized, SIGWINCH);
+    watch_signal(&t->stopped, t, on_stopped, SIGTSTP);
+    watch_signal(&t->continued, t, on_continued, SIGCONT);
+    watch_signal(&t->closed, t, on_told_to_end, SIGHUP);
+    watch_signal(&t->quit, t, on_told_to_end, SIGQUIT);
+    take(t);
+    return 0;
+}
+
+void terminal_close(struct terminal *t)
+{
+    give_back(t);
+    uv_close((uv_handle_t *)&t->poll, NULL);
+    uv_close((uv_handle_t *)&t->resized, NULL);
+    uv_close((uv_handle_t *)&t->stopped, NULL);
+    uv_close((uv_handle_t *)&t->continued, NULL);
+    uv_close((uv_handle_t *)&t->closed, NULL);
+    uv_close((uv_handle_t *)&t->quit, NULL);
+    (void)close(t->fd);
+    terminal_forget(t);
+    buf_deinit(&t->out);
+}

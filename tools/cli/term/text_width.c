@@ -1,0 +1,89 @@
+#include "tools/cli/term/text_width.h"
+
+#include "raftstore/base/utf8.h"
+
+#include <stdbool.h>
+#include <wchar.h>
+
+#define ELLIPSIS "\xe2\x80\xa6"
+
+/* The character at `p`, which utf8_char() found to have `n` bytes. */
+static uint32_t decode(const uint8_t *p, size_t n)
+{
+    static const uint8_t masks[] = {0, 0x7f, 0x1f, 0x0f, 0x07};
+    uint32_t c = p[0] & masks[n];
+    for (size_t i = 1; i < n; i++)
+        c = c << 6 | (p[i] & 0x3f);
+    return c;
+}
+
+/* The next character, or a byte that is none.  Return: its bytes. */
+static size_t next(struct bytes text, size_t at, size_t *ret_width)
+{
+    const uint8_t *p = (const uint8_t *)text.data + at;
+    size_t n = utf8_char(p, text.size - at);
+    int width = n > 0 ? wcwidth((wchar_t)decode(p, n)) : 1;
+    *ret_width = width >= 0 ? (size_t)width : 1; /* One that the C library does not know. */
+    return n > 0 ? n : 1;
+}
+
+size_t cells_width(struct bytes text)
+{
+    size_t width = 0, one;
+    for (size_t at = 0; at < text.size;) {
+        at += next(text, at, &one);
+        width += one;
+    }
+    return width;
+}
+
+/* Return: how many bytes at the beginning have to go, so that `width` columns are left. */
+static size_t too_much(struct bytes text, size_t width)
+{
+    size_t all = cells_width(text), at = 0, one;
+    while (all > width) {
+        at += next(text, at, &one);
+        all -= one;
+    }
+    while (at > 0 && at < text.size) { /* What has no width belongs to what has gone. */
+        size_t n = next(text, at, &one);
+        if (one > 0)
+            break;
+        at += n;
+    }
+    return at;
+}
+
+static size_t fitting(struct bytes text, size_t width)
+{
+    size_t at = 0, used = 0, one;
+    while (at < text.size) {
+        size_t n = next(text, at, &one);
+        if (used + one > width)
+            break;
+        used += one;
+        at += n;
+    }
+    return at;
+}
+
+void cells_add(struct buf *out, struct bytes value, size_t width, enum cells_cut cut)
+{
+    struct buf text = BUF_INIT;
+    utf8_escape(&text, value);
+    struct bytes all = bytes_of(text.data, text.size), shown = all;
+    size_t start = out->size;
+    if (width > 0 && cells_width(all) > width && cut == CELLS_CUT_END) {
+        buf_add(out, all.data, fitting(all, width - 1));
+        buf_add(out, ELLIPSIS, sizeof ELLIPSIS - 1);
+    } else if (width > 0 && cells_width(all) > width) {
+        size_t gone = too_much(all, width - 1);
+        buf_add(out, ELLIPSIS, sizeof ELLIPSIS - 1);
+        buf_add(out, text.data + gone, text.size - gone);
+    } else if (width > 0) {
+        buf_add(out, shown.data, shown.size);
+    }
+    for (size_t n = cells_width(bytes_of(out->data + start, out->size - start)); n < width; n++)
+        buf_add(out, " ", 1);
+    buf_deinit(&text);
+}

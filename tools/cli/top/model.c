@@ -1,0 +1,403 @@
+#include "tools/cli/top/model.h"
+
+#include "raftstore/base/buf.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/event_line.h"
+#include "raftstore/wire/pack.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+/* ---- Parties --------------------------------------------------------------------------- */
+
+static struct board_party *party_find(struct board_parties *list, uint64_t a, uint64_t b)
+{
+    struct board_party *p;
+    TAILQ_FOREACH(p, list, link)
+    {
+        if (p->key[0] == a && p->key[1] == b)
+            return p;
+    }
+    return NULL;
+}
+
+static void party_drop(struct board_parties *list, unsigned *n, struct board_party *p)
+{
+    if (p == NULL)
+        return;
+    TAILQ_REMOVE(list, p, link);
+    --*n;
+    free(p->note);
+    free(p);
+}
+
+/* Put one in the place that it had, or behind all others. */
+static struct board_party *party_set(struct board *b,
+                                     struct board_parties *list,
+                                     unsigned *n,
+                                     const uint64_t key[2],
+                                     struct bytes owner,
+                                     uint64_t now_ms)
+{
+    struct board_party *old = party_find(list, key[0], key[1]);
+    struct board_party *p = xcalloc(1, sizeof *p + owner.size + 1);
+    p->key[0] = key[0];
+    p->key[1] = key[1];
+    p->round = b->round;
+    p->told_ms = now_ms;
+    p->size = owner.size;
+    if (owner.size > 0)
+        memcpy(p->owner, owner.data, owner.size);
+    if (old != NULL)
+        TAILQ_INSERT_BEFORE(old, p, link);
+    else
+        TAILQ_INSERT_TAIL(list, p, link);
+    ++*n;
+    party_drop(list, n, old);
+    return p;
+}
+
+static void parties_clear(struct board_parties *list, unsigned *n)
+{
+    while (!TAILQ_EMPTY(list))
+        party_drop(list, n, TAILQ_FIRST(list));
+}
+
+/* Those that were told before this round only. */
+static void parties_sweep(struct board_parties *list, unsigned *n, unsigned round)
+{
+    struct board_party *p = TAILQ_FIRST(list), *next;
+    for (; p != NULL; p = next) {
+        next = TAILQ_NEXT(p, link);
+        if (p->round != round)
+            party_drop(list, n, p);
+    }
+}
+
+/* ---- Locks ----------------------------------------------------------------------------- */
+
+void board_init(struct board *b, struct bytes prefix)
+{
+    *b = (struct board){.prefix = prefix};
+    TAILQ_INIT(&b->unsure);
+}
+
+static struct board_lock *lock_find(struct board *b, struct bytes path)
+{
+    struct board_lock *l = NULL;
+    if (b->locks != NULL)
+        HASH_FIND(hh, b->locks, path.data, path.size, l);
+    return l;
+}
+
+static struct board_lock *lock_at(struct board *b, struct bytes path)
+{
+    struct board_lock *l = lock_find(b, path);
+    if (l != NULL)
+        return l;
+    l = xcalloc(1, sizeof *l + path.size + 1);
+    TAILQ_INIT(&l->holds);
+    TAILQ_INIT(&l->waiters);
+    l->size = path.size;
+    memcpy(l->path, path.data, path.size);
+    HASH_ADD_KEYPTR(hh, b->locks, l->path, l->size, l);
+    if (b->n_by_name + b->n_fresh == b->n_alloc) {
+        b->n_alloc = b->n_alloc * 2 + 64;
+        b->by_name = xrealloc(b->by_name, b->n_alloc * sizeof(struct board_lock *));
+    }
+    b->by_name[b->n_by_name + b->n_fresh++] = l;
+    return l;
+}
+
+static void set_unsure(struct board *b, struct board_lock *l, bool unsure)
+{
+    if (unsure && !l->is_unsure)
+        TAILQ_INSERT_TAIL(&b->unsure, l, unsure);
+    if (!unsure && l->is_unsure)
+        TAILQ_REMOVE(&b->unsure, l, unsure);
+    l->is_unsure = unsure;
+}
+
+static void lock_free(struct board *b, struct board_lock *l)
+{
+    set_unsure(b, l, false);
+    parties_clear(&l->holds, &l->n_holds);
+    parties_clear(&l->waiters, &l->n_waiters);
+    assert(b->locks != NULL); /* It is one of them. */
+    HASH_DEL(b->locks, l);
+    free(l);
+}
+
+void board_deinit(struct board *b)
+{
+    for (size_t i = 0; i < b->n_by_name + b->n_fresh; i++)
+        lock_free(b, b->by_name[i]);
+    free(b->by_name);
+}
+
+/* Forget what was taken more than a minute ago. */
+static void turn(struct board_lock *l, uint64_t now_ms)
+{
+    uint64_t slot = now_ms / BOARD_SLOT_MS;
+    for (unsigned i = 0; i < BOARD_SLOTS && l->slot < slot; i++)
+        l->taken[++l->slot % BOARD_SLOTS] = 0;
+    if (l->slot < slot)
+        l->slot = slot;
+}
+
+/* ---- Events ---------------------------------------------------------------------------- */
+
+static struct board_party *
+on_granted(struct board *b, struct board_lock *l, const Hf__Event *e, uint64_t now_ms)
+{
+    const uint64_t key[2] = {e->token, e->start};
+    struct board_party *p = party_set(b, &l->holds, &l->n_holds, key, pack_bytes(e->owner), now_ms);
+    p->since_wall_ms = e->wall_ms;
+    p->mode = e->mode;
+    p->limit = e->limit;
+    if (e->deadline_ns > e->stamp_ns)
+        p->ends_ms = now_ms + (e->deadline_ns - e->stamp_ns) / 1000000;
+    if (e->waited)
+        party_drop(&l->waiters, &l->n_waiters, party_find(&l->waiters, e->session_id, e->seq));
+    return p;
+}
+
+static void on_queued(struct board *b, struct board_lock *l, const Hf__Event *e, uint64_t now_ms)
+{
+    const uint64_t key[2] = {e->session_id, e->seq};
+    struct board_party *p =
+        party_set(b, &l->waiters, &l->n_waiters, key, pack_bytes(e->owner), now_ms);
+    p->since_wall_ms = e->wall_ms;
+    p->mode = e->mode;
+    p->limit = e->limit;
+}
+
+static void on_renewed(struct board_lock *l, const Hf__Event *e, uint64_t now_ms)
+{
+    struct board_party *p = party_find(&l->holds, e->token, e->start);
+    if (p != NULL && e->deadline_ns > e->stamp_ns)
+        p->ends_ms = now_ms + (e->deadline_ns - e->stamp_ns) / 1000000;
+}
+
+static bool is_shown(const struct board *b, struct bytes path)
+{
+    return path.size > 0 && !event_path_is_removed(path) && path.size >= b->prefix.size &&
+           memcmp(path.data, b->prefix.data, b->prefix.size) == 0;
+}
+
+/* A hold has moved to another name.  Waiters may have followed it without an event of their own, so
+ * both locks are queried again if there were any. */
+static void on_renamed(struct board *b, const Hf__Event *e, uint64_t now_ms)
+{
+    struct board_lock *from = lock_find(b, pack_bytes(e->path));
+    struct board_party *old = from != NULL ? party_find(&from->holds, e->token, e->start) : NULL;
+    uint64_t since_wall_ms = old != NULL ? old->since_wall_ms : e->wall_ms;
+    if (from != NULL)
+        party_drop(&from->holds, &from->n_holds, old);
+    bool had_waiters = from != NULL && from->n_waiters + from->more_waiters > 0;
+    if (had_waiters)
+        set_unsure(b, from, true);
+    if (!is_shown(b, pack_bytes(e->path2)))
+        return;
+    struct board_lock *to = lock_at(b, pack_bytes(e->path2));
+    on_granted(b, to, e, now_ms)->since_wall_ms = since_wall_ms;
+    if (had_waiters || from == NULL) /* The waiters of a lock outside the prefix are unknown. */
+        set_unsure(b, to, true);
+}
+
+/* The note of a hold, or the file whose last line stands for one, was written. */
+static void on_noted(struct board *b, const Hf__Event *e)
+{
+    struct board_lock *l = lock_find(b, pack_bytes(e->path));
+    struct board_party *p;
+    if (l == NULL)
+        return;
+    TAILQ_FOREACH(p, &l->holds, link)
+    p->is_noted = false;
+}
+
+bool board_want_notes(struct board *b, struct board_lock *l, uint64_t now_ms)
+{
+    const struct board_party *p;
+    TAILQ_FOREACH(p, &l->holds, link)
+    {
+        if (!p->is_noted && now_ms - p->told_ms >= BOARD_NOTE_MS && !l->is_unsure) {
+            set_unsure(b, l, true);
+            return true;
+        }
+    }
+    return false;
+}
+
+void board_event(struct board *b, const Hf__Event *e, uint64_t now_ms, bool again)
+{
+    if (e->type == WIRE_EFFECT_RENAMED)
+        on_renamed(b, e, now_ms);
+    if (e->type == WIRE_EFFECT_NOTED || e->type == WIRE_EFFECT_FILE)
+        on_noted(b, e);
+    if (!is_shown(b, pack_bytes(e->path)) || e->type < WIRE_EFFECT_GRANTED ||
+        e->type > WIRE_EFFECT_ENDED)
+        return; /* Of sessions, directories and files. */
+    struct board_lock *l = lock_at(b, pack_bytes(e->path));
+    switch (e->type) {
+    case WIRE_EFFECT_GRANTED:
+        (void)on_granted(b, l, e, now_ms);
+        turn(l, now_ms);
+        l->taken[l->slot % BOARD_SLOTS] += again ? 0 : 1;
+        break;
+    case WIRE_EFFECT_QUEUED:
+        on_queued(b, l, e, now_ms);
+        break;
+    case WIRE_EFFECT_REFUSED:
+        party_drop(&l->waiters, &l->n_waiters, party_find(&l->waiters, e->session_id, e->seq));
+        break;
+    case WIRE_EFFECT_RENEWED:
+        on_renewed(l, e, now_ms);
+        break;
+    case WIRE_EFFECT_ENDED:
+        party_drop(&l->holds, &l->n_holds, party_find(&l->holds, e->token, e->start));
+        break;
+    default:
+        break;
+    }
+    bool is_part = e->start != 0 || e->end_inverted != 0;
+    if (is_part || e->type == WIRE_EFFECT_CONVERTED || l->more_holds + l->more_waiters > 0)
+        set_unsure(b, l, true);
+}
+
+/* ---- Lists ----------------------------------------------------------------------------- */
+
+static void add_hold(struct board *b, struct board_lock *l, const Hf__Hold *h, uint64_t now_ms)
+{
+    const uint64_t key[2] = {h->token, h->start};
+    struct board_party *p = party_set(b, &l->holds, &l->n_holds, key, pack_bytes(h->owner), now_ms);
+    p->since_wall_ms = h->since_wall_ms;
+    p->mode = h->mode;
+    p->limit = h->limit;
+    p->ends_ms = h->session_bound ? 0 : now_ms + h->remaining_ms;
+    p->is_noted = true;
+    p->note_size = h->note.len;
+    if (h->note.len > 0) {
+        p->note = xcalloc(1, h->note.len + 1);
+        memcpy(p->note, h->note.data, h->note.len);
+    }
+}
+
+static void add_waiter(struct board *b, struct board_lock *l, const Hf__Waiter *w, uint64_t now_ms)
+{
+    const uint64_t key[2] = {w->session_id, w->seq};
+    struct board_party *p =
+        party_set(b, &l->waiters, &l->n_waiters, key, pack_bytes(w->owner), now_ms);
+    p->since_wall_ms = w->since_wall_ms;
+    p->mode = w->mode;
+    p->limit = w->limit;
+}
+
+void board_node(struct board *b, const Hf__Node *node, uint64_t now_ms)
+{
+    struct board_lock *l = lock_find(b, pack_bytes(node->path));
+    if (node->path.len == 0 || (l == NULL && node->n_holds == 0 && node->waiters_total == 0))
+        return; /* The root, a directory or a file: nobody's. */
+    l = lock_at(b, pack_bytes(node->path));
+    set_unsure(b, l, false);
+    parties_clear(&l->holds, &l->n_holds);
+    parties_clear(&l->waiters, &l->n_waiters);
+    for (size_t i = 0; i < node->n_holds; i++)
+        add_hold(b, l, node->holds[i], now_ms);
+    for (size_t i = 0; i < node->n_waiters; i++)
+        add_waiter(b, l, node->waiters[i], now_ms);
+    l->more_holds = node->holds_total > l->n_holds ? node->holds_total - l->n_holds : 0;
+    l->more_waiters = node->waiters_total > l->n_waiters ? node->waiters_total - l->n_waiters : 0;
+    if (node->waiters_total > 0 && node->n_waiters == 0)
+        set_unsure(b, l, true); /* They were left out. */
+}
+
+void board_list_begin(struct board *b)
+{
+    b->round++;
+}
+
+void board_list_end(struct board *b)
+{
+    for (size_t i = 0; i < b->n_by_name + b->n_fresh; i++) {
+        struct board_lock *l = b->by_name[i];
+        parties_sweep(&l->holds, &l->n_holds, b->round);
+        parties_sweep(&l->waiters, &l->n_waiters, b->round);
+        l->more_holds = l->n_holds > 0 ? l->more_holds : 0;
+        l->more_waiters = l->n_waiters > 0 ? l->more_waiters : 0;
+    }
+}
+
+/* ---- Order ----------------------------------------------------------------------------- */
+
+static int compare_names(const void *a, const void *b)
+{
+    const struct board_lock *x = *(struct board_lock *const *)a;
+    const struct board_lock *y = *(struct board_lock *const *)b;
+    return bytes_compare(bytes_of(x->path, x->size), bytes_of(y->path, y->size));
+}
+
+/* Where it belongs among those that are in order, which begin at `from`. */
+static size_t place_of(const struct board *b, size_t from, struct board_lock *const *lock)
+{
+    size_t to = b->n_by_name;
+    while (from < to) {
+        size_t middle = from + (to - from) / 2;
+        if (compare_names(&b->by_name[middle], lock) < 0)
+            from = middle + 1;
+        else
+            to = middle;
+    }
+    return from;
+}
+
+/* Sort the fresh ones in: they are few among many, which are not looked at one by one. */
+static void merge(struct board *b)
+{
+    struct board_lock **fresh = b->by_name + b->n_by_name;
+    if (b->n_fresh == 0)
+        return;
+    qsort(fresh, b->n_fresh, sizeof(struct board_lock *), compare_names);
+    struct board_lock **all = xcalloc(b->n_alloc, sizeof(struct board_lock *));
+    size_t at = 0, n = 0;
+    for (size_t i = 0; i <= b->n_fresh; i++) {
+        size_t next = i < b->n_fresh ? place_of(b, at, &fresh[i]) : b->n_by_name;
+        memcpy(all + n, b->by_name + at, (next - at) * sizeof(struct board_lock *));
+        n += next - at;
+        at = next;
+        if (i < b->n_fresh)
+            all[n++] = fresh[i];
+    }
+    free(b->by_name);
+    b->by_name = all;
+    b->n_by_name = n;
+    b->n_fresh = 0;
+}
+
+static void count(struct board *b, struct board_lock *l, uint64_t now_ms)
+{
+    turn(l, now_ms);
+    l->n_taken = 0;
+    for (unsigned i = 0; i < BOARD_SLOTS; i++)
+        l->n_taken += l->taken[i];
+    b->n_held += l->n_holds > 0;
+    b->n_waiting += l->n_waiters + l->more_waiters;
+    b->n_taken += l->n_taken;
+}
+
+void board_refresh(struct board *b, uint64_t now_ms)
+{
+    size_t n = 0;
+    merge(b);
+    b->n_held = b->n_waiting = b->n_taken = 0;
+    for (size_t i = 0; i < b->n_by_name; i++) {
+        struct board_lock *l = b->by_name[i];
+        count(b, l, now_ms);
+        if (l->n_holds + l->n_waiters + l->n_taken == 0 && !l->is_unsure) {
+            lock_free(b, l);
+            continue;
+        }
+        b->by_name[n++] = l;
+    }
+    b->n_by_name = n;
+}

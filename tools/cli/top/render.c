@@ -1,0 +1,346 @@
+/* Rows of a board, as lines of a terminal and as a table. */
+#include "tools/cli/core/cli.h"
+#include "tools/cli/term/text_width.h"
+#include "tools/cli/top/view.h"
+
+#include <stdio.h>
+
+#define BOLD     "\x1b[1m"
+#define REVERSED "\x1b[7m"
+#define PLAIN    "\x1b[m"
+
+#define PARTIES_MAX 3u  /* Of one lock among others: so many holders, and so many who wait. */
+#define NOTED_MIN   40u /* Columns for names and notes, of which notes get a third; else none. */
+
+/* ---- Rows ------------------------------------------------------------------------------ */
+
+enum top_column {
+    COLUMN_LOCK,
+    COLUMN_TAKEN,
+    COLUMN_STATE,
+    COLUMN_FOR,
+    COLUMN_LEFT,
+    COLUMN_WHO,
+    COLUMN_NOTE,
+    COLUMNS
+};
+static const char *const headings[COLUMNS] = {"LOCK", "TAKEN", "STATE", "FOR",
+                                              "LEFT", "WHO",   "NOTE"};
+
+struct top_row {
+    const struct board_lock *lock;
+    char texts[COLUMN_WHO][32]; /* But that of the lock. */
+    struct bytes who, note;
+    bool waits;
+};
+
+void top_write_span(uint64_t ms, char out[32])
+{
+    if (ms < 10000)
+        (void)snprintf(out, 32, "%us", (unsigned)(ms / 1000));
+    else
+        (void)text_of_duration(ms, out);
+}
+
+static void
+fill_party(struct top_row *r, const struct board_party *p, const struct top_news *news, bool waits)
+{
+    uint64_t now = news->now_ms, wall = news->wall_ms;
+    r->who = bytes_of(p->owner, p->size);
+    r->note = bytes_of(p->note, p->note_size);
+    r->waits = waits;
+    (void)snprintf(r->texts[COLUMN_STATE], 32, "%s",
+                   waits ? "waits" : wire_hold_mode_name(p->mode, p->limit));
+    top_write_span(wall > p->since_wall_ms ? wall - p->since_wall_ms : 0, r->texts[COLUMN_FOR]);
+    if (waits)
+        return;
+    if (p->ends_ms == 0)
+        (void)snprintf(r->texts[COLUMN_LEFT], 32, "session");
+    else /* The last second counts until it is over. */
+        top_write_span(p->ends_ms > now ? p->ends_ms - now + 999 : 0, r->texts[COLUMN_LEFT]);
+}
+
+typedef bool (*top_row_fn)(void *arg, const struct top_row *row);
+
+static bool
+visit_more(const struct board_lock *l, bool waits, size_t n, top_row_fn visit, void *arg)
+{
+    struct top_row r = {.lock = l, .waits = waits};
+    char more[48];
+    (void)snprintf(more, sizeof more, "and %zu more", n);
+    r.who = bytes_str(more);
+    (void)snprintf(r.texts[COLUMN_STATE], 32, "%s", waits ? "wait" : "hold it");
+    return visit(arg, &r);
+}
+
+/* Return: false: the visitor has enough. */
+static bool visit_parties(const struct board_lock *l,
+                          const struct top_news *news,
+                          bool waits,
+                          size_t max,
+                          top_row_fn visit,
+                          void *arg)
+{
+    const struct board_parties *list = waits ? &l->waiters : &l->holds;
+    size_t known = waits ? l->n_waiters : l->n_holds, done = 0;
+    size_t n = known + (waits ? l->more_waiters : l->more_holds);
+    const struct board_party *p;
+    TAILQ_FOREACH(p, list, link)
+    {
+        struct top_row r = {.lock = l};
+        if (done == max && n > max + 1) /* One more is shown in the place of these words. */
+            return visit_more(l, waits, n - max, visit, arg);
+        fill_party(&r, p, news, waits);
+        if (!waits && done == 0)
+            (void)snprintf(r.texts[COLUMN_TAKEN], 32, "%5u", l->n_taken);
+        if (!visit(arg, &r))
+            return false;
+        done++;
+    }
+    return n == known || visit_more(l, waits, n - known, visit, arg);
+}
+
+static bool visit_lock(const struct board_lock *l,
+                       const struct top_news *news,
+                       size_t max,
+                       top_row_fn visit,
+                       void *arg)
+{
+    if (l->n_holds == 0) {
+        struct top_row r = {.lock = l};
+        (void)snprintf(r.texts[COLUMN_TAKEN], 32, "%5u", l->n_taken);
+        (void)snprintf(r.texts[COLUMN_STATE], 32, "free");
+        if (!visit(arg, &r))
+            return false;
+    }
+    return visit_parties(l, news, false, max, visit, arg) &&
+           visit_parties(l, news, true, max, visit, arg);
+}
+
+/* ---- The picture ----------------------------------------------------------------------- */
+
+struct top_picture {
+    struct top_view *view;
+    size_t widths[COLUMNS]; /* 0 = it has no room. */
+    struct buf *lines;
+    size_t n;    /* Drawn. */
+    size_t max;  /* There is room for so many. */
+    size_t skip; /* Rows that are above. */
+};
+
+/* Columns that help least give way first, until names have room. */
+static void fit_columns(struct top_picture *p, size_t width)
+{
+    static const enum top_column first_to_go[] = {COLUMN_TAKEN, COLUMN_FOR, COLUMN_STATE,
+                                                  COLUMN_LEFT};
+    static const size_t widths[COLUMNS] = {0, 5, 9, 7, 7, 0, 0};
+    size_t taken = 1; /* Between the names. */
+    memcpy(p->widths, widths, sizeof widths);
+    for (unsigned i = 0; i < COLUMNS; i++)
+        taken += widths[i] > 0 ? widths[i] + 1 : 0;
+    for (unsigned i = 0; i < 4 && width < taken + 32; i++) {
+        taken -= widths[first_to_go[i]] + 1;
+        p->widths[first_to_go[i]] = 0;
+    }
+    size_t names = width > taken ? width - taken : 0;
+    if (p->view->noted && names >= NOTED_MIN) {
+        p->widths[COLUMN_NOTE] = --names / 3;
+        names -= p->widths[COLUMN_NOTE];
+    }
+    p->widths[COLUMN_WHO] = names / 2;
+    p->widths[COLUMN_LOCK] = names - names / 2;
+}
+
+static void
+add_cell(const struct top_picture *p, struct buf *out, enum top_column c, struct bytes text)
+{
+    if (p->widths[c] == 0)
+        return;
+    if (out->size > 0 && c != COLUMN_LOCK)
+        buf_add(out, " ", 1);
+    cells_add(out, text, p->widths[c], c == COLUMN_LOCK ? CELLS_CUT_BEGINNING : CELLS_CUT_END);
+}
+
+static bool draw_row(void *arg, const struct top_row *row)
+{
+    struct top_picture *p = arg;
+    if (p->skip > 0) {
+        p->skip--;
+        return true;
+    }
+    if (p->n == p->max)
+        return false;
+    struct buf *out = &p->lines[p->n++];
+    if (row->waits)
+        buf_printf(out, BOLD);
+    add_cell(p, out, COLUMN_LOCK, bytes_of(row->lock->path, row->lock->size));
+    for (enum top_column c = COLUMN_TAKEN; c < COLUMN_WHO; c++)
+        add_cell(p, out, c, bytes_str(row->texts[c]));
+    add_cell(p, out, COLUMN_WHO, row->who);
+    add_cell(p, out, COLUMN_NOTE, row->note);
+    p->view->noted |= row->note.size > 0;
+    if (row->waits)
+        buf_printf(out, PLAIN);
+    return true;
+}
+
+static void __attribute__((format(printf, 4, 5)))
+draw_text(struct buf *out, size_t width, const char *attribute, const char *format, ...)
+{
+    struct buf text = BUF_INIT;
+    va_list args;
+    va_start(args, format);
+    buf_vprintf(&text, format, args);
+    va_end(args);
+    buf_printf(out, "%s", attribute);
+    cells_add(out, bytes_of(text.data, text.size), width, CELLS_CUT_END);
+    if (attribute[0] != '\0')
+        buf_printf(out, PLAIN);
+    buf_deinit(&text);
+}
+
+static void draw_nothing(const struct top_view *v, struct top_picture *p, size_t width)
+{
+    if (p->n == p->max)
+        return;
+    if (v->search[0] != '\0')
+        draw_text(&p->lines[p->n++], width, "", "No lock, owner or note has '%s' in it.",
+                  v->search);
+    else
+        draw_text(&p->lines[p->n++], width, "", "Nobody holds a lock here.");
+}
+
+static void draw_locks(struct top_view *v, struct top_picture *p, const struct top_news *news)
+{
+    bool alone = v->n == 1;
+    size_t rows = alone ? v->order[0]->n_holds + v->order[0]->n_waiters : v->n;
+    if (v->first >= rows)
+        v->first = rows > 0 ? rows - 1 : 0;
+    if (v->n == 0)
+        return;
+    p->skip = alone ? v->first : 0;
+    size_t i = alone ? 0 : v->first, from = i;
+    while (i < v->n && visit_lock(v->order[i], news, alone ? SIZE_MAX : PARTIES_MAX, draw_row, p))
+        i++;
+    v->n_seen = alone ? p->max : i - from;
+}
+
+static void draw_help(struct top_picture *p, size_t width)
+{
+    static const char *const texts[] = {
+        "TAKEN  how often the lock was taken in the last minute",
+        "FOR    since when it is held, or waited for",
+        "LEFT   until the lease ends, if nobody renews it; 'session': while its holder answers",
+        "",
+        "t w n f l    sort: most often taken, most waiters, name, longest held, first to end",
+        "/            show only locks with a text in name, owner or note; Esc: all again",
+        "Up Down PgUp PgDn Home End    move;  j k Space do, too",
+        "Ctrl-L       draw the screen anew",
+        "q            quit",
+    };
+    for (unsigned i = 0; i < sizeof texts / sizeof texts[0] && p->n < p->max; i++)
+        draw_text(&p->lines[p->n++], width, "", "%s", texts[i]);
+}
+
+static const char *sort_name(enum top_sort sort)
+{
+    static const char *const names[] = {
+        [TOP_BY_TAKEN] = "most often taken", [TOP_BY_WAITERS] = "most waiters",
+        [TOP_BY_NAME] = "by name",           [TOP_BY_AGE] = "longest held",
+        [TOP_BY_LEFT] = "first to end",
+    };
+    return names[sort];
+}
+
+static void draw_foot(const struct top_view *v, struct buf *out, size_t width)
+{
+    if (v->searching)
+        draw_text(out, width, "", "Search: %s_", v->search);
+    else if (v->helping)
+        draw_text(out, width, REVERSED, "any key goes back");
+    else if (v->search[0] != '\0')
+        draw_text(out, width, REVERSED, "%zu with '%s'   Esc all   q quit   h help", v->n,
+                  v->search);
+    else
+        draw_text(out, width, REVERSED, "%s   q quit   h help   / search", sort_name(v->sort));
+}
+
+static void
+draw_counts(struct buf *out, size_t width, const struct board *b, const struct top_news *news)
+{
+    char span[32];
+    struct buf text = BUF_INIT;
+    if (b->prefix.size > 0)
+        buf_printf(&text, "%.*s*   ", (int)b->prefix.size, (const char *)b->prefix.data);
+    top_write_span(news->counted_ms > 1000 ? news->counted_ms : 1000, span);
+    if (news->why[0] != '\0')
+        buf_printf(&text, "%s", news->why);
+    else if (news->reading)
+        buf_printf(&text, "reading the locks: %llu so far", (unsigned long long)b->n_held);
+    else
+        buf_printf(&text, "held: %llu   waiting: %llu   taken in the last %s: %llu",
+                   (unsigned long long)b->n_held, (unsigned long long)b->n_waiting,
+                   news->counted_ms < 60000 ? span : "minute", (unsigned long long)b->n_taken);
+    draw_text(out, width, "", "%.*s", (int)text.size, (const char *)text.data);
+    buf_deinit(&text);
+}
+
+void top_view_draw(struct top_view *v,
+                   const struct board *b,
+                   const struct top_news *news,
+                   size_t width,
+                   size_t height,
+                   struct buf *lines)
+{
+    struct top_picture p = {.view = v, .lines = lines};
+    for (size_t i = 0; i < height; i++)
+        lines[i].size = 0;
+    fit_columns(&p, width);
+    if (height > 0)
+        draw_text(&lines[p.n++], width, news->alarm ? REVERSED : "", "%s", news->health);
+    if (height > 4)
+        draw_counts(&lines[p.n++], width, b, news);
+    if (height > 3) {
+        struct buf *out = &lines[p.n++], heading = BUF_INIT;
+        for (enum top_column c = 0; c < COLUMNS; c++)
+            add_cell(&p, &heading, c, bytes_str(headings[c]));
+        buf_printf(out, REVERSED "%.*s" PLAIN, (int)heading.size, (const char *)heading.data);
+        buf_deinit(&heading);
+    }
+    p.max = height > 2 ? height - 1 : height;
+    if (v->helping)
+        draw_help(&p, width);
+    else if (v->n == 0 && !news->reading)
+        draw_nothing(v, &p, width);
+    else
+        draw_locks(v, &p, news);
+    if (height > 2)
+        draw_foot(v, &lines[height - 1], width);
+}
+
+/* ---- As text --------------------------------------------------------------------------- */
+
+/* How often it was taken is not known yet. */
+static bool print_row(void *arg, const struct top_row *row)
+{
+    struct table *t = arg;
+    table_add(t, bytes_of(row->lock->path, row->lock->size));
+    for (enum top_column c = COLUMN_STATE; c < COLUMN_WHO; c++)
+        table_add(t, bytes_str(row->texts[c]));
+    table_add(t, row->who);
+    table_add(t, row->note);
+    return true;
+}
+
+void top_view_print(const struct top_view *v, const struct board *b, const struct top_news *news)
+{
+    static const char *const columns[] = {"LOCK", "STATE", "FOR", "LEFT", "WHO", "NOTE"};
+    struct table t;
+    (void)printf("%s\nheld: %llu   waiting: %llu\n\n", news->health, (unsigned long long)b->n_held,
+                 (unsigned long long)b->n_waiting);
+    table_init(&t, 6, columns);
+    for (size_t i = 0; i < v->n; i++)
+        (void)visit_lock(v->order[i], news, SIZE_MAX, print_row, &t);
+    table_print(&t);
+    table_deinit(&t);
+}

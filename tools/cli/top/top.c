@@ -1,0 +1,486 @@
+/* top: who holds and who waits for locks, live in a terminal.
+ *
+ *     list of all locks --> model.c <-- events (tools/cli/core/subscribe.c)
+ *                              |
+ *     keys (tools/cli/term/terminal.c) --> view.c --> tools/cli/term/terminal.c, or a table on standard output
+ *
+ * The cluster is asked for a list at the beginning and after a gap, for one lock where an event does not
+ * tell enough, and now and then for its health.  A long list fills the screen while it comes. */
+#include "tools/cli/core/subscribe.h"
+#include "tools/cli/term/terminal.h"
+#include "tools/cli/top/view.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define PAGE          1000
+#define TICK_MS       500
+#define HEALTH_MS     5000
+#define HEALTH_ASK_MS 3000
+#define SILENT_MS     3000 /* An election is no outage. */
+#define UNSURE_MAX    64   /* Locks that are asked for in one go. */
+#define MINUTE_MS     UINT64_C(60000)
+#define HEALTH_BYTES  128u
+#define ORDER_SHARE   5u /* Putting the locks in order takes this part of the time at most. */
+
+struct top {
+    struct cli *cli;
+    struct follow follow;
+    struct board board;
+    struct top_view view;
+    struct terminal terminal;
+    struct buf *lines; /* Owned: of the picture. */
+    unsigned n_lines;
+    uv_timer_t timer;
+    struct buf kept; /* Events since something was asked for: each behind a struct top_kept. */
+    bool asking;
+    bool changed;         /* Since the board was put in order. */
+    bool missed;          /* A list is needed. */
+    bool listed;          /* One has come whole. */
+    uint64_t again_ms;    /* Not asked before that. */
+    uint64_t begun_ms;    /* All times here are of CLOCK_BOOTTIME. */
+    uint64_t ordered_ms;  /* When the board was put in order, */
+    uint64_t order_ms;    /* and how long that took. */
+    uint64_t health_ms;   /* When the cluster was asked for its health. */
+    uint64_t answered_ms; /* When it was in touch last. */
+    char health[HEALTH_BYTES];
+    char why[CLIENT_REASON_BYTES]; /* Nobody answers; or "". */
+    bool alarm;
+    bool quit;
+};
+
+struct top_kept {
+    size_t size;
+    uint64_t came_ms;
+};
+
+static uint64_t now_ms(void)
+{
+    return clock_boot_ns(clock_system()) / NS_PER_MS;
+}
+
+/* ---- Events ---------------------------------------------------------------------------- */
+
+static void on_event(void *arg, const Hf__Event *event)
+{
+    struct top *t = arg;
+    uint64_t now = now_ms();
+    board_event(&t->board, event, now, false);
+    t->changed = true;
+    if (t->asking) {
+        const struct top_kept head = {hf__event__get_packed_size(event), now};
+        buf_add(&t->kept, &head, sizeof head);
+        pack_add(&t->kept, &event->base);
+    }
+}
+
+static void on_gap(void *arg)
+{
+    ((struct top *)arg)->missed = true;
+}
+
+/* --timeout counts from the last answer: a long list comes in many. */
+static void begin_time(const struct top *t)
+{
+    t->cli->end_mono_ns = clock_mono_ns(clock_system()) + t->cli->timeout_ms * NS_PER_MS;
+}
+
+static void ask_begin(struct top *t)
+{
+    t->asking = true;
+    t->kept.size = 0;
+    begin_time(t);
+}
+
+/* The answer may be older than events that came before it: they count once more. */
+static void ask_end(struct top *t)
+{
+    struct arena arena;
+    struct top_kept head;
+    arena_init(&arena);
+    for (size_t at = 0; at < t->kept.size; at += head.size) {
+        memcpy(&head, t->kept.data + at, sizeof head);
+        at += sizeof head;
+        const Hf__Event *event = (const Hf__Event *)(const void *)pack_parse(
+            &arena, &hf__event__descriptor, bytes_of(t->kept.data + at, head.size));
+        board_event(&t->board, event, head.came_ms, true);
+        arena_reset(&arena);
+    }
+    arena_deinit(&arena);
+    buf_deinit(&t->kept);
+    t->asking = false;
+    t->changed = true;
+}
+
+/* ---- Asking ---------------------------------------------------------------------------- */
+
+struct top_page {
+    struct top *top;
+    struct buf after; /* The last path. */
+    bool more;
+};
+
+static void on_node(void *arg, const Hf__Node *node)
+{
+    struct top *t = arg;
+    board_node(&t->board, node, now_ms());
+    begin_time(t);
+}
+
+static void on_page(void *arg, const struct client_reply *reply)
+{
+    struct top_page *p = arg;
+    const Hf__QueryReply *q = reply->query;
+    for (size_t i = 0; i < q->n_nodes; i++)
+        on_node(p->top, q->nodes[i]);
+    p->more = q->more && q->n_nodes > 0;
+    if (!p->more)
+        return;
+    p->after.size = 0;
+    buf_add(&p->after, q->nodes[q->n_nodes - 1]->path.data, q->nodes[q->n_nodes - 1]->path.len);
+}
+
+/* Read all.  Return: as cli_query(). */
+static int load(struct top *t)
+{
+    struct top_page p = {.top = t, .after = BUF_INIT};
+    Hf__Query query = HF__QUERY__INIT;
+    int status;
+    query.what = HF__QUERY__WHAT__LIST_PREFIX;
+    query.path = pack_binary(bytes_str(t->follow.prefix));
+    query.limit = PAGE;
+    t->missed = false;
+    ask_begin(t);
+    board_list_begin(&t->board);
+    do {
+        struct buf asked = p.after; /* The answer is copied to `after`. */
+        p.after = BUF_INIT;
+        p.more = false;
+        query.after = pack_binary(bytes_of(asked.data, asked.size));
+        status = cli_query(t->cli, &query, on_page, &p);
+        buf_deinit(&asked);
+    } while (status == 0 && p.more);
+    buf_deinit(&p.after);
+    if (status == -EACCES && t->cli->socket != NULL) /* Through a mount, as its files let him. */
+        status = cli_walk(t->cli, t->follow.prefix, on_node, t);
+    ask_end(t);
+    if (status != 0) {
+        t->missed = true;
+        return status;
+    }
+    board_list_end(&t->board);
+    t->listed = true;
+    return 0;
+}
+
+struct top_asked {
+    struct top *top;
+    struct bytes path;
+};
+
+static void on_lock(void *arg, const struct client_reply *reply)
+{
+    const struct top_asked *a = arg;
+    const Hf__QueryReply *q = reply->query;
+    Hf__Node nothing = HF__NODE__INIT;
+    nothing.path = pack_binary(a->path);
+    on_node(a->top, q->n_nodes > 0 && q->nodes[0]->type != WIRE_NODE_NONE ? q->nodes[0] : &nothing);
+}
+
+/* Ask about the first lock that is unsure.  Return: as cli_query(). */
+static int ask_lock(struct top *t)
+{
+    const struct board_lock *l = TAILQ_FIRST(&t->board.unsure);
+    char *path = xmemdup(l->path, l->size + 1);
+    struct top_asked asked = {t, bytes_of(path, l->size)};
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = HF__QUERY__WHAT__SHOW;
+    query.path = pack_binary(asked.path);
+    ask_begin(t);
+    int status = cli_query(t->cli, &query, on_lock, &asked);
+    if (status == -EACCES) { /* Nothing to be seen there. */
+        Hf__Node nothing = HF__NODE__INIT;
+        nothing.path = query.path;
+        on_node(t, &nothing);
+        status = 0;
+    }
+    ask_end(t);
+    free(path);
+    return status;
+}
+
+/* Ask for what is not known.
+ *
+ * Return: 0, also if nobody answers: it is asked again; else as cli_query(). */
+static int catch_up(struct top *t)
+{
+    int status = t->missed ? load(t) : 0;
+    for (unsigned i = 0;
+         i < UNSURE_MAX && status == 0 && !t->quit && !TAILQ_EMPTY(&t->board.unsure); i++)
+        status = ask_lock(t);
+    t->again_ms = now_ms() + TICK_MS;
+    bool is_passing =
+        status == -ETIMEDOUT || status == -EBUSY || status == -ECONNRESET || status == -EINTR;
+    return is_passing ? 0 : status;
+}
+
+/* Notes are in no event: ask for those that are looked at. */
+static void want_notes(struct top *t)
+{
+    const struct top_view *v = &t->view;
+    uint64_t now = now_ms();
+    size_t first = v->n == 1 ? 0 : v->first; /* Else it is a row of that one. */
+    for (size_t i = first; i < v->n && i - first < v->n_seen; i++)
+        (void)board_want_notes(&t->board, v->order[i], now);
+}
+
+/* And for those that are looked for, some at a time. */
+static void want_found_notes(struct top *t)
+{
+    uint64_t now = now_ms();
+    unsigned n = 0;
+    for (size_t i = 0; t->view.search[0] != '\0' && i < t->board.n_by_name && n < UNSURE_MAX; i++)
+        n += board_want_notes(&t->board, t->board.by_name[i], now);
+}
+
+/* ---- Health ---------------------------------------------------------------------------- */
+
+/* Say what the leader knows of the others. */
+static void judge(struct top *t, const Hf__QueryReply *q)
+{
+    char span[32];
+    t->alarm = true;
+    t->why[0] = '\0';
+    if (q->status->tables_differ) {
+        (void)snprintf(t->health, sizeof t->health,
+                       "ALARM: nodes have different lock tables: see 'holdfast status'");
+        return;
+    }
+    for (size_t i = 0; i < q->n_members; i++) {
+        const Hf__Member *m = q->members[i];
+        if (m->silent_ms <= SILENT_MS)
+            continue;
+        top_write_span(m->silent_ms, span);
+        (void)snprintf(t->health, sizeof t->health,
+                       "node %llu has not answered the leader for %s: see 'holdfast status'",
+                       (unsigned long long)m->node_id, span);
+        return;
+    }
+    t->alarm = false;
+    (void)snprintf(t->health, sizeof t->health, "cluster: %zu node%s, node %llu leads, all answer",
+                   q->n_members, q->n_members == 1 ? "" : "s",
+                   (unsigned long long)q->status->leader_id);
+}
+
+static void on_health(void *arg, const struct client_reply *reply)
+{
+    if (reply->status == 0 && reply->query->status != NULL)
+        judge(arg, reply->query);
+}
+
+static void ask_health(struct top *t)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = HF__QUERY__WHAT__STATUS;
+    t->health_ms = now_ms();
+    (void)client_query(t->cli->client, &query, HEALTH_ASK_MS, true, on_health, t); /* Else later. */
+}
+
+static void watch_health(struct top *t)
+{
+    char span[32];
+    uint64_t now = now_ms();
+    if (client_in_touch(t->cli->client)) {
+        if (t->answered_ms == 0 || now - t->health_ms >= HEALTH_MS)
+            ask_health(t);
+        t->answered_ms = now;
+    } else if (now - t->answered_ms > SILENT_MS) {
+        client_reason(t->cli->client, t->why, sizeof t->why);
+        t->alarm = true;
+        t->health_ms = 0; /* Ask as soon as it answers. */
+        top_write_span(now - t->answered_ms, span);
+        (void)snprintf(t->health, sizeof t->health,
+                       "NO ANSWER from the cluster for %s: the locks are as they were then", span);
+    }
+}
+
+/* ---- The screen ------------------------------------------------------------------------ */
+
+static struct top_news news_of(const struct top *t)
+{
+    uint64_t now = now_ms(), since = now - t->begun_ms;
+    return (struct top_news){
+        .now_ms = now,
+        .wall_ms = clock_wall_ns(clock_system()) / NS_PER_MS,
+        .counted_ms = since < MINUTE_MS ? since : MINUTE_MS,
+        .health = t->health,
+        .why = t->why,
+        .alarm = t->alarm,
+        .reading = !t->listed,
+    };
+}
+
+static void put_in_order(struct top *t)
+{
+    uint64_t begun_ms = now_ms();
+    t->changed = false;
+    board_refresh(&t->board, begun_ms);
+    top_view_sort(&t->view, &t->board);
+    t->ordered_ms = now_ms();
+    t->order_ms = t->ordered_ms - begun_ms;
+}
+
+static bool is_order_due(const struct top *t)
+{
+    uint64_t passed_ms = now_ms() - t->ordered_ms;
+    return passed_ms >= t->order_ms * ORDER_SHARE && (t->changed || passed_ms >= BOARD_SLOT_MS);
+}
+
+static void make_lines(struct top *t)
+{
+    for (unsigned i = t->terminal.height; i < t->n_lines; i++)
+        buf_deinit(&t->lines[i]);
+    t->lines = xrealloc(t->lines, (t->terminal.height + 1) * sizeof *t->lines);
+    for (unsigned i = t->n_lines; i < t->terminal.height; i++)
+        t->lines[i] = BUF_INIT;
+    t->n_lines = t->terminal.height;
+}
+
+static void draw(struct top *t)
+{
+    struct top_news news = news_of(t);
+    if (!terminal_is_ready(&t->terminal))
+        return; /* When it is, on_change() comes. */
+    if (t->n_lines != t->terminal.height)
+        make_lines(t);
+    top_view_draw(&t->view, &t->board, &news, t->terminal.width, t->terminal.height, t->lines);
+    terminal_draw(&t->terminal, t->lines);
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+    struct top *t = timer->data;
+    watch_health(t);
+    if (is_order_due(t)) {
+        put_in_order(t);
+        want_found_notes(t);
+    }
+    draw(t);
+    want_notes(t);
+}
+
+static void on_change(void *arg)
+{
+    draw(arg);
+}
+
+/* What is being asked for is not waited for. */
+static void on_end(void *arg)
+{
+    ((struct top *)arg)->cli->interrupted = true;
+}
+
+static void on_key(void *arg, const struct key *key)
+{
+    struct top *t = arg;
+    switch (top_view_key(&t->view, key)) {
+    case TOP_QUIT:
+        t->quit = true;
+        on_end(t);
+        return;
+    case TOP_REDRAW:
+        terminal_forget(&t->terminal);
+        break;
+    case TOP_SORT:
+        put_in_order(t);
+        break;
+    case TOP_NOTHING:
+        return;
+    default:
+        break;
+    }
+    draw(t);
+}
+
+/* Return: how it ended. */
+static int show_live(struct top *t)
+{
+    struct cli *cli = t->cli;
+    int status = 0;
+    t->terminal.on_key = on_key;
+    t->terminal.on_change = on_change;
+    t->terminal.on_end = on_end;
+    t->terminal.arg = t;
+    int rc = terminal_open(&t->terminal, &cli->loop);
+    if (rc < 0)
+        return cli_fail(EXIT_CANT_WRITE, "top: the terminal can't be used: %s; try --once",
+                        strerror(-rc));
+    free(cli_fail_quietly(true));               /* The screen is ours. */
+    (void)uv_timer_init(&cli->loop, &t->timer); /* These never fail. */
+    t->timer.data = t;
+    (void)uv_timer_start(&t->timer, on_tick, 0, TICK_MS);
+    t->missed = true;
+    while (!cli->interrupted && !cli_is_refused(cli) && status == 0) {
+        if ((t->missed || !TAILQ_EMPTY(&t->board.unsure)) && now_ms() >= t->again_ms)
+            status = catch_up(t);
+        else
+            (void)uv_run(&cli->loop, UV_RUN_ONCE);
+    }
+    uv_close((uv_handle_t *)&t->timer, NULL);
+    terminal_close(&t->terminal);
+    free(cli_fail_quietly(false));
+    if (t->quit)
+        return EXIT_DONE;
+    if (status != 0)
+        return cli_fail_status(cli, status, "top", NULL);
+    return cli->interrupted ? EXIT_SIGNAL : cli_fail_status(cli, -ETIMEDOUT, "top", "");
+}
+
+/* ---- One view -------------------------------------------------------------------------- */
+
+static int print_once(struct top *t)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    int status = load(t);
+    while (status == 0 && !TAILQ_EMPTY(&t->board.unsure))
+        status = ask_lock(t);
+    query.what = HF__QUERY__WHAT__STATUS;
+    if (status == 0)
+        status = cli_query(t->cli, &query, on_health, t);
+    if (status != 0)
+        return cli_fail_status(t->cli, status, "top", NULL);
+    t->view.sort = TOP_BY_WAITERS;
+    put_in_order(t);
+    struct top_news news = news_of(t);
+    top_view_print(&t->view, &t->board, &news);
+    return EXIT_DONE;
+}
+
+int cli_top(struct cli *cli, int n, char **words)
+{
+    struct top *t = xcalloc(1, sizeof *t);
+    bool live = !cli->once && terminal_is_there();
+    t->cli = cli;
+    t->follow.on_event = on_event;
+    t->follow.on_gap = on_gap;
+    t->follow.arg = t;
+    board_init(&t->board, bytes_str("")); /* Nothing comes before the prefix is known. */
+    int code = follow_begin(&t->follow, cli, "top", n, words);
+    if (code == EXIT_DONE) {
+        t->board.prefix = bytes_str(t->follow.prefix);
+        t->begun_ms = t->answered_ms = now_ms();
+        (void)snprintf(t->health, sizeof t->health, "asking how the cluster is");
+        code = live ? show_live(t) : print_once(t);
+    }
+    cli_disconnect(cli); /* Closes the handles, too. */
+    for (unsigned i = 0; i < t->n_lines; i++)
+        buf_deinit(&t->lines[i]);
+    free(t->lines);
+    top_view_deinit(&t->view);
+    board_deinit(&t->board);
+    follow_deinit(&t->follow);
+    buf_deinit(&t->kept);
+    free(t);
+    return code;
+}
