@@ -93,7 +93,7 @@ static int hex_digit(uint8_t c)
 }
 
 /* A gateway's owner text is http/SUBJECT/OWNER_ID, each with %XX for what is no plain sign
- * (tools/gateway/owner.h).  Only a gateway's word for the subject is taken. */
+ * (tools/gateway/codec/owner_id.h).  Only a gateway's word for the subject is taken. */
 static void add_subject(struct buf *line, struct bytes owner, const struct listener_asker *asker)
 {
     static const char prefix[] = "http/";

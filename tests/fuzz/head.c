@@ -9,7 +9,7 @@
 #include <strings.h>
 
 #include "raftstore/base/buf.h"
-#include "tools/gateway/framing.h"
+#include "tools/gateway/http/framing.h"
 
 #define CHUNKS    (UINT64_MAX - 0) /* Lengths that are none. */
 #define UNTIL_END (UINT64_MAX - 1)

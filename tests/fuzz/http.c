@@ -16,12 +16,12 @@
 
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
-#include "tools/gateway/call.h"
-#include "tools/gateway/conn.h"
-#include "tools/gateway/gateway.h"
-#include "tools/gateway/handlers.h"
-#include "tools/gateway/lockid.h"
-#include "tools/gateway/router.h"
+#include "tools/gateway/api/handlers.h"
+#include "tools/gateway/codec/lock_id.h"
+#include "tools/gateway/core/gateway.h"
+#include "tools/gateway/http/conn.h"
+#include "tools/gateway/http/request.h"
+#include "tools/gateway/server/router.h"
 
 #define PENDING_MAX 8u
 #define ANSWERS_MAX 16u

@@ -1,4 +1,4 @@
-/* Unit tests of tools/gateway/owner.c, lockid.c, grants.c, origin.c and metrics.c. */
+/* Unit tests of tools/gateway/codec/owner_id.c, codec/lock_id.c, core/grant_cache.c, config/origin.c and metrics.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,11 +8,11 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/random.h"
-#include "tools/gateway/grants.h"
-#include "tools/gateway/lockid.h"
-#include "tools/gateway/metrics.h"
-#include "tools/gateway/origin.h"
-#include "tools/gateway/owner.h"
+#include "tools/gateway/codec/lock_id.h"
+#include "tools/gateway/codec/owner_id.h"
+#include "tools/gateway/config/origin.h"
+#include "tools/gateway/core/grant_cache.h"
+#include "tools/gateway/core/metrics.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
-/* Unit tests of what machines and Terraform send to the gateway: tools/gateway/fleet_body.c, fleet_slots.c and
- * state_info.c. */
+/* Unit tests of what machines and Terraform send to the gateway: tools/gateway/compat/fleetlock_body.c, config/fleetlock_slots.c and
+ * compat/terraform_lock_info.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,11 +9,11 @@
 
 #include "raftstore/base/random.h"
 #include "raftstore/wire/codes.h"
-#include "tools/gateway/fleet_body.h"
-#include "tools/gateway/fleet_slots.h"
-#include "tools/gateway/json_write.h"
-#include "tools/gateway/owner.h"
-#include "tools/gateway/state_info.h"
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/codec/owner_id.h"
+#include "tools/gateway/compat/fleetlock_body.h"
+#include "tools/gateway/compat/terraform_lock_info.h"
+#include "tools/gateway/config/fleetlock_slots.h"
 
 #include <jansson.h>
 #include <stdio.h>

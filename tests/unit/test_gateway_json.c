@@ -1,4 +1,4 @@
-/* Unit tests of tools/gateway/json_write.c and json_plain.c; jansson says how each value is written,
+/* Unit tests of tools/gateway/codec/json_write.c and codec/json_read.c; jansson says how each value is written,
  * and what stands in a text. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,9 +8,9 @@
 #include <cmocka.h>
 
 #include "raftstore/base/random.h"
-#include "tools/gateway/json_plain.h"
-#include "tools/gateway/json_write.h"
-#include "tools/gateway/owner.h"
+#include "tools/gateway/codec/json_read.h"
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/codec/owner_id.h"
 
 #include <jansson.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* Unit tests of tools/gateway/options.c: options that are given several times. */
+/* Unit tests of tools/gateway/config/options.c: options that are given several times. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "tests/unit/support.h"
-#include "tools/gateway/options.h"
+#include "tools/gateway/config/options.h"
 
 #include <fcntl.h>
 #include <stdio.h>

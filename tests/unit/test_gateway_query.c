@@ -1,4 +1,4 @@
-/* Unit tests of tools/gateway/query.c: queries as programs write them, and cursors on their way. */
+/* Unit tests of tools/gateway/codec/query_string.c: queries as programs write them, and cursors on their way. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "raftstore/base/random.h"
-#include "tools/gateway/owner.h"
-#include "tools/gateway/query.h"
+#include "tools/gateway/codec/owner_id.h"
+#include "tools/gateway/codec/query_string.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -12,7 +12,7 @@
 #include "raftstore/base/lock_name.h"
 #include "raftstore/lock/lock.h"
 #include "tools/cli/core/cli.h"
-#include "tools/gateway/lockid.h"
+#include "tools/gateway/codec/lock_id.h"
 
 #include <stdlib.h>
 

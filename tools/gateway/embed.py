@@ -5,7 +5,7 @@ import sys
 
 out, files = sys.argv[1], sys.argv[2:]
 with open(out, "w", encoding="ascii") as f:
-    f.write('#include "tools/gateway/embedded.h"\n\n#include <string.h>\n\n')
+    f.write('#include "tools/gateway/core/embedded.h"\n\n#include <string.h>\n\n')
     for i, path in enumerate(files):
         with open(path, "rb") as source:
             data = source.read()

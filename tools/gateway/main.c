@@ -5,9 +5,9 @@
 #include "raftstore/base/option_check.h"
 #include "raftstore/base/stdio_fds.h"
 #include "raftstore/base/version.h"
-#include "tools/gateway/check.h"
-#include "tools/gateway/lifecycle.h"
-#include "tools/gateway/server.h"
+#include "tools/gateway/config/check_config.h"
+#include "tools/gateway/server/lifecycle.h"
+#include "tools/gateway/server/server.h"
 
 #include <signal.h>
 #include <stdlib.h>

@@ -1,0 +1,532 @@
+/* POST /locks/acquire: one command, waiting in the cluster's queue if asked to.
+ *
+ *     ASKED --granted--> 200, or if the answer came when the lease could be over: undone, 503
+ *       |  --conflict--> 409 (conflict.c)
+ *       |  --wait ran out, and so on--> EXPLAINING (a read: who holds it?) --> 409
+ *       |  --session lost--> ASKED anew, with what is left of the wait
+ *       |  --own, by another limit--> ASKED to renew it (acquire_begin() only)
+ *       |  --no answer in time--> 503
+ *       v
+ *     ABANDONED (the client hung up, or was answered with 503): the request is taken out of the
+ *     queue; if it was granted before, the grant is undone
+ *
+ * To undo is delicate: the client may have asked again meanwhile, here or at another gateway, and
+ * was told that it holds the lock.  So the undoing release names the grant's token and the
+ * condition that nobody acquired again or renewed since (WIRE_F_UNTOUCHED), and every acquire of
+ * the same owner renews what it holds.
+ *
+ * The other way round, a request that its client has given up may be late on its way and come
+ * behind one that was answered.  So none takes anything away that an answer has promised
+ * (WIRE_F_NO_LESS). */
+#include "tools/gateway/api/acquire.h"
+
+#include "raftstore/base/lock_name.h"
+#include "raftstore/base/log.h"
+#include "raftstore/client/session_retry.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+#include "raftstore/wire/quota.h"
+#include "tools/gateway/api/blocker.h"
+#include "tools/gateway/api/conflict.h"
+#include "tools/gateway/api/handlers.h"
+#include "tools/gateway/api/lock_query.h"
+#include "tools/gateway/api/request_body.h"
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/codec/owner_id.h"
+#include "tools/gateway/http/auth.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+#define UNDO_MS   60000
+#define LOCK_PERM 0644u
+
+struct acquire {
+    struct gateway *gw;
+    struct call *call; /* NULL: abandoned. */
+    TAILQ_ENTRY(acquire) link;
+    struct boot_timer give_up; /* When an answer that should have come has not. */
+    uint64_t handle;           /* Of the command. */
+    uint64_t wait_end_ns;      /* 0 = does not wait. */
+    struct buf owner, note;
+    struct acquire_terms terms; /* Its note is the one above. */
+    acquire_refuse refuse;      /* NULL: as the API does. */
+    bool renews;                /* The owner has it, by another limit. */
+    unsigned n_asked;
+    bool is_pool;    /* The request is acquire-any, and its response names the lock. */
+    unsigned chosen; /* The path that the last result was about. */
+    unsigned n_paths;
+    struct buf paths[];
+};
+
+static struct bytes path_of(const struct acquire *a)
+{
+    return buf_bytes(&a->paths[a->chosen]);
+}
+
+static void on_result(void *arg, const struct client_result *r);
+
+static void acquire_free(struct acquire *a)
+{
+    struct gateway *gw = a->gw;
+    boot_timer_stop(&gw->timers, &a->give_up);
+    TAILQ_REMOVE(&gw->acquires, a, link);
+    for (unsigned i = 0; i < a->n_paths; i++)
+        buf_deinit(&a->paths[i]);
+    buf_deinit(&a->owner);
+    buf_deinit(&a->note);
+    free(a);
+}
+
+/* The call is or will be answered: what is still under way goes on without it. */
+static struct call *take_call(struct acquire *a)
+{
+    struct call *call = a->call;
+    a->call = NULL;
+    a->gw->metrics->waiting -= a->wait_end_ns != 0;
+    boot_timer_stop(&a->gw->timers, &a->give_up);
+    return call;
+}
+
+static void abandon(struct acquire *a)
+{
+    a->gw->n_commands++;
+    client_cancel(a->gw->client, a->handle);
+}
+
+static void on_gone(struct call *call)
+{
+    struct acquire *a = call->op;
+    (void)take_call(a);
+    abandon(a);
+}
+
+static void on_give_up(struct boot_timer *t)
+{
+    struct acquire *a = t->arg;
+    call_problem_status(take_call(a), -ETIMEDOUT);
+    abandon(a);
+}
+
+void acquire_stop_all(struct gateway *gw)
+{
+    struct acquire *a;
+    TAILQ_FOREACH(a, &gw->acquires, link)
+    {
+        if (a->call == NULL || a->wait_end_ns == 0)
+            continue;
+        call_problem(take_call(a), &PROBLEM_STOPPING,
+                     "this gateway stops; the request does not wait any more: ask another one");
+        abandon(a);
+    }
+}
+
+/* ---- Undoing --------------------------------------------------------------------------- */
+
+static void on_undone(void *arg, const struct client_result *r)
+{
+    struct gateway *gw = arg;
+    gw->n_commands--;
+    gw->metrics->undone += r->status == 0 && r->result->code == WIRE_CODE_OK;
+}
+
+void acquire_undo(struct gateway *gw, struct bytes path, uint64_t token)
+{
+    Hf__Command c = HF__COMMAND__INIT;
+    ProtobufCBinaryData packed = pack_binary(path);
+    if (token == 0) /* A node that lies: without a token the release would name nothing. */
+        return;
+    c.op = WIRE_OP_RELEASE;
+    c.flags = WIRE_F_UNTOUCHED;
+    c.paths = &packed;
+    c.n_paths = 1;
+    c.token = token;
+    if (client_command(gw->client, &c, UNDO_MS, on_undone, gw, NULL) == 0)
+        gw->n_commands++; /* Else the gateway is at its end, and the lease ends by itself. */
+}
+
+static void undo(const struct acquire *a, uint64_t token)
+{
+    acquire_undo(a->gw, path_of(a), token);
+}
+
+/* ---- Asking ---------------------------------------------------------------------------- */
+
+int acquire_send(const struct call *call,
+                 const struct buf *paths,
+                 unsigned n_paths,
+                 struct bytes owner,
+                 const struct acquire_terms *terms,
+                 uint64_t wait_ms,
+                 client_result_cb cb,
+                 void *arg,
+                 uint64_t *ret_handle)
+{
+    struct gateway *gw = call->gw;
+    Hf__Command c = HF__COMMAND__INIT;
+    ProtobufCBinaryData packed[WIRE_POOL_MAX];
+    struct buf subject = BUF_INIT;
+    assert(n_paths <= WIRE_POOL_MAX);
+    for (unsigned i = 0; i < n_paths; i++)
+        packed[i] = pack_binary(buf_bytes(&paths[i]));
+    if (client_level(gw->client) >= WIRE_LEVEL_FAIRNESS)
+        owner_subject(call_subject(call), &subject);
+    c.op = WIRE_OP_ACQUIRE;
+    c.flags = WIRE_F_PARENTS | WIRE_F_NO_LESS | (n_paths > 1 ? WIRE_F_ANY : 0);
+    c.paths = packed;
+    c.n_paths = n_paths;
+    c.subject = pack_binary(buf_bytes(&subject));
+    c.owner = pack_binary(owner);
+    c.note = pack_binary(terms->note);
+    c.mode = terms->mode;
+    c.limit = terms->limit;
+    c.kind = WIRE_KIND_API;
+    c.ttl_ms = terms->ttl_ms;
+    c.wait_ms = wait_ms;
+    c.lock_delay_ms = terms->lock_delay_ms;
+    c.uid = gw->uid;
+    c.gid = gw->gid;
+    c.perm = LOCK_PERM;
+    int rv = client_command_traced(gw->client, &c, &call->trace, gw->options->timeout_ms, cb, arg,
+                                   ret_handle);
+    buf_deinit(&subject);
+    return rv;
+}
+
+static int send_renewal(struct acquire *a)
+{
+    Hf__Command c = HF__COMMAND__INIT;
+    ProtobufCBinaryData path = pack_binary(path_of(a));
+    c.op = WIRE_OP_RENEW;
+    c.flags = WIRE_F_NO_LESS;
+    c.paths = &path;
+    c.n_paths = 1;
+    c.owner = pack_binary(buf_bytes(&a->owner));
+    c.ttl_ms = a->terms.ttl_ms;
+    return client_command_traced(a->gw->client, &c, &a->call->trace, a->gw->options->timeout_ms,
+                                 on_result, a, &a->handle);
+}
+
+/* Return: as client_command(). */
+static int ask(struct acquire *a)
+{
+    struct gateway *gw = a->gw;
+    uint64_t wait_ms = wait_left_ms(a->wait_end_ns);
+    a->n_asked++;
+    if (a->renews)
+        return send_renewal(a);
+    int rv = acquire_send(a->call, a->paths, a->n_paths, buf_bytes(&a->owner), &a->terms, wait_ms,
+                          on_result, a, &a->handle);
+    /* While it waits no answer may come for long; but not for longer than this. */
+    if (rv == 0 && a->wait_end_ns != 0)
+        boot_timer_set(&gw->timers, &a->give_up,
+                       clock_boot_ns(clock_system()) +
+                           (wait_ms + gw->options->timeout_ms) * NS_PER_MS);
+    return rv;
+}
+
+struct acquire_terms acquire_terms_of(const struct fields *f, struct bytes note)
+{
+    return (struct acquire_terms){f->ttl_ms, f->lock_delay_ms, f->mode, f->limit, note};
+}
+
+static bool names_tree(const struct fields *f)
+{
+    bool any = lock_name_is_tree(f->lock_id);
+    for (unsigned i = 0; i < f->n_lock_ids; i++)
+        any = any || lock_name_is_tree(f->lock_ids[i]);
+    return any;
+}
+
+bool acquire_check(struct call *call, const struct fields *f)
+{
+    if (f->limit != 0 && f->mode != WIRE_MODE_EXCLUSIVE)
+        call_problem(call, &PROBLEM_BAD_REQUEST, "limit goes with mode exclusive only");
+    else if (f->limit != 0 && names_tree(f))
+        call_problem(call, &PROBLEM_BAD_REQUEST,
+                     "the lock of a whole directory is no semaphore: leave out limit");
+    else if (f->wait_ms != 0 && call->gw->draining)
+        call_problem(call, &PROBLEM_STOPPING, "this gateway stops; ask another one to wait");
+    else
+        return true;
+    return false;
+}
+
+/* The request could not be sent, or got no result.  The caller frees `a`. */
+static void fail(struct acquire *a, int status)
+{
+    struct call *call = take_call(a);
+    if (a->n_paths > 1 && (status == -EOPNOTSUPP || status == -EMSGSIZE))
+        acquire_any_compat(call, a->paths, a->n_paths, buf_bytes(&a->owner), &a->terms,
+                           a->wait_end_ns);
+    else
+        call_problem_status(call, status);
+}
+
+/* @lock_ids: one lock, or with `is_pool` the locks of which any one will do.
+ * @wait_ms: 0 = does not wait. */
+static void begin(struct call *call,
+                  const struct bytes *lock_ids,
+                  unsigned n_lock_ids,
+                  bool is_pool,
+                  struct bytes owner_id,
+                  const struct acquire_terms *terms,
+                  uint64_t wait_ms,
+                  acquire_refuse refuse)
+{
+    struct gateway *gw = call->gw;
+    struct acquire *a = xcalloc(1, sizeof *a + n_lock_ids * sizeof a->paths[0]);
+    a->gw = gw;
+    a->call = call;
+    a->give_up = (struct boot_timer){.cb = on_give_up, .arg = a};
+    a->wait_end_ns = wait_ms != 0 ? call->boot_ns + wait_ms * NS_PER_MS : 0;
+    a->refuse = refuse;
+    a->is_pool = is_pool;
+    a->n_paths = n_lock_ids;
+    for (unsigned i = 0; i < n_lock_ids; i++)
+        buf_set(&a->paths[i], lock_ids[i]);
+    buf_set(&a->note, terms->note);
+    a->terms = *terms;
+    a->terms.note = buf_bytes(&a->note);
+    owner_make(call_subject(call), owner_id, &a->owner);
+    TAILQ_INSERT_TAIL(&gw->acquires, a, link);
+    gw->metrics->waiting += a->wait_end_ns != 0;
+    int rv = ask(a);
+    if (rv < 0) {
+        fail(a, rv);
+        acquire_free(a);
+        return;
+    }
+    call->op = a;
+    call->on_gone = on_gone;
+}
+
+void acquire_begin(struct call *call,
+                   struct bytes lock_id,
+                   struct bytes owner_id,
+                   const struct acquire_terms *terms,
+                   acquire_refuse refuse)
+{
+    begin(call, &lock_id, 1, false, owner_id, terms, 0, refuse);
+}
+
+void acquire_pool_begin(struct call *call, const struct fields *f)
+{
+    const struct acquire_terms terms = acquire_terms_of(f, f->note);
+    begin(call, f->lock_ids, f->n_lock_ids, true, f->owner_id, &terms, f->wait_ms, NULL);
+}
+
+void handle_acquire(struct call *call)
+{
+    struct fields f;
+    const unsigned required =
+        FIELD_BIT(FIELD_LOCK_ID) | FIELD_BIT(FIELD_OWNER_ID) | FIELD_BIT(FIELD_TTL);
+    if (!fields_parse(call, required, ACQUIRE_FIELDS, &f))
+        return;
+    if (acquire_check(call, &f) && access_may_change(call, f.lock_id, f.owner_id)) {
+        const struct acquire_terms terms = acquire_terms_of(&f, f.note);
+        begin(call, &f.lock_id, 1, false, f.owner_id, &terms, f.wait_ms, NULL);
+    }
+    fields_deinit(&f);
+}
+
+/* ---- Answers --------------------------------------------------------------------------- */
+
+static void answer_granted(struct acquire *a, const struct client_result *r)
+{
+    struct buf o = json_begin();
+    json_add_bool(&o, "lock_acquired", true);
+    if (a->is_pool)
+        (void)json_add_bytes(&o, "lock_id", path_of(a));
+    json_add_u64(&o, "token", r->result->token);
+    if (add_validity(&o, a->call, r->deadline_boot_ns)) {
+        grants_add(&a->gw->grants, path_of(a), buf_bytes(&a->owner), r->result->token);
+        call_answer_json(take_call(a), 200, &o);
+        return;
+    }
+    buf_deinit(&o);
+    undo(a, r->result->token); /* At the cluster it may last longer than by our own deadline. */
+    answer_too_late(take_call(a));
+}
+
+/* Who was in the way until the end? */
+static void answer_holder(struct acquire *a, const Hf__QueryReply *q, const Hf__Node *n)
+{
+    const Hf__Node *blocker = blocker_of(q, buf_bytes(&a->owner), a->terms.mode);
+    const Hf__Hold *h = NULL;
+    for (size_t i = 0; n != NULL && h == NULL && i < n->n_holds; i++)
+        if (!bytes_equal(pack_bytes(n->holds[i]->owner), buf_bytes(&a->owner)))
+            h = n->holds[i];
+    if (a->refuse != NULL) {
+        char *why = h == NULL && blocker != NULL ? blocker_tell(blocker) : NULL;
+        a->refuse(take_call(a), h, why);
+        free(why);
+        return;
+    }
+    struct taken taken = {.lock_id = path_of(a), .names_lock = a->is_pool};
+    if (h == NULL && blocker != NULL) {
+        h = blocker->holds[0];
+        taken.blocker = pack_bytes(blocker->path);
+    }
+    if (h != NULL) {
+        taken.holder = pack_bytes(h->owner);
+        taken.holder_deadline_ns = hold_deadline_ns(h);
+    }
+    taken_answer(take_call(a), &taken);
+}
+
+static void on_explained(void *arg, const struct client_reply *reply)
+{
+    struct acquire *a = arg;
+    if (a->call == NULL)
+        a->gw->n_commands--;
+    else if (reply->status < 0)
+        call_problem_status(take_call(a), reply->status);
+    else
+        answer_holder(a, reply->query, reply_lock(reply));
+    acquire_free(a);
+}
+
+/* Why it can't be had though nobody is in the way; NULL: that is not the reason. */
+static const char *why_not(uint32_t code)
+{
+    switch (code) {
+    case WIRE_CODE_DELAYED:
+        return "it is free, but in the lock-delay of a hold that expired";
+    case WIRE_CODE_IS_DIR:
+        return "there are locks below this name: it can't be one itself, but NAME/.holdfast "
+               "locks them all";
+    case WIRE_CODE_NOT_DIR:
+        return "a part of this name is a lock: there can't be one below it";
+    case WIRE_CODE_EXISTS:
+        return "this owner holds it already with another limit: release it first";
+    case WIRE_CODE_NOT_OWNER:
+        return "a local user holds it under the same owner name: choose another owner_id";
+    case WIRE_CODE_DEADLOCK:
+        return "this owner shares the lock and wants it for itself, and so does another one: "
+               "neither "
+               "can have it before the other releases it";
+    default:
+        return NULL;
+    }
+}
+
+/* It can't be had for a reason that is no holder. */
+static void answer_not(struct call *call, uint32_t code, struct bytes lock_id, bool names_lock)
+{
+    const struct problem *p = code == WIRE_CODE_DEADLOCK ? &PROBLEM_DEADLOCK : &PROBLEM_HELD;
+    struct buf o = problem_begin(p, "%s", why_not(code));
+    json_add_bool(&o, "lock_acquired", false);
+    if (names_lock)
+        (void)json_add_bytes(&o, "lock_id", lock_id);
+    json_add_null(&o, "owner_id");
+    json_add_null(&o, "expires_at");
+    call_problem_json(call, p, &o);
+}
+
+/* All else that is malformed was found before. */
+static const char *why_invalid(struct bytes lock_id)
+{
+    return lock_name_is_tree(lock_id) ? "the locks of whole directories need level 3 of the "
+                                        "cluster: upgrade all nodes first"
+                                      : "the cluster calls it malformed";
+}
+
+void acquire_answer_code(struct call *call,
+                         const Hf__Result *result,
+                         struct bytes lock_id,
+                         bool names_lock)
+{
+    char message[QUOTA_MESSAGE_BYTES];
+    uint32_t code = result->code;
+    if (why_not(code) != NULL) {
+        answer_not(call, code, lock_id, names_lock);
+        return;
+    }
+    switch (code) {
+    case WIRE_CODE_INVALID:
+        call_problem(call, &PROBLEM_BAD_REQUEST, "%s", why_invalid(lock_id));
+        break;
+    case WIRE_CODE_LIMIT:
+        quota_message(result, message);
+        call_problem(call, &PROBLEM_LIMIT, "%s", message);
+        break;
+    case WIRE_CODE_NO_SESSION:
+    case WIRE_CODE_SESSION_ENDED:
+        call_problem_status(call, -ETIMEDOUT);
+        break;
+    default:
+        LOG_ERROR("unexpected answer to an acquire", "code=%s", wire_code_name(code));
+        call_problem(call, &PROBLEM_INTERNAL, "unexpected answer of the cluster: %s",
+                     wire_code_name(code));
+        break;
+    }
+}
+
+/* Is it to be asked in another way?  What an owner has by another limit is renewed.  If that ended meanwhile, or a
+ * shared hold that waited to become exclusive, the lock is taken like any other. */
+static bool turns(struct acquire *a, uint32_t code)
+{
+    bool exists = !a->renews && code == WIRE_CODE_EXISTS && a->refuse != NULL;
+    bool ended = code == WIRE_CODE_NOT_HELD || (a->renews && code == WIRE_CODE_NOT_OWNER);
+    if (exists || ended)
+        a->renews = exists;
+    return exists || ended;
+}
+
+/* Nobody wants it any more. */
+static void on_abandoned(struct acquire *a, const struct client_result *r)
+{
+    a->gw->n_commands--;
+    if (r->status == 0 && r->result->code == WIRE_CODE_OK)
+        undo(a, r->result->token);
+    acquire_free(a);
+}
+
+static void on_result(void *arg, const struct client_result *r)
+{
+    struct acquire *a = arg;
+    if (r->status == 0 && r->result->path_index < a->n_paths)
+        a->chosen = r->result->path_index;
+    if (a->call == NULL) {
+        on_abandoned(a, r);
+        return;
+    }
+    boot_timer_stop(&a->gw->timers, &a->give_up);
+    if (r->status == 0 && r->result->code == WIRE_CODE_TIMEOUT && a->n_paths > 1) {
+        a->gw->metrics->waiting--; /* One last attempt finds the lock that expires first. */
+        a->wait_end_ns = 0;
+        int rv = ask(a);
+        if (rv == 0)
+            return;
+        fail(a, rv);
+    } else if (r->status < 0) {
+        fail(a, r->status);
+    } else if (r->result->code == WIRE_CODE_OK) {
+        answer_granted(a, r);
+    } else if (r->result->code == WIRE_CODE_CONFLICT && r->result->holder.len > 0 &&
+               a->refuse == NULL) {
+        const struct taken taken = {
+            .lock_id = path_of(a),
+            .holder = pack_bytes(r->result->holder),
+            .holder_deadline_ns = r->result->holder_deadline_ns,
+            .blocker = pack_bytes(r->result->holder_path),
+            .names_lock = a->is_pool,
+        };
+        taken_answer(take_call(a), &taken);
+    } else if (r->result->code == WIRE_CODE_TIMEOUT || r->result->code == WIRE_CODE_CONFLICT) {
+        int rv = query_lock(a->call, path_of(a), on_explained, a);
+        if (rv == 0)
+            return;
+        call_problem_status(take_call(a), rv);
+    } else if ((client_is_session_loss(r->result->code) || turns(a, r->result->code)) &&
+               a->n_asked < CLIENT_ATTEMPTS_MAX && ask(a) == 0) {
+        return;
+    } else if (a->refuse != NULL && why_not(r->result->code) != NULL) {
+        a->refuse(take_call(a), NULL, why_not(r->result->code));
+    } else {
+        acquire_answer_code(take_call(a), r->result, path_of(a), a->is_pool);
+    }
+    acquire_free(a);
+}

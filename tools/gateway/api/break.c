@@ -1,0 +1,297 @@
+/* Take a lock away from those who hold it, as `holdfast break` does.
+ *
+ *     with a token:     a read of that hold, to tell of it -> BREAK of the token
+ *     without a token:  a read of all holds -> BREAK of each; and so on, until as many have ended as
+ *                       there were at first, or nobody holds it
+ *
+ * Each BREAK carries as its owner whom the gateway asks for, http/SUBJECT/ (tools/gateway/codec/owner_id.h): the lock table
+ * does not look at it, and the nodes' audit names the subject. */
+#include "tools/gateway/api/break.h"
+
+#include "raftstore/base/log.h"
+#include "raftstore/client/session_retry.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+#include "tools/gateway/api/handlers.h"
+#include "tools/gateway/api/lock_query.h"
+#include "tools/gateway/api/request_body.h"
+#include "tools/gateway/api/show.h"
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/codec/owner_id.h"
+#include "tools/gateway/http/auth.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define TOLD_MAX    1024u /* Holds in one answer, as in that of a GET. */
+#define ORDERED_MAX 64u   /* Under way at once: others have requests as well. */
+
+struct breaking;
+
+/* A hold that shall end. */
+struct target {
+    struct breaking *breaking;
+    uint64_t token;
+    struct buf shown; /* As it was; empty: not known, or not to be told. */
+};
+
+struct breaking {
+    struct gateway *gw;
+    struct call *call; /* NULL: the client is gone. */
+    struct buf path, owner, reason;
+    uint64_t token; /* The only one that is meant; 0 = all who hold the lock. */
+    uint64_t end_ns;
+    struct target *targets; /* Of the last read. */
+    size_t n_targets;
+    size_t n_ordered;
+    size_t n_answered;
+    uint64_t n_wanted; /* So many held it at first. */
+    uint64_t n_ended;  /* Of them, broken or given up meanwhile. */
+    uint64_t n_broken;
+    struct buf broken;          /* What is told of them: elements of a list, */
+    unsigned n_told;            /* so many. */
+    int status;                 /* The first failure, which ends it. */
+    uint32_t code;              /* What the lock table said to a BREAK that ended nothing. */
+    bool told;                  /* To the audit. */
+    char why[200];              /* The nodes' sentence for a denial. */
+    struct trace_context trace; /* The call's, which may be gone. */
+};
+
+static void drop_targets(struct breaking *b)
+{
+    for (size_t i = 0; i < b->n_targets; i++)
+        buf_deinit(&b->targets[i].shown);
+    free(b->targets);
+    b->targets = NULL;
+    b->n_targets = b->n_ordered = b->n_answered = 0;
+}
+
+static void breaking_free(struct breaking *b)
+{
+    drop_targets(b);
+    buf_deinit(&b->broken);
+    buf_deinit(&b->path);
+    buf_deinit(&b->owner);
+    buf_deinit(&b->reason);
+    free(b);
+}
+
+static void on_gone(struct call *call)
+{
+    struct breaking *b = call->op;
+    b->call = NULL;
+    b->gw->n_commands++;
+}
+
+/* ---- Answers --------------------------------------------------------------------------- */
+
+static void answer_broken(struct breaking *b)
+{
+    struct buf o = json_begin();
+    json_add_bool(&o, "broken", true);
+    json_add_u64(&o, "n_broken", b->n_broken);
+    if (access_sees(b->call, buf_bytes(&b->path)))
+        json_add_list(&o, "holds", buf_bytes(&b->broken));
+    call_answer_json(b->call, 200, &o);
+}
+
+static void refuse(struct breaking *b, const struct problem *p, const char *why)
+{
+    struct buf o = problem_begin(p, "%s", why);
+    json_add_bool(&o, "broken", false);
+    call_problem_json(b->call, p, &o);
+}
+
+static void answer_failure(struct breaking *b)
+{
+    if (b->status == -EBUSY && b->n_broken > 0)
+        b->status = -ETIMEDOUT; /* Not nothing was done. */
+    if (b->status == -EPERM)
+        call_problem(
+            b->call, &PROBLEM_FORBIDDEN,
+            "the nodes do not let this gateway break locks: its certificate needs the verb "
+            "'break' in the policy that they were started with (holdfastd --policy)%s%s",
+            b->why[0] != '\0' ? "; they say: " : "", b->why);
+    else
+        call_problem_status(b->call, b->status);
+}
+
+static void answer_unexpected(struct breaking *b)
+{
+    LOG_ERROR("unexpected answer to a break", "code=%s", wire_code_name(b->code));
+    call_problem(b->call, &PROBLEM_INTERNAL, "unexpected answer of the cluster: %s",
+                 wire_code_name(b->code));
+}
+
+static void answer(struct breaking *b)
+{
+    if (b->call == NULL)
+        b->gw->n_commands--;
+    else if (b->status < 0)
+        answer_failure(b);
+    else if (b->n_broken > 0)
+        answer_broken(b);
+    else if (b->code == WIRE_CODE_NOT_HELD)
+        refuse(b, &PROBLEM_FREE, "nobody holds it");
+    else if (b->code == WIRE_CODE_NOT_OWNER)
+        refuse(b, &PROBLEM_NOT_HELD, "it is held, but not with this token: nothing was broken");
+    else
+        answer_unexpected(b);
+    breaking_free(b);
+}
+
+/* ---- Breaking -------------------------------------------------------------------------- */
+
+static int read_holds(struct breaking *b);
+
+static void on_result(void *arg, const struct client_result *r);
+
+static int order(struct target *t)
+{
+    struct breaking *b = t->breaking;
+    Hf__Command c = HF__COMMAND__INIT;
+    ProtobufCBinaryData path = pack_binary(buf_bytes(&b->path));
+    c.op = WIRE_OP_BREAK;
+    c.paths = &path;
+    c.n_paths = 1;
+    c.owner = pack_binary(buf_bytes(&b->owner));
+    c.token = t->token;
+    c.note = pack_binary(buf_bytes(&b->reason)); /* For the nodes' audit. */
+    return client_command_traced(b->gw->client, &c, &b->trace, b->gw->options->timeout_ms,
+                                 on_result, t, NULL);
+}
+
+/* All have an answer.  Are there others, or has the gateway's session ended meanwhile? */
+static void finish_round(struct breaking *b)
+{
+    bool all = b->token != 0 ? !client_is_session_loss(b->code)
+                             : b->n_broken > 0 && b->n_ended >= b->n_wanted;
+    if (b->call != NULL && b->status == 0 && !all) {
+        /* Some may be left when the time is over: the same request goes on with them. */
+        bool late = clock_boot_ns(clock_system()) >= b->end_ns;
+        b->status = late ? -ETIMEDOUT : read_holds(b);
+        if (b->status == 0)
+            return;
+    }
+    answer(b);
+}
+
+static void order_some(struct breaking *b)
+{
+    while (b->status == 0 && b->n_ordered < b->n_targets &&
+           b->n_ordered - b->n_answered < ORDERED_MAX) {
+        int rv = order(&b->targets[b->n_ordered]);
+        if (rv == -EBUSY && b->n_ordered > b->n_answered)
+            return; /* With the next answer there is room. */
+        b->status = rv;
+        b->n_ordered += rv == 0;
+    }
+    if (b->n_answered == b->n_ordered)
+        finish_round(b);
+}
+
+static void on_result(void *arg, const struct client_result *r)
+{
+    struct target *t = arg;
+    struct breaking *b = t->breaking;
+    b->n_answered++;
+    if (r->status < 0 && b->status == 0) {
+        b->status = r->status;
+        (void)snprintf(b->why, sizeof b->why, "%s", r->text != NULL ? r->text : "");
+    } else if (r->status == 0 && r->result->code == WIRE_CODE_OK) {
+        b->n_broken++;
+        b->n_ended++;
+        if (t->shown.size > 0 && b->n_told++ < TOLD_MAX)
+            json_add_raw(&b->broken, NULL, buf_bytes(&t->shown));
+    } else if (r->status == 0) {
+        b->code = r->result->code;
+        b->n_ended += b->code == WIRE_CODE_NOT_HELD || b->code == WIRE_CODE_NOT_OWNER;
+    }
+    order_some(b);
+}
+
+static struct buf hold_json(const struct gateway *gw, const Hf__Hold *h)
+{
+    struct buf o = json_begin();
+    show_hold(&o, gw, h);
+    json_close(&o, '}');
+    return o;
+}
+
+/* What the last read found.  Of a token nothing need be known: the lock table judges it. */
+static void take_targets(struct breaking *b, const Hf__Node *n)
+{
+    bool here = n != NULL && bytes_equal(pack_bytes(n->path), buf_bytes(&b->path));
+    drop_targets(b);
+    b->n_targets = b->token != 0 ? 1 : n != NULL ? n->n_holds : 0;
+    b->targets = xcalloc(b->n_targets + 1, sizeof *b->targets);
+    for (size_t i = 0; i < b->n_targets; i++)
+        b->targets[i] = (struct target){
+            .breaking = b,
+            .token = b->token != 0 ? b->token : n->holds[i]->token,
+            .shown = here ? hold_json(b->gw, n->holds[i]) : BUF_INIT,
+        };
+    if (b->n_wanted == 0 && n != NULL)
+        b->n_wanted = n->holds_total;
+}
+
+static void on_holds(void *arg, const struct client_reply *reply)
+{
+    struct breaking *b = arg;
+    bool may_not_look = b->token != 0 && reply->status == -EACCES;
+    take_targets(b, reply->status == 0 ? reply_lock(reply) : NULL);
+    b->status = may_not_look ? 0 : reply->status;
+    b->code = WIRE_CODE_NOT_HELD;
+    if (b->call == NULL || b->status < 0 || b->n_targets == 0) {
+        answer(b);
+        return;
+    }
+    if (!b->told)
+        access_audit_break(b->call, buf_bytes(&b->path), b->token, buf_bytes(&b->reason));
+    b->told = true;
+    order_some(b);
+}
+
+static int read_holds(struct breaking *b)
+{
+    if (b->token == 0)
+        return query_lock(b->call, buf_bytes(&b->path), on_holds, b);
+    Hf__Query q = HF__QUERY__INIT;
+    q.what = HF__QUERY__WHAT__TOKEN;
+    q.token = b->token;
+    return client_query_traced(b->gw->client, &q, &b->trace, b->gw->options->timeout_ms, false,
+                               on_holds, b);
+}
+
+void handle_break(struct call *call)
+{
+    struct fields f;
+    if (!fields_parse(call, FIELD_BIT(FIELD_LOCK_ID),
+                      FIELD_BIT(FIELD_TOKEN) | FIELD_BIT(FIELD_REASON), &f))
+        return;
+    if (access_may(call, POLICY_BREAK, f.lock_id))
+        break_begin(call, f.lock_id, f.token, f.reason);
+    fields_deinit(&f);
+}
+
+void break_begin(struct call *call, struct bytes lock_id, uint64_t token, struct bytes reason)
+{
+    struct breaking *b = xcalloc(1, sizeof *b);
+    b->gw = call->gw;
+    b->call = call;
+    b->token = token;
+    b->end_ns = call->boot_ns + call->gw->options->timeout_ms * NS_PER_MS;
+    trace_copy(&b->trace, &call->trace);
+    buf_set(&b->path, lock_id);
+    buf_set(&b->reason, reason);
+    owner_make(call_subject(call), bytes_str(""), &b->owner);
+    int rv = read_holds(b);
+    if (rv < 0) {
+        call_problem_status(call, rv);
+        breaking_free(b);
+        return;
+    }
+    call->op = b;
+    call->on_gone = on_gone;
+}

@@ -1,0 +1,177 @@
+#include "tools/gateway/api/cluster_watch.h"
+
+#include "tools/gateway/api/lock_query.h"
+#include "tools/gateway/codec/json_write.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define EVERY_NS  (2 * NS_PER_S)
+#define ANSWER_MS 2000u
+
+struct question {
+    struct cluster_watch *watch;
+    struct client *client;
+};
+
+static void on_leader(void *arg, const struct client_reply *reply);
+static void on_any(void *arg, const struct client_reply *reply);
+
+static void ask_again_later(struct cluster_watch *w)
+{
+    boot_timer_set(&w->gw->timers, &w->timer, clock_boot_ns(clock_system()) + EVERY_NS);
+}
+
+static void ask(struct cluster_watch *w, bool leader)
+{
+    Hf__Query q = HF__QUERY__INIT;
+    struct question *question = xcalloc(1, sizeof *question);
+    *question = (struct question){w, w->client};
+    q.what = HF__QUERY__WHAT__STATUS;
+    if (client_query(w->client, &q, ANSWER_MS, leader, leader ? on_leader : on_any, question) == 0)
+        return;
+    free(question);
+    ask_again_later(w);
+}
+
+/* Return: the watch that still waits for the answer; NULL: nobody does. */
+static struct cluster_watch *take_question(struct question *question)
+{
+    struct cluster_watch *w = question->watch;
+    bool is_open = w->client != NULL && w->client == question->client;
+    free(question);
+    return is_open ? w : NULL;
+}
+
+/* ---- What a node says ------------------------------------------------------------------ */
+
+static const char *role_name(Hf__Member__Role role)
+{
+    return role == HF__MEMBER__ROLE__VOTER     ? "voter"
+           : role == HF__MEMBER__ROLE__STANDBY ? "standby"
+                                               : "spare";
+}
+
+/* Is the one who answers connected to it?  An older node does not tell. */
+static bool is_reached(const Hf__Status *s, const Hf__Member *m)
+{
+    return m->node_id == s->node_id || s->level_newest == 0 || m->level_known;
+}
+
+static void add_node(struct buf *list, const Hf__Status *s, const Hf__Member *m, bool reachable)
+{
+    const char *version = m->node_id == s->node_id ? s->version : m->version;
+    json_open_object(list, NULL);
+    json_add_u64(list, "node_id", m->node_id);
+    json_add_text(list, "address", m->client_address);
+    json_add_text(list, "role", role_name(m->role));
+    json_add_bool(list, "reachable", reachable);
+    if (version[0] != '\0')
+        json_add_text(list, "version", version);
+    json_close(list, '}');
+}
+
+static void take_nodes(struct cluster_watch *w, const Hf__QueryReply *q)
+{
+    w->nodes.size = w->nodes_away.size = 0;
+    for (size_t i = 0; i < q->n_members; i++) {
+        const Hf__Member *m = q->members[i];
+        add_node(&w->nodes, q->status, m, is_reached(q->status, m));
+        add_node(&w->nodes_away, q->status, m, false);
+    }
+}
+
+static bool has_majority(const Hf__QueryReply *q)
+{
+    unsigned n_voters = 0, n_reached = 0;
+    for (size_t i = 0; i < q->n_members; i++) {
+        bool votes = q->members[i]->role == HF__MEMBER__ROLE__VOTER;
+        n_voters += votes;
+        n_reached += votes && is_reached(q->status, q->members[i]);
+    }
+    return strcmp(q->status->state, "leader") == 0 && 2 * n_reached > n_voters;
+}
+
+/* ---- Telling --------------------------------------------------------------------------- */
+
+/* @event: an open object; taken over. */
+static void tell(struct cluster_watch *w, struct buf event, const struct buf *nodes)
+{
+    json_add_list(&event, "nodes", buf_bytes(nodes));
+    json_close(&event, '}');
+    bool is_news = !bytes_equal(buf_bytes(&event), buf_bytes(&w->told));
+    buf_deinit(&w->told);
+    w->told = event;
+    if (is_news)
+        w->tell(w->arg, w->index, buf_bytes(&w->told));
+    ask_again_later(w);
+}
+
+/* What needs no majority to be known. */
+static void tell_outage(struct cluster_watch *w, const struct buf *nodes)
+{
+    char reason[CLIENT_REASON_BYTES] = "";
+    struct buf o = json_begin();
+    client_reason(w->client, reason, sizeof reason);
+    json_add_bool(&o, "majority", false);
+    json_add_null(&o, "leader");
+    json_add_text(&o, "reason", reason);
+    tell(w, o, nodes);
+}
+
+static void on_leader(void *arg, const struct client_reply *reply)
+{
+    struct cluster_watch *w = take_question(arg);
+    const Hf__QueryReply *q = reply->query;
+    if (w == NULL)
+        return;
+    if (reply->status != 0 || q->status == NULL || q->status->counts == NULL || !has_majority(q)) {
+        ask(w, false); /* Who is away, as another node sees it? */
+        return;
+    }
+    const Hf__Counts *c = q->status->counts;
+    struct buf o = json_begin();
+    w->index = q->status->applied_index;
+    take_nodes(w, q);
+    json_add_bool(&o, "majority", true);
+    json_add_u64(&o, "leader", q->status->node_id);
+    json_add_u64(&o, "locks", c->locks);
+    json_add_u64(&o, "holds", c->holds);
+    json_add_u64(&o, "holds_max", c->holds_max);
+    json_add_u64(&o, "waiters", c->waiters);
+    json_add_bool(&o, "tables_differ", q->status->tables_differ);
+    tell(w, o, &w->nodes);
+}
+
+static void on_any(void *arg, const struct client_reply *reply)
+{
+    struct cluster_watch *w = take_question(arg);
+    if (w == NULL)
+        return;
+    if (reply->status == 0 && reply->query->status != NULL)
+        take_nodes(w, reply->query);
+    tell_outage(w, reply->status == 0 ? &w->nodes : &w->nodes_away);
+}
+
+/* ---- Beginning and end ----------------------------------------------------------------- */
+
+static void on_time(struct boot_timer *t)
+{
+    ask(t->arg, true);
+}
+
+void cluster_watch_begin(struct cluster_watch *w, struct client *client)
+{
+    w->client = client;
+    w->timer = (struct boot_timer){.cb = on_time, .arg = w};
+    ask(w, true);
+}
+
+void cluster_watch_end(struct cluster_watch *w)
+{
+    boot_timer_stop(&w->gw->timers, &w->timer);
+    w->client = NULL;
+    buf_deinit(&w->nodes);
+    buf_deinit(&w->nodes_away);
+    buf_deinit(&w->told);
+}

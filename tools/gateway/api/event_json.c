@@ -1,0 +1,74 @@
+/* What a client of the streams reads of an event. */
+#include "tools/gateway/api/event_json.h"
+
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+#include "tools/gateway/api/lock_query.h"
+#include "tools/gateway/codec/json_write.h"
+
+const char *event_name(const Hf__Event *e)
+{
+    switch (e->type) {
+    case WIRE_EFFECT_GRANTED:
+        return "granted";
+    case WIRE_EFFECT_QUEUED:
+        return "queued";
+    case WIRE_EFFECT_REFUSED:
+        return "refused";
+    case WIRE_EFFECT_RENEWED:
+        return "renewed";
+    case WIRE_EFFECT_CONVERTED:
+        return "converted";
+    case WIRE_EFFECT_ENDED:
+        return "ended";
+    case WIRE_EFFECT_NOTED:
+        return "noted";
+    case WIRE_EFFECT_RENAMED:
+        return "renamed";
+    case WIRE_EFFECT_DELAY_OVER:
+        return "delay_over";
+    case WIRE_EFFECT_FILE:
+        return "written";
+    case WIRE_EFFECT_REMOVED:
+        return "removed";
+    default: /* Of sessions and directories. */
+        return NULL;
+    }
+}
+
+/* Of a hold, or of a request for one. */
+static void add_hold(struct buf *o, const struct gateway *gw, const Hf__Event *e)
+{
+    add_owner(o, pack_bytes(e->owner));
+    if (e->waited && e->type == WIRE_EFFECT_GRANTED)
+        json_add_bool(o, "waited", true);
+    if (e->token != 0)
+        json_add_u64(o, "version", WIRE_SHOWN_TOKEN(e));
+    if (e->mode != 0)
+        json_add_text(o, "mode", wire_mode_name(e->mode));
+    if (e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_QUEUED)
+        json_add_text(o, "kind", wire_kind_name(e->kind));
+    if (e->pid != 0)
+        json_add_u64(o, "pid", e->pid);
+    if (e->limit != 0)
+        json_add_u64(o, "limit", e->limit);
+    if (e->type == WIRE_EFFECT_ENDED || e->type == WIRE_EFFECT_REFUSED)
+        json_add_text(o, "reason", wire_code_name(e->code));
+    else if (e->deadline_ns != 0)
+        add_expiry(o, gw, e->deadline_ns);
+}
+
+struct buf event_json(const struct gateway *gw, const Hf__Event *e, bool old_name, bool new_name)
+{
+    struct buf o = json_begin();
+    bool of_file = e->type == WIRE_EFFECT_FILE || e->type == WIRE_EFFECT_REMOVED; /* Nobody's. */
+    if (old_name)
+        json_add_bytes(&o, "lock_id", pack_bytes(e->path));
+    if (new_name && e->path2.len > 0 && !of_file)
+        json_add_bytes(&o, "new_lock_id", pack_bytes(e->path2));
+    if (!of_file)
+        add_hold(&o, gw, e);
+    json_add_instant(&o, "at", e->wall_ms);
+    json_close(&o, '}');
+    return o;
+}

@@ -1,0 +1,139 @@
+/* GET /healthz, /readyz, /metrics, /openapi.json: about the gateway itself. */
+#include "raftstore/base/prometheus.h"
+#include "raftstore/telemetry/observe.h"
+#include "raftstore/telemetry/process.h"
+#include "tools/gateway/api/handlers.h"
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/core/certificate.h"
+#include "tools/gateway/core/embedded.h"
+
+#include <stdlib.h>
+
+static void answer_status(struct call *call, const char *status)
+{
+    struct buf o = json_begin();
+    json_add_text(&o, "status", status);
+    call_answer_json(call, 200, &o);
+}
+
+void handle_health(struct call *call)
+{
+    answer_status(call, "ok");
+}
+
+/* Ready: it could take a lock, as far as it knows.  Return: NULL, or why not. */
+static const struct problem *unready(const struct gateway *gw, const char **ret_detail)
+{
+    *ret_detail = "this gateway stops";
+    if (gw->draining)
+        return &PROBLEM_STOPPING;
+    *ret_detail = "";
+    if (!guard_is_ready(gw->guard))
+        return &PROBLEM_NO_KEYS;
+    *ret_detail = "no majority of the nodes answers";
+    return client_session_live(gw->client) ? NULL : &PROBLEM_NO_MAJORITY;
+}
+
+void handle_ready(struct call *call)
+{
+    const char *detail;
+    char reason[CLIENT_REASON_BYTES] = "";
+    const struct problem *why = unready(call->gw, &detail);
+    if (why == NULL) {
+        answer_status(call, "ready");
+    } else if (why == &PROBLEM_NO_KEYS) {
+        struct buf keys = BUF_INIT;
+        guard_explain(call->gw->guard, &keys);
+        call_header(call, "Retry-After", "%llu",
+                    (unsigned long long)guard_retry_after_s(call->gw->guard));
+        call_problem(call, why, "%.*s", (int)keys.size, (const char *)keys.data);
+        buf_deinit(&keys);
+    } else {
+        if (why == &PROBLEM_NO_MAJORITY)
+            client_reason(call->gw->client, reason, sizeof reason);
+        call_problem(call, why, "%s%s%s", detail, reason[0] != '\0' ? ": " : "", reason);
+    }
+}
+
+/* A call for metrics, while the process is being looked at: with thousands of connections the
+ * kernel needs too long for that to be done on the loop. */
+struct look {
+    uv_work_t job;
+    struct call *call; /* NULL: gone. */
+    struct process_stats process;
+};
+
+static void on_gone(struct call *call)
+{
+    struct look *look = call->op;
+    look->call = NULL;
+}
+
+static void on_look(uv_work_t *job)
+{
+    struct look *look = job->data;
+    process_stats_read(&look->process, NULL);
+}
+
+static void write_keys(const struct gateway *gw, struct buf *out)
+{
+    struct guard_keys keys = guard_keys(gw->guard);
+    if (gw->options->jwks != NULL) /* Else none are needed: 0 would alarm somebody. */
+        prometheus_single(out, "holdfast_gateway_token_keys", "gauge",
+                          "Keys that access tokens can be checked with.", keys.n_usable);
+    prometheus_single_seconds(out, "holdfast_gateway_token_keys_age_seconds", "gauge",
+                              "Since the keys for access tokens were last read; 0 without tokens.",
+                              keys.age_ns);
+}
+
+static void answer_metrics(struct call *call, const struct process_stats *process)
+{
+    struct gateway *gw = call->gw;
+    struct buf out = BUF_INIT;
+    const char *detail;
+    const struct certificate_end ends[] = {
+        {"https", certificate_expires_s()},
+        {"cluster", gw->tls != NULL ? tls_context_expires_s(gw->tls) : 0},
+    };
+    gw->process_start_ns = process->start_wall_ns;
+    build_info_write("gateway", &out);
+    metrics_write(gw->metrics, &out);
+    observe_metrics(&out, "gateway", gw->audit, gw->spans);
+    client_metrics(gw->client, &out);
+    prometheus_single(&out, "holdfast_gateway_ready", "gauge", "Is it ready, as /readyz says?",
+                      unready(gw, &detail) == NULL);
+    write_keys(gw, &out);
+    certificates_write(ends, 2, &out);
+    process_stats_write(process, &out);
+    call_answer_text(call, 200, "text/plain; version=0.0.4; charset=utf-8", &out);
+}
+
+static void on_looked(uv_work_t *job, int status)
+{
+    struct look *look = job->data;
+    (void)status; /* It is never cancelled. */
+    if (look->call != NULL)
+        answer_metrics(look->call, &look->process);
+    free(look);
+}
+
+void handle_metrics(struct call *call)
+{
+    struct look *look = xcalloc(1, sizeof *look);
+    look->job.data = look;
+    look->call = call;
+    look->process.start_wall_ns = call->gw->process_start_ns;
+    if (uv_queue_work(call->gw->loop, &look->job, on_look, on_looked) < 0) {
+        answer_metrics(call, &look->process);
+        free(look);
+        return;
+    }
+    call->op = look;
+    call->on_gone = on_gone;
+}
+
+void handle_openapi(struct call *call)
+{
+    call_answer_static(call, "application/openapi+json;version=3.1",
+                       embedded_file(bytes_str("openapi.json")));
+}

@@ -1,0 +1,155 @@
+/* GET /locks. */
+#include "raftstore/wire/pack.h"
+#include "tools/gateway/api/handlers.h"
+#include "tools/gateway/api/lock_query.h"
+#include "tools/gateway/api/show.h"
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/codec/query_string.h"
+#include "tools/gateway/http/auth.h"
+
+#include <stdlib.h>
+
+#define PAGES_MAX 16u /* Of the cluster, in one answer that tells of something. */
+
+struct list {
+    struct gateway *gw;
+    struct call *call;       /* NULL: the client is gone. */
+    struct buf locks, files; /* Elements of lists; files: those that nobody holds. */
+    size_t n_listed;
+    struct list_query query; /* `after` moves on to the last one that was looked at. */
+    struct buf shown; /* The last one that is told of: the cursor.  One that the caller may not
+                         read must not be named by it. */
+    uint64_t end_ns;  /* When it is too late to look further. */
+    bool hides;       /* There were some of which the caller is not told: look at many at once. */
+    unsigned n_pages;
+};
+
+static void list_free(struct list *l)
+{
+    buf_deinit(&l->locks);
+    buf_deinit(&l->files);
+    list_query_deinit(&l->query);
+    buf_deinit(&l->shown);
+    free(l);
+}
+
+static void on_list_gone(struct call *call)
+{
+    struct list *l = call->op;
+    l->call = NULL;
+}
+
+static void on_page(void *arg, const struct client_reply *reply);
+
+static int ask_page(struct list *l)
+{
+    Hf__Query q = HF__QUERY__INIT;
+    q.what = HF__QUERY__WHAT__LIST_PREFIX;
+    q.path = pack_binary(buf_bytes(&l->query.prefix));
+    q.after = pack_binary(buf_bytes(&l->query.after));
+    q.limit = l->hides ? LIST_LIMIT_MAX : (uint32_t)(l->query.limit - l->n_listed);
+    q.brief = true;
+    l->n_pages++;
+    return client_query_traced(l->gw->client, &q, &l->call->trace, l->gw->options->timeout_ms,
+                               false, on_page, l);
+}
+
+static void answer_list(struct list *l, bool more)
+{
+    struct buf cursor = BUF_INIT, o = json_begin();
+    json_add_list(&o, "locks", buf_bytes(&l->locks));
+    if (l->query.files)
+        json_add_list(&o, "files", buf_bytes(&l->files));
+    if (more) {
+        cursor_write(buf_bytes(&l->shown), &cursor);
+        json_add_bytes(&o, "cursor", buf_bytes(&cursor));
+    } else {
+        json_add_null(&o, "cursor");
+    }
+    buf_deinit(&cursor);
+    call_answer_json(l->call, 200, &o);
+}
+
+static void add_entry(struct list *l, const Hf__Node *n)
+{
+    struct buf *o = n->n_holds > 0 ? &l->locks : &l->files;
+    json_open_object(o, NULL);
+    json_add_bytes(o, "lock_id", pack_bytes(n->path));
+    if (n->n_holds > 0) {
+        show_lock(o, l->gw, n, false);
+        show_file_member(o, n->file, false);
+    } else {
+        show_file(o, n->file, false);
+    }
+    json_close(o, '}');
+    l->n_listed++;
+}
+
+/* Take what the caller may see of a page.  Return: is there more behind what was taken? */
+static bool take_page(struct list *l, const Hf__QueryReply *page)
+{
+    for (size_t i = 0; i < page->n_nodes; i++) {
+        const Hf__Node *n = page->nodes[i];
+        struct bytes path = pack_bytes(n->path);
+        buf_set(&l->query.after, path);
+        if (n->n_holds == 0 && (n->file == NULL || !l->query.files)) {
+            l->hides = l->hides || n->file != NULL;
+            continue;
+        }
+        if (!access_sees(l->call, path)) {
+            l->hides = true;
+            continue;
+        }
+        if (l->n_listed == l->query.limit)
+            return true;
+        add_entry(l, n);
+        buf_set(&l->shown, path);
+    }
+    return page->more;
+}
+
+static void on_page(void *arg, const struct client_reply *reply)
+{
+    struct list *l = arg;
+    if (l->call == NULL) {
+        list_free(l);
+        return;
+    }
+    int rv = reply->status;
+    bool more = rv == 0 && take_page(l, reply->query);
+    size_t n = l->n_listed;
+    bool late = n == 0 && clock_boot_ns(clock_system()) >= l->end_ns;
+    if (more && n < l->query.limit && (n == 0 ? !late : l->n_pages < PAGES_MAX)) {
+        rv = ask_page(l);
+        if (rv == 0)
+            return;
+    }
+    if (rv < 0)
+        call_problem_status(l->call, rv);
+    else if (more && n == 0)
+        call_problem(l->call, &PROBLEM_BUSY,
+                     "too many locks come before the first that you may read: give a prefix");
+    else
+        answer_list(l, more);
+    list_free(l);
+}
+
+void handle_list(struct call *call)
+{
+    struct list *l = xcalloc(1, sizeof *l);
+    l->gw = call->gw;
+    l->call = call;
+    l->end_ns = call->boot_ns + call->gw->options->timeout_ms * NS_PER_MS;
+    const char *wrong = list_query_parse(call->query, &l->query);
+    int rv = wrong == NULL ? ask_page(l) : 0;
+    if (wrong != NULL)
+        call_problem(call, &PROBLEM_BAD_REQUEST, "%s", wrong);
+    else if (rv < 0)
+        call_problem_status(call, rv);
+    if (wrong != NULL || rv < 0) {
+        list_free(l);
+        return;
+    }
+    call->op = l;
+    call->on_gone = on_list_gone;
+}

@@ -1,0 +1,109 @@
+#include "tools/gateway/api/lock_query.h"
+
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/codec/owner_id.h"
+#include "tools/gateway/codec/query_string.h"
+
+void buf_set(struct buf *b, struct bytes content)
+{
+    b->size = 0;
+    buf_add(b, content.data, content.size);
+}
+
+void add_owner(struct buf *o, struct bytes owner)
+{
+    struct buf text = BUF_INIT;
+    owner_show(owner, &text);
+    if (owner.size > 0)
+        json_add_bytes(o, "owner_id", buf_bytes(&text));
+    else
+        json_add_null(o, "owner_id");
+    buf_deinit(&text);
+}
+
+void add_expiry(struct buf *o, const struct gateway *gw, uint64_t deadline_ns)
+{
+    uint64_t boot_ns = deadline_ns != 0 ? client_deadline_boot_ns(gw->client, deadline_ns) : 0;
+    if (boot_ns != 0)
+        json_add_deadline(o, "expires_at", boot_ns);
+    else
+        json_add_null(o, "expires_at");
+}
+
+uint64_t hold_deadline_ns(const Hf__Hold *h)
+{
+    return h->session_bound ? 0 : h->deadline_ns;
+}
+
+bool hold_excludes(const Hf__Hold *h, uint32_t mode, uint32_t limit)
+{
+    if (h->lapsed || (limit != 0 && h->limit != 0))
+        return false;
+    return mode == WIRE_MODE_EXCLUSIVE || h->mode == WIRE_MODE_EXCLUSIVE;
+}
+
+bool add_validity(struct buf *o, const struct call *call, uint64_t deadline_boot_ns)
+{
+    uint64_t now = clock_boot_ns(clock_system());
+    if (deadline_boot_ns < now + NS_PER_MS) /* Less than a millisecond can't be told. */
+        return false;
+    uint64_t left = deadline_boot_ns - now;
+    uint64_t passed = now - call->boot_ns;
+    /* The client's clock may be slower than ours. */
+    uint64_t from_request = left + passed - passed / 128;
+    json_add_deadline(o, "expires_at", now + left);
+    json_add_u64(o, "expires_in_ms", left / NS_PER_MS);
+    json_add_u64(o, "expires_from_request_ms", from_request / NS_PER_MS);
+    return true;
+}
+
+uint64_t wait_left_ms(uint64_t end_boot_ns)
+{
+    uint64_t now = clock_boot_ns(clock_system());
+    return end_boot_ns > now ? (end_boot_ns - now + NS_PER_MS - 1) / NS_PER_MS : 0;
+}
+
+void answer_too_late(struct call *call)
+{
+    call_problem(call, &PROBLEM_NO_MAJORITY,
+                 "the cluster's answer came when the lease that it tells of could be over: repeat "
+                 "it, perhaps with a longer ttl");
+}
+
+static int show(const struct call *call,
+                struct bytes path,
+                const struct bytes *owner,
+                client_reply_cb cb,
+                void *arg)
+{
+    struct gateway *gw = call->gw;
+    Hf__Query q = HF__QUERY__INIT;
+    q.what = HF__QUERY__WHAT__SHOW;
+    q.path = pack_binary(path);
+    q.brief = call->kind != CALL_KIND_SHOW || !query_has(call->query, "details");
+    q.with_text = call->kind == CALL_KIND_SHOW;
+    q.own = owner != NULL;
+    if (owner != NULL)
+        q.owner = pack_binary(*owner);
+    return client_query_traced(gw->client, &q, &call->trace, gw->options->timeout_ms, false, cb,
+                               arg);
+}
+
+int query_lock(const struct call *call, struct bytes path, client_reply_cb cb, void *arg)
+{
+    return show(call, path, NULL, cb, arg);
+}
+
+int query_own(
+    const struct call *call, struct bytes path, struct bytes owner, client_reply_cb cb, void *arg)
+{
+    return show(call, path, &owner, cb, arg);
+}
+
+const Hf__Node *reply_lock(const struct client_reply *reply)
+{
+    const Hf__QueryReply *q = reply->query;
+    return q != NULL && q->n_nodes == 1 && q->nodes[0]->n_holds > 0 ? q->nodes[0] : NULL;
+}

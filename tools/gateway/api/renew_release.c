@@ -1,0 +1,327 @@
+/* Releases and renewals.
+ *
+ *     release of whoever holds it:  a read of all holds tells which is the subject's own -> RELEASE
+ *     release without a token:  what was granted of late (tools/gateway/core/grant_cache.h), or else a read of the owner's
+ *                               holds, tells the token -> RELEASE of that
+ *     release with a token:     RELEASE of that token, if it is this owner's
+ *     renew:                    RENEW of the owner's hold, or of the token if it is this owner's
+ *     "no such hold":           a read of all tells why: 404 or 409, or 403 if another subject
+ *                               holds it under the same owner_id
+ *
+ * A release always names a token: one that is late on the network must not end a later hold.  A
+ * renewal that is late must not end a lease earlier than a later one promised (WIRE_F_NO_LESS). */
+#include "tools/gateway/api/renew_release.h"
+
+#include "raftstore/base/log.h"
+#include "raftstore/client/session_retry.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+#include "tools/gateway/api/handlers.h"
+#include "tools/gateway/api/lock_query.h"
+#include "tools/gateway/api/request_body.h"
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/codec/owner_id.h"
+#include "tools/gateway/http/auth.h"
+
+#include <stdlib.h>
+
+struct change {
+    struct gateway *gw;
+    struct call *call; /* NULL: the client is gone. */
+    struct buf path, owner;
+    uint64_t token; /* 0 = not known. */
+    uint64_t ttl_ms;
+    change_refuse refuse; /* NULL: as the API does. */
+    bool any;             /* Whichever the subject has: no owner_id was given. */
+    bool renew;
+    bool guessed; /* The token is from tools/gateway/core/grant_cache.h. */
+    bool denied;  /* By a node, which has an audit line of it. */
+    bool refused; /* There is no such hold: the read is only to tell why. */
+    unsigned n_asked;
+};
+
+static void on_result(void *arg, const struct client_result *r);
+
+static void change_free(struct change *x)
+{
+    buf_deinit(&x->path);
+    buf_deinit(&x->owner);
+    free(x);
+}
+
+static void on_gone(struct call *call)
+{
+    struct change *x = call->op;
+    x->call = NULL;
+    x->gw->n_commands++;
+}
+
+/* What the client asked for is done all the same; nobody hears of it. */
+static bool is_gone(struct change *x)
+{
+    if (x->call != NULL)
+        return false;
+    x->gw->n_commands--;
+    change_free(x);
+    return true;
+}
+
+static int order(struct change *x)
+{
+    Hf__Command c = HF__COMMAND__INIT;
+    ProtobufCBinaryData path = pack_binary(buf_bytes(&x->path));
+    c.op = x->renew ? WIRE_OP_RENEW : WIRE_OP_RELEASE;
+    c.flags = x->token != 0 ? WIRE_F_OWNER : 0;
+    c.flags |= x->guessed ? WIRE_F_UNTOUCHED : 0; /* No audit is told of it if it fails. */
+    c.flags |= x->renew ? WIRE_F_NO_LESS : 0;
+    c.paths = &path;
+    c.n_paths = 1;
+    c.owner = pack_binary(buf_bytes(&x->owner));
+    c.token = x->token;
+    c.ttl_ms = x->ttl_ms;
+    x->n_asked++;
+    return client_command_traced(x->gw->client, &c, &x->call->trace, x->gw->options->timeout_ms,
+                                 on_result, x, NULL);
+}
+
+/* ---- Refusals -------------------------------------------------------------------------- */
+
+/* Why it was not done. */
+struct not_done {
+    const struct problem *problem;
+    const Hf__Hold *holder; /* NULL: nobody. */
+    const char *why;
+};
+
+static struct not_done judge(const struct change *x, const Hf__Node *n)
+{
+    for (size_t i = 0; n != NULL && i < n->n_holds; i++) {
+        struct bytes owner = pack_bytes(n->holds[i]->owner);
+        if (!bytes_equal(owner, buf_bytes(&x->owner)) && owner_same_id(owner, buf_bytes(&x->owner)))
+            return (struct not_done){&PROBLEM_OTHER_SUBJECT, n->holds[i],
+                                     "the hold of this owner_id was made by another subject"};
+    }
+    if (x->any && n != NULL)
+        return (struct not_done){&PROBLEM_OTHER_SUBJECT, n->holds[0],
+                                 "it is held by another subject"};
+    return (struct not_done){
+        .problem = x->renew ? &PROBLEM_NOT_HELD : &PROBLEM_NO_LOCK,
+        .holder = n != NULL ? n->holds[0] : NULL,
+        .why =
+            n != NULL ? "it is held, but not by this owner or with this token" : "nobody holds it",
+    };
+}
+
+static void answer_refused(struct change *x, const Hf__Node *n)
+{
+    struct not_done refusal = judge(x, n);
+    bool is_other = refusal.problem == &PROBLEM_OTHER_SUBJECT;
+    if (x->refuse != NULL) {
+        x->refuse(x->call, refusal.problem, refusal.holder, refusal.why);
+        return;
+    }
+    if (n != NULL && !x->denied)
+        access_audit(x->call, x->renew ? "renew" : "release", buf_bytes(&x->path), refusal.why);
+    struct buf o = problem_begin(refusal.problem, "%s", refusal.why);
+    json_add_bool(&o, x->renew ? "renewed" : "released", false);
+    if (refusal.holder != NULL && x->renew && !is_other) {
+        add_owner(&o, pack_bytes(refusal.holder->owner));
+        add_expiry(&o, x->gw, hold_deadline_ns(refusal.holder));
+    }
+    call_problem_json(x->call, refusal.problem, &o);
+}
+
+/* The owner's hold, if it has the token that was given. */
+static const Hf__Hold *own_hold(const struct change *x, const Hf__Node *n)
+{
+    for (size_t i = 0; n != NULL && i < n->n_holds; i++)
+        if (bytes_equal(pack_bytes(n->holds[i]->owner), buf_bytes(&x->owner)) &&
+            (x->token == 0 || n->holds[i]->token == x->token ||
+             n->holds[i]->fencing_token == x->token))
+            return n->holds[i];
+    return NULL;
+}
+
+/* Whichever hold the subject has: its owner is the one that is meant. */
+static void find_owner(struct change *x, const Hf__Node *n)
+{
+    for (size_t i = 0; n != NULL && i < n->n_holds; i++) {
+        struct bytes owner = pack_bytes(n->holds[i]->owner);
+        if (owner_is_of(owner, call_subject(x->call))) {
+            buf_set(&x->owner, owner);
+            return;
+        }
+    }
+}
+
+static void on_shown(void *arg, const struct client_reply *reply);
+
+/* Which hold is it that is to be released? */
+static int find_token(struct change *x)
+{
+    x->guessed = false;
+    x->token = 0;
+    if (x->any)
+        return query_lock(x->call, buf_bytes(&x->path), on_shown, x);
+    return query_own(x->call, buf_bytes(&x->path), buf_bytes(&x->owner), on_shown, x);
+}
+
+/* There is no such hold: why not? */
+static int explain(struct change *x)
+{
+    x->refused = true;
+    return query_lock(x->call, buf_bytes(&x->path), on_shown, x);
+}
+
+static void on_shown(void *arg, const struct client_reply *reply)
+{
+    struct change *x = arg;
+    if (is_gone(x))
+        return;
+    const Hf__Node *n = reply->status == 0 ? reply_lock(reply) : NULL;
+    if (x->any && !x->refused)
+        find_owner(x, n);
+    const Hf__Hold *own = x->refused ? NULL : own_hold(x, n);
+    int rv = reply->status;
+    if (rv == 0 && !x->refused) {
+        if (own != NULL)
+            x->token = own->token;
+        rv = own != NULL ? order(x) : explain(x);
+        if (rv == 0)
+            return;
+    }
+    if (rv < 0)
+        call_problem_status(x->call, rv);
+    else
+        answer_refused(x, n);
+    change_free(x);
+}
+
+/* ---- Answers --------------------------------------------------------------------------- */
+
+static void answer_done(struct change *x, const struct client_result *r)
+{
+    struct buf o = json_begin();
+    json_add_bool(&o, x->renew ? "renewed" : "released", true);
+    if (x->renew) {
+        /* A result carries the first token of a renamed hold; the caller may know a newer one. */
+        json_add_u64(&o, "token", x->token > r->result->token ? x->token : r->result->token);
+        if (!add_validity(&o, x->call, r->deadline_boot_ns)) {
+            buf_deinit(&o);
+            answer_too_late(x->call); /* What an earlier answer promised holds good. */
+            return;
+        }
+    }
+    call_answer_json(x->call, 200, &o);
+}
+
+static void answer_code(struct change *x, uint32_t code)
+{
+    switch (code) {
+    case WIRE_CODE_INVALID: /* All else was checked. */
+        call_problem(x->call, &PROBLEM_NOT_HELD,
+                     "this hold hangs on a session, not on a lease: it can't be renewed");
+        break;
+    case WIRE_CODE_NO_SESSION:
+    case WIRE_CODE_SESSION_ENDED:
+        call_problem_status(x->call, -ETIMEDOUT);
+        break;
+    default:
+        LOG_ERROR("unexpected answer to a release or renewal", "code=%s", wire_code_name(code));
+        call_problem(x->call, &PROBLEM_INTERNAL, "unexpected answer of the cluster: %s",
+                     wire_code_name(code));
+        break;
+    }
+}
+
+static void on_result(void *arg, const struct client_result *r)
+{
+    struct change *x = arg;
+    if (is_gone(x))
+        return;
+    uint32_t code = r->status == 0 ? r->result->code : 0;
+    if (r->status < 0) {
+        call_problem_status(x->call, r->status);
+    } else if (code == WIRE_CODE_OK) {
+        answer_done(x, r);
+    } else if (code == WIRE_CODE_NOT_HELD || code == WIRE_CODE_NOT_OWNER) {
+        x->denied |= code == WIRE_CODE_NOT_OWNER && !x->guessed;
+        int rv = x->guessed ? find_token(x) : explain(x);
+        if (rv == 0)
+            return;
+        call_problem_status(x->call, rv);
+    } else if (client_should_retry(code, x->n_asked) && order(x) == 0) {
+        return;
+    } else {
+        answer_code(x, code);
+    }
+    change_free(x);
+}
+
+/* Order it, with what is known of the token.  Takes over x. */
+static void begin(struct change *x)
+{
+    struct call *call = x->call;
+    uint64_t granted = grants_take(&x->gw->grants, buf_bytes(&x->path), buf_bytes(&x->owner));
+    if (!x->renew && x->token == 0) {
+        x->token = granted;
+        x->guessed = granted != 0;
+    }
+    int rv = x->renew || x->token != 0 ? order(x) : find_token(x);
+    if (rv < 0) {
+        call_problem_status(call, rv);
+        change_free(x);
+        return;
+    }
+    call->op = x;
+    call->on_gone = on_gone;
+}
+
+static struct change *change_new(struct call *call, struct bytes lock_id, struct bytes owner_id)
+{
+    struct change *x = xcalloc(1, sizeof *x);
+    x->gw = call->gw;
+    x->call = call;
+    buf_set(&x->path, lock_id);
+    owner_make(call_subject(call), owner_id, &x->owner);
+    return x;
+}
+
+void release_begin(struct call *call,
+                   struct bytes lock_id,
+                   struct bytes owner_id,
+                   change_refuse refuse)
+{
+    struct change *x = change_new(call, lock_id, owner_id);
+    x->any = owner_id.size == 0;
+    x->refuse = refuse;
+    begin(x);
+}
+
+static void handle_change(struct call *call, bool renew)
+{
+    struct fields f;
+    unsigned required = FIELD_BIT(FIELD_LOCK_ID) | FIELD_BIT(FIELD_OWNER_ID);
+    if (renew)
+        required |= FIELD_BIT(FIELD_TTL);
+    if (!fields_parse(call, required, FIELD_BIT(FIELD_TOKEN), &f))
+        return;
+    if (access_may_change(call, f.lock_id, f.owner_id)) {
+        struct change *x = change_new(call, f.lock_id, f.owner_id);
+        x->renew = renew;
+        x->token = f.token;
+        x->ttl_ms = f.ttl_ms;
+        begin(x);
+    }
+    fields_deinit(&f);
+}
+
+void handle_release(struct call *call)
+{
+    handle_change(call, false);
+}
+
+void handle_renew(struct call *call)
+{
+    handle_change(call, true);
+}

@@ -1,0 +1,282 @@
+#include "tools/gateway/api/request_body.h"
+
+#include "raftstore/base/text_file.h"
+#include "raftstore/wire/codes.h"
+#include "tools/gateway/codec/json_read.h"
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/codec/lock_id.h"
+
+#include <jansson.h>
+#include <math.h>
+
+#define INTEGER_EXACT 9007199254740991.0 /* 2^53 - 1 */
+
+static const char *const names[FIELDS] = {
+    [FIELD_LOCK_ID] = "lock_id",   [FIELD_OWNER_ID] = "owner_id",
+    [FIELD_TTL] = "ttl",           [FIELD_MODE] = "mode",
+    [FIELD_WAIT] = "wait",         [FIELD_LIMIT] = "limit",
+    [FIELD_NOTE] = "note",         [FIELD_LOCK_DELAY] = "lock_delay",
+    [FIELD_TOKEN] = "token",       [FIELD_REASON] = "reason",
+    [FIELD_LOCK_IDS] = "lock_ids",
+};
+
+/* A text with bounds on its bytes. */
+static const char *take_text(const struct json_member *v,
+                             size_t size_min,
+                             size_t size_max,
+                             struct bytes *ret,
+                             char *say,
+                             size_t n)
+{
+    if (v->type != JSON_MEMBER_TEXT)
+        return "must be a string";
+    *ret = v->text;
+    if (ret->size >= size_min && ret->size <= size_max)
+        return NULL;
+    (void)snprintf(say, n, "must have %zu to %zu bytes, not %zu", size_min, size_max, ret->size);
+    return say;
+}
+
+/* Seconds, also fractions of them. */
+static const char *take_seconds(const struct json_member *v,
+                                uint64_t min_ms,
+                                uint64_t max_ms,
+                                uint64_t *ret_ms,
+                                char *say,
+                                size_t n)
+{
+    if (v->type != JSON_MEMBER_INTEGER && v->type != JSON_MEMBER_REAL)
+        return "must be a number of seconds";
+    double ms = v->real * 1000;
+    if (!(ms >= (double)min_ms && ms <= (double)max_ms)) {
+        (void)snprintf(say, n, "must be from %g to %g seconds", (double)min_ms / 1000,
+                       (double)max_ms / 1000);
+        return say;
+    }
+    *ret_ms = (uint64_t)(ms + 0.5);
+    return NULL;
+}
+
+/* JSON has one kind of number: 5.0 and 5e0 are the integer 5 (JSON Schema 2020-12, 6.1.1).  Beyond
+ * INTEGER_EXACT a real may be another integer's neighbour. */
+static bool is_whole(const struct json_member *v, int64_t *ret)
+{
+    *ret = v->integer;
+    if (v->type == JSON_MEMBER_INTEGER)
+        return true;
+    if (v->type != JSON_MEMBER_REAL || v->real < -INTEGER_EXACT || v->real > INTEGER_EXACT ||
+        v->real != trunc(v->real))
+        return false;
+    *ret = (int64_t)v->real;
+    return true;
+}
+
+static const char *
+take_count(const struct json_member *v, uint64_t max, uint64_t *ret, char *say, size_t n)
+{
+    int64_t value;
+    if (!is_whole(v, &value))
+        return "must be a whole number";
+    if (value < 1 || (uint64_t)value > max) {
+        (void)snprintf(say, n, "must be from 1 to %llu", (unsigned long long)max);
+        return say;
+    }
+    *ret = (uint64_t)value;
+    return NULL;
+}
+
+static const char *take_mode(const struct json_member *v, uint32_t *ret)
+{
+    if (v->type == JSON_MEMBER_TEXT && bytes_equal(v->text, bytes_str("exclusive")))
+        *ret = WIRE_MODE_EXCLUSIVE;
+    else if (v->type == JSON_MEMBER_TEXT && bytes_equal(v->text, bytes_str("shared")))
+        *ret = WIRE_MODE_SHARED;
+    else
+        return "must be \"exclusive\" or \"shared\"";
+    return NULL;
+}
+
+static const char *take_lock_id(const struct json_member *v, struct bytes *ret, char *say, size_t n)
+{
+    const char *wrong = take_text(v, 1, WIRE_PATH_BYTES_MAX, ret, say, n);
+    if (wrong != NULL || lockid_problem(*ret) == NULL)
+        return wrong;
+    (void)snprintf(say, n, "can't be taken: %s", lockid_problem(*ret));
+    return say;
+}
+
+static struct json_member member_of(const char *name, json_t *v);
+
+static const char *take_lock_ids(const struct json_member *v, struct fields *f, char *say, size_t n)
+{
+    char wrong_one[160];
+    size_t n_ids = json_array_size(v->list); /* 0: it is none. */
+    if (n_ids == 0 || n_ids > FIELD_LOCK_IDS_MAX) {
+        (void)snprintf(say, n, "must be a list of 1 to %u strings", FIELD_LOCK_IDS_MAX);
+        return say;
+    }
+    for (unsigned i = 0; i < n_ids; i++) {
+        struct json_member one = member_of("", json_array_get(v->list, i));
+        const char *wrong = take_lock_id(&one, &f->lock_ids[i], wrong_one, sizeof wrong_one);
+        for (unsigned k = 0; k < i && wrong == NULL; k++)
+            if (bytes_equal(f->lock_ids[i], f->lock_ids[k]))
+                wrong = "is there twice";
+        if (wrong != NULL) {
+            (void)snprintf(say, n, "has something wrong: number %u %s", i + 1, wrong);
+            return say;
+        }
+    }
+    f->n_lock_ids = (unsigned)n_ids;
+    return NULL;
+}
+
+/* Return: what is wrong with the value, or NULL. */
+static const char *take(struct fields *f,
+                        enum field field,
+                        const struct json_member *v,
+                        uint64_t wait_max_ms,
+                        char *say,
+                        size_t n)
+{
+    uint64_t count = 0;
+    const char *wrong;
+    switch (field) {
+    case FIELD_LOCK_ID:
+        return take_lock_id(v, &f->lock_id, say, n);
+    case FIELD_LOCK_IDS:
+        return take_lock_ids(v, f, say, n);
+    case FIELD_OWNER_ID:
+        return take_text(v, 1, CALL_OWNER_BYTES_MAX, &f->owner_id, say, n);
+    case FIELD_NOTE:
+        return take_text(v, 0, WIRE_NOTE_BYTES_MAX, &f->note, say, n);
+    case FIELD_REASON:
+        return take_text(v, 0, WIRE_NOTE_BYTES_MAX, &f->reason, say, n);
+    case FIELD_TTL:
+        return take_seconds(v, WIRE_TTL_MS_MIN, WIRE_TTL_MS_MAX, &f->ttl_ms, say, n);
+    case FIELD_WAIT:
+        return take_seconds(v, 0, wait_max_ms, &f->wait_ms, say, n);
+    case FIELD_LOCK_DELAY:
+        return take_seconds(v, 0, WIRE_TTL_MS_MAX, &f->lock_delay_ms, say, n);
+    case FIELD_TOKEN:
+        return take_count(v, INT64_MAX, &f->token, say, n);
+    case FIELD_LIMIT:
+        wrong = take_count(v, WIRE_SEMAPHORE_MAX, &count, say, n);
+        f->limit = (uint32_t)count;
+        return wrong;
+    default:
+        return take_mode(v, &f->mode);
+    }
+}
+
+static void refuse(struct call *call, struct bytes field, const char *wrong)
+{
+    struct buf o = problem_begin(&PROBLEM_BAD_REQUEST, "%.*s %s", (int)field.size,
+                                 (const char *)field.data, wrong);
+    (void)json_add_bytes(&o, "field", field);
+    call_problem_json(call, &PROBLEM_BAD_REQUEST, &o);
+}
+
+/* Return: false: it was refused. */
+static bool
+take_member(struct call *call, unsigned allowed, const struct json_member *m, struct fields *f)
+{
+    char say[240];
+    unsigned i = 0;
+    while (i < FIELDS &&
+           ((allowed & FIELD_BIT(i)) == 0 || !bytes_equal(m->name, bytes_str(names[i]))))
+        i++;
+    const char *wrong =
+        i == FIELDS ? "is no member of this request"
+                    : take(f, (enum field)i, m, call->gw->options->wait_max_ms, say, sizeof say);
+    if (wrong != NULL) {
+        refuse(call, m->name, wrong);
+        return false;
+    }
+    f->present |= FIELD_BIT(i);
+    return true;
+}
+
+static struct json_member member_of(const char *name, json_t *v)
+{
+    return (struct json_member){
+        .name = bytes_str(name),
+        .type = json_is_string(v)    ? JSON_MEMBER_TEXT
+                : json_is_integer(v) ? JSON_MEMBER_INTEGER
+                : json_is_real(v)    ? JSON_MEMBER_REAL
+                                     : JSON_MEMBER_OTHER,
+        .text = bytes_of(json_string_value(v), json_string_length(v)),
+        .integer = json_integer_value(v),
+        .real = json_number_value(v),
+        .list = json_is_array(v) ? v : NULL,
+    };
+}
+
+static bool take_object(struct call *call, unsigned allowed, struct fields *f)
+{
+    json_error_t error;
+    const char *name;
+    json_t *v;
+    f->root =
+        json_loadb((const char *)call->body.data, call->body.size, JSON_REJECT_DUPLICATES, &error);
+    if (f->root == NULL) {
+        call_problem(call, &PROBLEM_BAD_REQUEST, "the body is no JSON: line %d, column %d: %s",
+                     error.line, error.column, error.text);
+        return false;
+    }
+    if (!json_is_object(f->root)) {
+        call_problem(call, &PROBLEM_BAD_REQUEST, "the body must be a JSON object");
+        return false;
+    }
+    json_object_foreach(f->root, name, v)
+    {
+        struct json_member m = member_of(name, v);
+        if (!take_member(call, allowed, &m, f))
+            return false;
+    }
+    return true;
+}
+
+static bool take_all(struct call *call, unsigned required, unsigned allowed, struct fields *f)
+{
+    struct json_member members[FIELDS];
+    int n = json_plain_read(bytes_of(call->body.data, call->body.size), members, FIELDS);
+    if (n < 0 && !take_object(call, allowed, f))
+        return false;
+    for (int i = 0; i < n; i++)
+        if (!take_member(call, allowed, &members[i], f))
+            return false;
+    for (unsigned i = 0; i < FIELDS; i++) {
+        if ((required & ~f->present & FIELD_BIT(i)) != 0) {
+            refuse(call, bytes_str(names[i]), "is missing");
+            return false;
+        }
+    }
+    return true;
+}
+
+bool fields_parse(struct call *call, unsigned required, unsigned optional, struct fields *ret)
+{
+    struct fields f = {.mode = WIRE_MODE_EXCLUSIVE};
+    if (call->body.size == 0) {
+        call_problem(call, &PROBLEM_BAD_REQUEST, "there is no body: a JSON object is wanted");
+        return false;
+    }
+    /* Many bodies are files, saved by whatever editor. */
+    const char *wrong = text_file_clean(&call->body);
+    if (wrong != NULL) {
+        call_problem(call, &PROBLEM_BAD_REQUEST, "the body: %s", wrong);
+        return false;
+    }
+    if (!take_all(call, required, required | optional, &f)) {
+        json_decref(f.root);
+        return false;
+    }
+    *ret = f;
+    return true;
+}
+
+void fields_deinit(struct fields *f)
+{
+    json_decref(f->root);
+    f->root = NULL;
+}

@@ -1,0 +1,260 @@
+/* GET /locks/{lock_id}. */
+#include "tools/gateway/api/show.h"
+
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+#include "tools/gateway/api/blocker.h"
+#include "tools/gateway/api/handlers.h"
+#include "tools/gateway/api/lock_query.h"
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/codec/query_string.h"
+#include "tools/gateway/http/auth.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* ---- One ------------------------------------------------------------------------------- */
+
+void show_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h)
+{
+    add_owner(o, pack_bytes(h->owner));
+    add_expiry(o, gw, hold_deadline_ns(h));
+    json_add_u64(o, "version", WIRE_SHOWN_TOKEN(h));
+    json_add_text(o, "mode", wire_mode_name(h->mode));
+    json_add_text(o, "kind", wire_kind_name(h->kind));
+    if (h->session_bound)
+        json_add_null(o, "ttl");
+    else
+        json_add_seconds(o, "ttl", h->ttl_ms);
+    json_add_instant(o, "since", h->since_wall_ms);
+    json_add_bytes(o, "host", pack_bytes(h->host));
+    if (h->limit != 0)
+        json_add_u64(o, "limit", h->limit);
+    if (h->pid != 0)
+        json_add_u64(o, "pid", h->pid);
+    json_add_bytes(o, "note", pack_bytes(h->note));
+}
+
+void show_lock(struct buf *o, const struct gateway *gw, const Hf__Node *n, bool all_holds)
+{
+    show_hold(o, gw, n->holds[0]);
+    json_add_u64(o, "waiters", n->waiters_total);
+    json_add_u64(o, "n_holds", n->holds_total);
+    if (!all_holds)
+        return;
+    json_open_list(o, "holds");
+    for (size_t i = 0; i < n->n_holds; i++) {
+        json_open_object(o, NULL);
+        show_hold(o, gw, n->holds[i]);
+        json_close(o, '}');
+    }
+    json_close(o, ']');
+}
+
+void show_file(struct buf *o, const Hf__File *f, bool with_text)
+{
+    char mode[8];
+    (void)snprintf(mode, sizeof mode, "%04o", f->perm & 07777u);
+    json_add_u64(o, "size", f->size);
+    json_add_text(o, "mode", mode);
+    json_add_u64(o, "uid", f->uid);
+    json_add_u64(o, "gid", f->gid);
+    json_add_u64(o, "links", f->n_links);
+    json_add_instant(o, "written_at", f->mtime_ns / NS_PER_MS);
+    /* Exactly what was written, or, if that is no UTF-8, in the escaped form of names. */
+    if (with_text && !json_add_bytes(o, "text", pack_bytes(f->text)))
+        json_add_bool(o, "escaped", true);
+}
+
+void show_file_member(struct buf *o, const Hf__File *f, bool with_text)
+{
+    if (f == NULL)
+        return;
+    json_open_object(o, "file");
+    show_file(o, f, with_text);
+    json_close(o, '}');
+}
+
+/* ---- Reading --------------------------------------------------------------------------- */
+
+/* One read of the cluster, for all who asked for the same lock in one run of libmicrohttpd: it leaves
+ * when that is over, so it sees all that was answered before any of them asked.  Where many wait for
+ * one lock by asking again and again, most of them come together. */
+struct show {
+    struct gateway *gw;
+    uint64_t run; /* gateway.n_runs when it began. */
+    struct buf path;
+    bool with_details; /* Who waits was asked for, too. */
+    TAILQ_HEAD(, viewer) viewers;
+    struct buf held; /* The answer, once it was made: a JSON object that is open. */
+    struct buf file; /* Of a lock that is free: what stands there, as JSON; empty: nothing. */
+};
+
+struct viewer {
+    TAILQ_ENTRY(viewer) link;
+    struct call *call; /* NULL: the client is gone. */
+};
+
+static void on_gone(struct call *call)
+{
+    struct viewer *v = call->op;
+    v->call = NULL;
+}
+
+/* What is free is a 404, whether a file stands there or not: clients take that for their lock.
+ *
+ * @blocker: another lock that is held and in the way; empty: none. */
+static void answer_free(const struct show *s, struct call *call, struct bytes blocker)
+{
+    struct buf o = problem_begin(
+        &PROBLEM_FREE, "%s",
+        blocker.size == 0 ? "nobody holds it" : "nobody holds it, but another lock is in its way");
+    blocker_add(&o, call, buf_bytes(&s->path), blocker);
+    if (s->file.size > 0)
+        json_add_raw(&o, "file", buf_bytes(&s->file));
+    call_problem_json(call, &PROBLEM_FREE, &o);
+}
+
+static void add_waiter(struct buf *o, const Hf__Waiter *w)
+{
+    json_open_object(o, NULL);
+    add_owner(o, pack_bytes(w->owner));
+    json_add_text(o, "mode", wire_mode_name(w->mode));
+    json_add_text(o, "kind", wire_kind_name(w->kind));
+    json_add_instant(o, "since", w->since_wall_ms);
+    json_add_bytes(o, "host", pack_bytes(w->host));
+    if (w->pid != 0)
+        json_add_u64(o, "pid", w->pid);
+    json_close(o, '}');
+}
+
+/* Who waits, and what else the caller could do. */
+static void add_details(struct buf *o, const struct call *call, const Hf__Node *n)
+{
+    json_open_list(o, "queue");
+    for (size_t i = 0; i < n->n_waiters; i++)
+        add_waiter(o, n->waiters[i]);
+    json_close(o, ']');
+    json_add_bool(o, "may_break", access_could(call, POLICY_BREAK, pack_bytes(n->path)));
+}
+
+static void answer_held(struct show *s, struct call *call, const Hf__Node *n)
+{
+    struct buf o = BUF_INIT;
+    if (s->held.size == 0) {
+        s->held = json_begin();
+        json_add_bytes(&s->held, "lock_id", pack_bytes(n->path));
+        show_lock(&s->held, s->gw, n, true);
+        show_file_member(&s->held, n->file, true);
+    }
+    (void)buf_reserve(&o, s->held.size + 1);
+    buf_add(&o, s->held.data, s->held.size);
+    if (s->with_details)
+        add_details(&o, call, n);
+    call_answer_json(call, 200, &o);
+}
+
+static struct show **place_of(struct gateway *gw, struct bytes path)
+{
+    return &gw->shows[bytes_hash(BYTES_HASH_BEGIN, path) % GATEWAY_SHOWS];
+}
+
+/* Nobody joins any more. */
+static void leave_place(struct show *s)
+{
+    struct show **place = place_of(s->gw, buf_bytes(&s->path));
+    if (*place == s)
+        *place = NULL;
+}
+
+static void show_free(struct show *s)
+{
+    leave_place(s);
+    buf_deinit(&s->path);
+    buf_deinit(&s->held);
+    buf_deinit(&s->file);
+    free(s);
+}
+
+/* The next one who still wants to know; NULL: nobody does. */
+static struct call *take_viewer(struct show *s)
+{
+    struct viewer *v;
+    struct call *call = NULL;
+    while (call == NULL && (v = TAILQ_FIRST(&s->viewers)) != NULL) {
+        TAILQ_REMOVE(&s->viewers, v, link);
+        call = v->call;
+        free(v);
+    }
+    return call;
+}
+
+/* Nobody holds it; but could it be had? */
+static void answer_all_free(struct show *s, const Hf__QueryReply *q)
+{
+    struct call *call;
+    const Hf__File *file = q != NULL && q->n_nodes == 1 ? q->nodes[0]->file : NULL;
+    const Hf__Node *blocker = blocker_of(q, bytes_of(NULL, 0), WIRE_MODE_EXCLUSIVE);
+    if (file != NULL) {
+        s->file = json_begin();
+        show_file(&s->file, file, true);
+        json_close(&s->file, '}');
+    }
+    while ((call = take_viewer(s)) != NULL)
+        answer_free(s, call, blocker != NULL ? pack_bytes(blocker->path) : bytes_of(NULL, 0));
+}
+
+static void on_shown(void *arg, const struct client_reply *reply)
+{
+    struct show *s = arg;
+    struct call *call;
+    const Hf__Node *n = reply->status == 0 ? reply_lock(reply) : NULL;
+    if (reply->status == 0 && n == NULL)
+        answer_all_free(s, reply->query);
+    while ((call = take_viewer(s)) != NULL) {
+        if (n != NULL)
+            answer_held(s, call, n);
+        else
+            call_problem_status(call, reply->status);
+    }
+    show_free(s);
+}
+
+static void add_viewer(struct show *s, struct call *call)
+{
+    struct viewer *v = xmalloc(sizeof *v);
+    v->call = call;
+    TAILQ_INSERT_TAIL(&s->viewers, v, link);
+    call->op = v;
+    call->on_gone = on_gone;
+}
+
+void handle_show(struct call *call)
+{
+    struct gateway *gw = call->gw;
+    struct bytes path = buf_bytes(&call->lock_id);
+    if (!access_may(call, POLICY_READ, path))
+        return;
+    bool with_details = query_has(call->query, "details");
+    struct show **place = place_of(gw, path), *s = *place;
+    /* What is traced has a read of its own. */
+    if (s != NULL && s->run == gw->n_runs && s->with_details == with_details &&
+        bytes_equal(buf_bytes(&s->path), path) && !trace_is_sampled(&call->trace)) {
+        add_viewer(s, call);
+        return;
+    }
+    s = xcalloc(1, sizeof *s);
+    s->gw = gw;
+    s->run = gw->n_runs;
+    s->with_details = with_details;
+    buf_set(&s->path, path);
+    TAILQ_INIT(&s->viewers);
+    int rv = query_lock(call, path, on_shown, s);
+    if (rv < 0) {
+        show_free(s);
+        call_problem_status(call, rv);
+        return;
+    }
+    *place = s;
+    add_viewer(s, call);
+}

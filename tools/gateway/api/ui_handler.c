@@ -1,0 +1,70 @@
+/* GET /ui: the page for people, made of the files in ui/.
+ *
+ * It is open to everybody, since it knows nothing by itself: what it shows it asks the API for, with
+ * the token that its user gives it. */
+#include "tools/gateway/api/handlers.h"
+#include "tools/gateway/core/embedded.h"
+#include "tools/gateway/http/auth.h"
+
+/* Scripts and styles come from files of this gateway alone, and no script can make markup of a text.
+ * No other page can show this one in a frame, to have its user click there unawares. */
+static const char content_policy[] =
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+    "require-trusted-types-for 'script'; trusted-types 'none'";
+
+static const struct {
+    const char *suffix, *type;
+} types[] = {
+    {".css", "text/css; charset=utf-8"},
+    {".js", "text/javascript; charset=utf-8"},
+    {".svg", "image/svg+xml"},
+};
+
+/* Return: NULL: the page has no such files. */
+static const char *find_type(struct bytes name)
+{
+    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
+        size_t n = strlen(types[i].suffix);
+        if (name.size > n &&
+            memcmp((const char *)name.data + name.size - n, types[i].suffix, n) == 0)
+            return types[i].type;
+    }
+    return NULL;
+}
+
+static void add_safety(struct call *call)
+{
+    call_header(call, "Content-Security-Policy", "%s", content_policy);
+    call_header(call, "Cross-Origin-Opener-Policy", "same-origin");
+    call_header(call, "Cross-Origin-Resource-Policy", "same-origin");
+    call_header(call, "Referrer-Policy", "no-referrer");
+    call_header(call, "X-Content-Type-Options", "nosniff");
+}
+
+void handle_ui(struct call *call)
+{
+    struct bytes name = call->path;
+    const char *type = "text/html; charset=utf-8";
+    if (!access_may_open_page(call))
+        return;
+    if (bytes_equal(name,
+                    bytes_str("/ui/"))) { /* Behind a proxy it may have another path before it. */
+        call_header(call, "Location", "../ui");
+        call_answer_empty(call, MHD_HTTP_PERMANENT_REDIRECT);
+        return;
+    }
+    if (bytes_equal(name, bytes_str("/ui"))) {
+        name = bytes_str("index.html");
+    } else {
+        name = bytes_of((const char *)name.data + strlen("/ui/"), name.size - strlen("/ui/"));
+        type = find_type(name);
+    }
+    struct bytes file = type != NULL ? embedded_file(name) : bytes_of(NULL, 0);
+    if (file.data == NULL) {
+        call_problem(call, &PROBLEM_NOT_FOUND, "there is nothing at this path; the page is at /ui");
+        return;
+    }
+    add_safety(call);
+    call_answer_static(call, type, file);
+}

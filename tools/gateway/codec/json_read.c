@@ -1,0 +1,80 @@
+#include "tools/gateway/codec/json_read.h"
+
+#define DIGITS_MAX 18u /* Fit 64 bits. */
+
+struct reader {
+    const uint8_t *at, *end;
+};
+
+/* The next byte that is no blank; '\0': the end, or a NUL. */
+static uint8_t next(struct reader *r)
+{
+    while (r->at < r->end && (*r->at == ' ' || *r->at == '\n' || *r->at == '\t' || *r->at == '\r'))
+        r->at++;
+    return r->at < r->end ? *r->at : '\0';
+}
+
+static bool take_sign(struct reader *r, uint8_t sign)
+{
+    if (next(r) != sign)
+        return false;
+    r->at++;
+    return true;
+}
+
+static bool take_text(struct reader *r, struct bytes *ret)
+{
+    if (!take_sign(r, '"'))
+        return false;
+    const uint8_t *begin = r->at;
+    while (r->at < r->end && *r->at >= ' ' && *r->at < 0x80 && *r->at != '"' && *r->at != '\\')
+        r->at++;
+    *ret = bytes_of(begin, (size_t)(r->at - begin));
+    return r->at < r->end && *r->at++ == '"';
+}
+
+static bool take_integer(struct reader *r, int64_t *ret)
+{
+    const uint8_t *begin = r->at;
+    int64_t value = 0;
+    while (r->at < r->end && *r->at >= '0' && *r->at <= '9' && r->at - begin < DIGITS_MAX)
+        value = value * 10 + (*r->at++ - '0');
+    *ret = value;
+    return r->at > begin && (*begin != '0' || r->at == begin + 1); /* Else 007, or -7. */
+}
+
+static bool take_value(struct reader *r, struct json_member *m)
+{
+    if (next(r) == '"') {
+        m->type = JSON_MEMBER_TEXT;
+        return take_text(r, &m->text);
+    }
+    m->type = JSON_MEMBER_INTEGER;
+    bool plain = take_integer(r, &m->integer);
+    m->real = (double)m->integer;
+    return plain;
+}
+
+static bool is_named(const struct json_member *members, int n, struct bytes name)
+{
+    for (int i = 0; i < n; i++)
+        if (bytes_equal(members[i].name, name))
+            return true;
+    return false;
+}
+
+int json_plain_read(struct bytes json, struct json_member *ret_members, unsigned max)
+{
+    struct reader r = {json.data, (const uint8_t *)json.data + json.size};
+    int n = 0;
+    if (!take_sign(&r, '{'))
+        return -1;
+    do {
+        struct json_member m = {0};
+        if ((unsigned)n == max || !take_text(&r, &m.name) || !take_sign(&r, ':') ||
+            !take_value(&r, &m) || is_named(ret_members, n, m.name))
+            return -1;
+        ret_members[n++] = m;
+    } while (take_sign(&r, ','));
+    return take_sign(&r, '}') && next(&r) == '\0' && r.at == r.end ? n : -1;
+}

@@ -1,0 +1,163 @@
+#include "tools/gateway/codec/json_write.h"
+
+#include "raftstore/base/clock.h"
+#include "raftstore/base/digits.h"
+#include "raftstore/base/utf8.h"
+#include "tools/gateway/codec/owner_id.h"
+
+#define ROOM 1000u /* Enough for most answers, and no large block for malloc(). */
+
+/* What comes before a value: a comma, unless it is the first of its object or list, and its name. */
+static void begin_value(struct buf *out, const char *name)
+{
+    size_t n = name != NULL ? strlen(name) : 0;
+    char *begin = (char *)buf_reserve(out, n + 4), *p = begin;
+    if (out->size > 0 && p[-1] != '{' && p[-1] != '[')
+        *p++ = ',';
+    if (name != NULL) {
+        *p++ = '"';
+        p = mempcpy(p, name, n);
+        *p++ = '"';
+        *p++ = ':';
+    }
+    out->size += (size_t)(p - begin);
+}
+
+struct buf json_begin(void)
+{
+    struct buf out = BUF_INIT;
+    (void)buf_reserve(&out, ROOM);
+    buf_add(&out, "{", 1);
+    return out;
+}
+
+void json_open_object(struct buf *out, const char *name)
+{
+    begin_value(out, name);
+    buf_add(out, "{", 1);
+}
+
+void json_open_list(struct buf *out, const char *name)
+{
+    begin_value(out, name);
+    buf_add(out, "[", 1);
+}
+
+void json_close(struct buf *out, char sign)
+{
+    buf_add(out, &sign, 1);
+}
+
+void json_add_raw(struct buf *out, const char *name, struct bytes json)
+{
+    begin_value(out, name);
+    buf_add(out, json.data, json.size);
+}
+
+void json_add_list(struct buf *out, const char *name, struct bytes elements)
+{
+    json_open_list(out, name);
+    buf_add(out, elements.data, elements.size);
+    json_close(out, ']');
+}
+
+void json_add_null(struct buf *out, const char *name)
+{
+    json_add_raw(out, name, bytes_str("null"));
+}
+
+void json_add_bool(struct buf *out, const char *name, bool value)
+{
+    json_add_raw(out, name, bytes_str(value ? "true" : "false"));
+}
+
+void json_add_u64(struct buf *out, const char *name, uint64_t value)
+{
+    begin_value(out, name);
+    digits_add(out, value);
+}
+
+void json_add_text(struct buf *out, const char *name, const char *value)
+{
+    (void)json_add_bytes(out, name, bytes_str(value));
+}
+
+/* What may not stand in a string as it is (RFC 8259, 7). */
+static bool is_escaped(uint8_t c)
+{
+    return c < 0x20 || c == '"' || c == '\\';
+}
+
+static void add_escaped(struct buf *out, uint8_t c)
+{
+    static const char plain[] = "\"\\\b\f\n\r\t", letters[] = "\"\\bfnrt";
+    const char *at = c != '\0' ? strchr(plain, c) : NULL;
+    if (at != NULL)
+        buf_add(out, (const char[]){'\\', letters[at - plain]}, 2);
+    else
+        buf_printf(out, "\\u%04X", c);
+}
+
+/* Return: false: it is no UTF-8, and a part of it was added. */
+static bool add_string(struct buf *out, struct bytes value)
+{
+    const uint8_t *p = value.data;
+    size_t done = 0, i = 0;
+    while (i < value.size) {
+        size_t n = p[i] < 0x80 ? 1 : utf8_size(p + i, value.size - i);
+        if (n == 0)
+            return false;
+        if (is_escaped(p[i])) {
+            buf_add(out, p + done, i - done);
+            add_escaped(out, p[i]);
+            done = i + 1;
+        }
+        i += n;
+    }
+    if (i > done)
+        buf_add(out, p + done, i - done);
+    return true;
+}
+
+bool json_add_bytes(struct buf *out, const char *name, struct bytes value)
+{
+    begin_value(out, name);
+    buf_add(out, "\"", 1);
+    size_t begin = out->size;
+    bool is_text = add_string(out, value);
+    if (!is_text) {
+        out->size = begin;
+        percent_add(out, value, "/ ");
+    }
+    buf_add(out, "\"", 1);
+    return is_text;
+}
+
+void json_add_seconds(struct buf *out, const char *name, uint64_t ms)
+{
+    char digits[4] = {'.', (char)('0' + ms / 100 % 10), (char)('0' + ms / 10 % 10),
+                      (char)('0' + ms % 10)};
+    size_t n = sizeof digits;
+    while (n > 2 && digits[n - 1] == '0')
+        n--;
+    json_add_u64(out, name, ms / 1000);
+    buf_add(out, digits, n);
+}
+
+void json_add_instant(struct buf *out, const char *name, uint64_t wall_ms)
+{
+    begin_value(out, name);
+    buf_add(out, "\"", 1);
+    digits_add_instant(out, wall_ms);
+    buf_add(out, "\"", 1);
+}
+
+void json_add_deadline(struct buf *out, const char *name, uint64_t boot_ns)
+{
+    uint64_t wall_ns = clock_wall_ns(clock_system()), now_ns = clock_boot_ns(clock_system());
+    if (boot_ns >= now_ns)
+        wall_ns += boot_ns - now_ns;
+    else
+        wall_ns -= now_ns - boot_ns < wall_ns ? now_ns - boot_ns : wall_ns;
+    json_add_instant(out, name, wall_ns / NS_PER_MS);
+}

@@ -1,0 +1,35 @@
+#include "tools/gateway/codec/lock_id.h"
+
+#include "raftstore/base/lock_name.h"
+
+/* The bounds as text. */
+#define TEXT_OF(digits) #digits
+#define TEXT(number)    TEXT_OF(number)
+#define BYTES_MAX       TEXT(LOCK_PATH_BYTES_MAX)
+#define PARTS_MAX       TEXT(LOCK_COMPONENTS_MAX)
+#define PART_BYTES_MAX  TEXT(LOCK_COMPONENT_BYTES_MAX)
+
+static const char no_part[] =
+    "'.' and '..' are no parts of a lock_id, and '" LOCK_COMPONENT_RESERVED
+    "' is only the last one, of the lock of a whole directory";
+
+static const char *const sentences[] = {
+    [LOCK_NAME_FINE] = NULL,
+    [LOCK_NAME_EMPTY] = "a lock_id must not be empty",
+    [LOCK_NAME_TOO_LONG] = "a lock_id has " BYTES_MAX " bytes at most",
+    [LOCK_NAME_HAS_NUL] = "a lock_id has no NUL byte",
+    [LOCK_NAME_COMPONENT_EMPTY] =
+        "a lock_id has no slash at its beginning or end, and no two in a row",
+    [LOCK_NAME_COMPONENT_TOO_LONG] =
+        "a part of a lock_id between slashes has " PART_BYTES_MAX " bytes at most",
+    [LOCK_NAME_COMPONENT_DOTS] = no_part,
+    [LOCK_NAME_COMPONENT_RESERVED] = no_part,
+    [LOCK_NAME_TOO_DEEP] = "a lock_id has " PARTS_MAX " parts between slashes at most",
+};
+
+const char *lockid_problem(struct bytes id)
+{
+    bool is_tree =
+        lock_name_is_tree(id) && lock_name_tree(id).size > 0; /* Not that of everything. */
+    return is_tree ? NULL : sentences[lock_name_check(id)];
+}

@@ -1,0 +1,159 @@
+#include "tools/gateway/codec/query_string.h"
+
+#include "raftstore/auth/base64url.h"
+#include "raftstore/base/duration.h"
+#include "raftstore/wire/codes.h"
+#include "tools/gateway/codec/owner_id.h"
+
+#include <errno.h>
+#include <string.h>
+#include <strings.h>
+
+static struct bytes content(const struct buf *b)
+{
+    return bytes_of(b->data, b->size);
+}
+
+static bool is_word(struct bytes text, const char *word)
+{
+    return text.size == strlen(word) && strncasecmp(text.data, word, text.size) == 0;
+}
+
+/* ---- Cursors --------------------------------------------------------------------------- */
+
+/* What programs send when they fill in a variable that has no cursor yet. */
+static bool is_nothing(struct bytes text)
+{
+    return text.size == 0 || is_word(text, "null") || is_word(text, "None") ||
+           is_word(text, "undefined");
+}
+
+/* At the end of an address many programs take a full stop for that of the sentence. */
+static bool is_safe(uint8_t c, bool last)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+           (c != '\0' && strchr("-_/", c) != NULL) || (c == '.' && !last);
+}
+
+void cursor_write(struct bytes path, struct buf *out)
+{
+    const uint8_t *p = path.data;
+    if (is_nothing(path) || p[0] == '~' || memchr(p, '%', path.size) != NULL) {
+        buf_add(out, "~", 1);
+        base64url_encode(path, out);
+        return;
+    }
+    for (size_t i = 0; i < path.size; i++) {
+        if (is_safe(p[i], i + 1 == path.size))
+            buf_add(out, &p[i], 1);
+        else
+            buf_printf(out, "%%%02X", p[i]);
+    }
+}
+
+int cursor_read(struct bytes text, struct buf *out)
+{
+    const char *p = text.data;
+    if (is_nothing(text))
+        return 0;
+    if (p[0] == '~')
+        return base64url_decode(bytes_of(p + 1, text.size - 1), out);
+    return percent_undo(out, text);
+}
+
+/* ---- Parameters ------------------------------------------------------------------------ */
+
+static int form_undo(struct bytes text, struct buf *out)
+{
+    struct buf spaced = BUF_INIT;
+    buf_add(&spaced, text.data, text.size);
+    for (size_t i = 0; i < spaced.size; i++)
+        if (spaced.data[i] == '+')
+            spaced.data[i] = ' ';
+    int rv = percent_undo(out, content(&spaced));
+    buf_deinit(&spaced);
+    return rv;
+}
+
+/* "?files" alone is a yes, too. */
+static const char *take_files(struct bytes value, bool *ret)
+{
+    *ret = value.size == 0 || is_word(value, "true") || is_word(value, "1");
+    return *ret || is_word(value, "false") || is_word(value, "0") ? NULL
+                                                                  : "files must be true or false";
+}
+
+static const char *take(struct list_query *q, struct bytes name, struct bytes value)
+{
+    if (bytes_equal(name, bytes_str("prefix"))) {
+        q->prefix.size = 0;
+        buf_add(&q->prefix, value.data, value.size);
+        return q->prefix.size > WIRE_PATH_BYTES_MAX ? "a prefix has 1023 bytes at most" : NULL;
+    }
+    if (bytes_equal(name, bytes_str("cursor"))) {
+        q->after.size = 0;
+        return cursor_read(value, &q->after) < 0 || q->after.size > WIRE_PATH_BYTES_MAX
+                   ? "this is no cursor: give the one of the page before as it is"
+                   : NULL;
+    }
+    if (bytes_equal(name, bytes_str("limit")))
+        return number_parse(value, &q->limit) < 0 || q->limit < 1 || q->limit > LIST_LIMIT_MAX
+                   ? "limit must be a number from 1 to 1000"
+                   : NULL;
+    if (bytes_equal(name, bytes_str("files")))
+        return take_files(value, &q->files);
+    return "known parameters are prefix, limit, cursor and files";
+}
+
+/* One "name=value", or a name alone. */
+static const char *take_pair(struct list_query *q, struct bytes pair)
+{
+    struct buf name = BUF_INIT, value = BUF_INIT;
+    const char *p = pair.data, *equals = memchr(p, '=', pair.size);
+    size_t n_name = equals != NULL ? (size_t)(equals - p) : pair.size;
+    size_t n_value = equals != NULL ? pair.size - n_name - 1 : 0;
+    const char *wrong = form_undo(bytes_of(p, n_name), &name) < 0 ||
+                                form_undo(bytes_of(p + pair.size - n_value, n_value), &value) < 0
+                            ? "a '%' without two hexadecimal digits behind it"
+                            : take(q, content(&name), content(&value));
+    buf_deinit(&name);
+    buf_deinit(&value);
+    return wrong;
+}
+
+bool query_has(struct bytes text, const char *name)
+{
+    const char *p = text.data;
+    const size_t n_name = strlen(name);
+    for (size_t at = 0; at < text.size;) {
+        const char *end = memchr(p + at, '&', text.size - at);
+        size_t size = end != NULL ? (size_t)(end - p) - at : text.size - at;
+        if (size >= n_name && memcmp(p + at, name, n_name) == 0) {
+            struct bytes rest = bytes_of(p + at + n_name, size - n_name);
+            if (rest.size == 0 || is_word(rest, "=true") || is_word(rest, "=1"))
+                return true;
+        }
+        at += size + 1;
+    }
+    return false;
+}
+
+const char *list_query_parse(struct bytes text, struct list_query *ret_query)
+{
+    const char *p = text.data, *wrong = NULL;
+    *ret_query = (struct list_query){.limit = LIST_LIMIT_DEFAULT};
+    for (size_t at = 0; at < text.size && wrong == NULL;) {
+        const char *end = memchr(p + at, '&', text.size - at);
+        size_t size = end != NULL ? (size_t)(end - p) - at : text.size - at;
+        if (size > 0)
+            wrong = take_pair(ret_query, bytes_of(p + at, size));
+        at += size + 1;
+    }
+    return wrong;
+}
+
+void list_query_deinit(struct list_query *query)
+{
+    buf_deinit(&query->prefix);
+    buf_deinit(&query->after);
+}

@@ -1,0 +1,51 @@
+#include "tools/gateway/compat/fleetlock_body.h"
+
+#include "raftstore/base/text_file.h"
+#include "tools/gateway/config/fleetlock_slots.h"
+
+#include <jansson.h>
+
+/* An empty run: it is missing, or no text. */
+static struct bytes text_of(const json_t *object, const char *name)
+{
+    const json_t *value = json_object_get(object, name);
+    return bytes_of(json_string_value(value), json_string_length(value));
+}
+
+static const char *take(struct fleet_body *b)
+{
+    const json_t *machine = json_object_get(b->root, "client_params");
+    if (b->root == NULL)
+        return "the body is no JSON";
+    if (!json_is_object(machine))
+        return "the body must be {\"client_params\": {\"id\": ..., \"group\": ...}}";
+    b->id = text_of(machine, "id");
+    b->group = text_of(machine, "group");
+    if (b->id.size == 0 || b->id.size > FLEET_ID_BYTES_MAX)
+        return "client_params.id must be a text of 1 to 1024 bytes";
+    if (!fleet_group_valid(b->group))
+        return "client_params.group must be a text of letters, digits, dots and hyphens";
+    return NULL;
+}
+
+const char *fleet_body_read(struct buf *body, struct fleet_body *ret)
+{
+    struct fleet_body b = {0};
+    const char *wrong = text_file_clean(body);
+    if (wrong != NULL)
+        return wrong;
+    if (body->size > 0)
+        b.root = json_loadb((const char *)body->data, body->size, JSON_REJECT_DUPLICATES, NULL);
+    wrong = take(&b);
+    if (wrong != NULL)
+        fleet_body_deinit(&b);
+    else
+        *ret = b;
+    return wrong;
+}
+
+void fleet_body_deinit(struct fleet_body *b)
+{
+    json_decref(b->root);
+    b->root = NULL;
+}

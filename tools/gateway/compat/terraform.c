@@ -1,0 +1,112 @@
+/* Locks for Terraform's backend `http`, whose state may be kept by any other server:
+ *
+ *     LOCK, POST or PUT  /terraform/NAME    the lock terraform/NAME; 423 with who has it
+ *     UNLOCK or DELETE   /terraform/NAME    give it back
+ *
+ * `terraform force-unlock` sends no ID, or that of the lock that is to end, and asks for it in the name of
+ * whoever types it.  Without an ID the caller's own hold is meant, or else the one that is there; another
+ * subject's needs the verb break.
+ *
+ * The owner_id is the ID that Terraform makes for each lock.  So a request that is repeated, since an
+ * answer was lost, finds its own lock, and an unlocking that comes late can't end a later one.  The
+ * protocol has no renewal: the lease must last as long as the longest run. */
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+#include "tools/gateway/api/acquire.h"
+#include "tools/gateway/api/break.h"
+#include "tools/gateway/api/handlers.h"
+#include "tools/gateway/api/lock_query.h"
+#include "tools/gateway/api/renew_release.h"
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/codec/owner_id.h"
+#include "tools/gateway/compat/terraform_lock_info.h"
+#include "tools/gateway/http/auth.h"
+
+/* Answer with who has it, as Terraform reads it.  It shows its user nothing but the ID, so a reason that
+ * is no holder stands there. */
+static void
+answer_locked(struct call *call, unsigned status, const Hf__Hold *holder, const char *why)
+{
+    struct buf o = json_begin(), owner = BUF_INIT;
+    if (holder != NULL) {
+        owner_show(pack_bytes(holder->owner), &owner);
+        (void)json_add_bytes(&o, "ID", buf_bytes(&owner));
+        json_add_instant(&o, "Created", holder->since_wall_ms);
+        state_info_add(&o, pack_bytes(holder->note));
+    } else {
+        json_add_text(&o, "ID",
+                      why != NULL ? why : "somebody waits for it, or had it a moment ago");
+    }
+    buf_deinit(&owner);
+    call_answer_json(call, status, &o);
+}
+
+static void refuse_lock(struct call *call, const Hf__Hold *holder, const char *why)
+{
+    answer_locked(call, MHD_HTTP_LOCKED, holder, why);
+}
+
+/* False: the call is answered. */
+static bool read_info(struct call *call, struct state_info *ret)
+{
+    const char *wrong = state_info_read(&call->body, ret);
+    if (wrong != NULL) {
+        call_problem(call, &PROBLEM_BAD_REQUEST, "%s", wrong);
+        return false;
+    }
+    if (access_may_change(call, buf_bytes(&call->lock_id), ret->id))
+        return true;
+    state_info_deinit(ret);
+    return false;
+}
+
+void handle_state_lock(struct call *call)
+{
+    struct state_info info;
+    struct buf note = BUF_INIT;
+    if (!read_info(call, &info))
+        return;
+    state_info_note(&info, &note);
+    const struct acquire_terms terms = {
+        .note = buf_bytes(&note),
+        .ttl_ms = call->gw->options->terraform_lease_ms,
+        .mode = WIRE_MODE_EXCLUSIVE,
+    };
+    if (info.id.size > 0)
+        acquire_begin(call, buf_bytes(&call->lock_id), info.id, &terms, refuse_lock);
+    else
+        call_problem(call, &PROBLEM_BAD_REQUEST,
+                     "there is no ID: locks are taken here, but no state is kept; that is the "
+                     "business of `address`");
+    buf_deinit(&note);
+    state_info_deinit(&info);
+}
+
+/* What nobody holds is unlocked: the request may be a repeated one. */
+static void
+answer_unlocked(struct call *call, const struct problem *p, const Hf__Hold *holder, const char *why)
+{
+    struct bytes lock_id = buf_bytes(&call->lock_id);
+    if (p == &PROBLEM_OTHER_SUBJECT && access_could(call, POLICY_BREAK, lock_id)) {
+        break_begin(call, lock_id, WIRE_SHOWN_TOKEN(holder),
+                    bytes_str("unlocked by Terraform's protocol"));
+    } else if (p == &PROBLEM_OTHER_SUBJECT) {
+        access_audit(call, "release", lock_id, why);
+        call_problem(call, p, "%s: to end that, the policy must allow you to break locks", why);
+    } else if (holder != NULL) {
+        answer_locked(call, MHD_HTTP_CONFLICT, holder, NULL);
+    } else {
+        struct buf o = json_begin();
+        json_add_bool(&o, "released", false);
+        call_answer_json(call, 200, &o);
+    }
+}
+
+void handle_state_unlock(struct call *call)
+{
+    struct state_info info;
+    if (!read_info(call, &info))
+        return;
+    release_begin(call, buf_bytes(&call->lock_id), info.id, answer_unlocked);
+    state_info_deinit(&info);
+}

@@ -1,0 +1,128 @@
+#include "tools/gateway/config/check_config.h"
+
+#include "raftstore/auth/jwks_read.h"
+#include "raftstore/auth/passwords.h"
+#include "raftstore/auth/policy.h"
+#include "raftstore/base/option_check.h"
+#include "raftstore/base/option_reader.h"
+#include "raftstore/telemetry/otlp.h"
+#include "raftstore/tls/tls_check.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define FILE_MS 10000
+
+static void check_addresses(const struct options *o)
+{
+    if (o->listen.host[0] != '\0') {
+        option_reader_go_to("listen", 0);
+        option_check_listen("--listen", &o->listen, NULL); /* The options allow it. */
+    }
+    if (o->cluster != NULL) {
+        option_reader_go_to("cluster", 0);
+        option_check_reach_all("--cluster", o->cluster);
+    }
+}
+
+static void check_certificates(const struct options *o)
+{
+    if (o->cluster_tls != NULL) {
+        option_reader_go_to("tls", 0);
+        tls_context_unref(tls_check_directory("--tls", o->cluster_tls));
+    }
+    if (o->tls_cert != NULL && o->tls_key != NULL) {
+        option_reader_go_to("tls-cert", 0);
+        tls_check_pair("--tls-cert", o->tls_cert, o->tls_key);
+    }
+    option_reader_go_to("jwks-ca", 0);
+    tls_check_authorities("--jwks-ca", o->jwks_ca);
+}
+
+static void check_key_file(const struct jwks_place *place)
+{
+    struct jwks_failure failure = {0};
+    struct jwks *keys = jwks_read(place, NULL, FILE_MS, NULL, &failure);
+    char *why = keys == NULL ? xasprintf("%s: %s", place->location, failure.sentence) : NULL;
+    option_check_result("--jwks", keys == NULL ? -EINVAL : 0, &why);
+    free(failure.sentence);
+    if (keys == NULL)
+        return;
+    for (size_t i = 0; i < jwks_n_skipped(keys); i++)
+        if (!jwks_skipped(keys, i)->encrypts)
+            option_doubt("--jwks: the key %s can't be used: %s", jwks_skipped(keys, i)->name,
+                         jwks_skipped(keys, i)->reason);
+    if (jwks_n_usable(keys) == 0)
+        (void)option_refuse("--jwks: %s has no key that tokens can be checked with",
+                            place->location);
+    jwks_free(keys);
+}
+
+static void check_keys(const struct options *o)
+{
+    const struct jwks_place place = {o->jwks, o->jwks_ca, o->jwks_token_file};
+    const char *wrong = NULL;
+    char *sentence = NULL;
+    if (o->jwks == NULL)
+        return;
+    option_reader_go_to("jwks", 0);
+    if (jwks_place_check(&place, &wrong) < 0)
+        (void)option_refuse_url("jwks", o->jwks, wrong);
+    else if (!jwks_location_is_url(o->jwks))
+        check_key_file(&place);
+    if (o->jwks_token_file != NULL) {
+        option_reader_go_to("jwks-token-file", 0);
+        option_check_result("--jwks-token-file", jwks_token_check(o->jwks_token_file, &sentence),
+                            &sentence);
+    }
+}
+
+static void check_passwords(const struct options *o)
+{
+    struct passwords *passwords = NULL;
+    char *why = NULL;
+    if (o->passwords == NULL)
+        return;
+    option_reader_go_to("passwords", 0);
+    int rv = passwords_load(o->passwords, &passwords, &why);
+    char *sentence = rv < 0 ? xasprintf("%s: %s", o->passwords, why) : NULL;
+    option_check_result("--passwords", rv, &sentence);
+    free(why);
+    passwords_free(passwords);
+}
+
+static void check_telemetry(const struct options *o)
+{
+    const struct otlp_config otlp = {
+        .url = o->otlp,
+        .ca_file = o->otlp_ca,
+        .headers_file = o->otlp_headers,
+        .insecure = o->insecure,
+        .ratio = o->trace_ratio,
+        .service = "holdfast-gateway",
+    };
+    if (o->audit != NULL && strcmp(o->audit, "-") != 0) {
+        option_reader_go_to("audit", 0);
+        option_check_append("--audit", o->audit);
+    }
+    option_reader_go_to("otlp-ca", 0);
+    tls_check_authorities("--otlp-ca", o->otlp_ca);
+    option_reader_go_to("otlp-headers", 0);
+    otlp_check_headers("--otlp-headers", o->otlp_headers);
+    option_set_place(NULL, 0);
+    otlp_check(NULL, &otlp);
+}
+
+void check_gateway(const struct options *o)
+{
+    check_addresses(o);
+    check_certificates(o);
+    check_keys(o);
+    check_passwords(o);
+    if (o->policy != NULL) {
+        option_reader_go_to("policy", 0);
+        policy_check("--policy", o->policy);
+    }
+    check_telemetry(o);
+}

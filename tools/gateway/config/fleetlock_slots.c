@@ -1,0 +1,52 @@
+#include "tools/gateway/config/fleetlock_slots.h"
+
+#include "raftstore/base/duration.h"
+#include "raftstore/wire/codes.h"
+
+bool fleet_group_valid(struct bytes name)
+{
+    const uint8_t *p = name.data;
+    for (size_t i = 0; i < name.size; i++) {
+        bool letter = (p[i] >= 'a' && p[i] <= 'z') || (p[i] >= 'A' && p[i] <= 'Z');
+        if (!letter && !(p[i] >= '0' && p[i] <= '9') && p[i] != '.' && p[i] != '-')
+            return false;
+    }
+    return name.size > 0;
+}
+
+static struct fleet_group *find(const struct fleet_slots *slots, struct bytes name)
+{
+    for (unsigned i = 0; i < slots->n_groups; i++)
+        if (bytes_equal(slots->groups[i].name, name))
+            return (struct fleet_group *)(uintptr_t)&slots->groups[i];
+    return NULL;
+}
+
+const char *fleet_slots_add(struct fleet_slots *slots, const char *text)
+{
+    const char *equals = strchr(text, '=');
+    struct bytes name = bytes_of(text, equals != NULL ? (size_t)(equals - text) : 0);
+    uint64_t n;
+    if (number_parse(bytes_str(equals != NULL ? equals + 1 : text), &n) < 0 || n < 1 ||
+        n > WIRE_SEMAPHORE_MAX)
+        return "must be N or GROUP=N, with a number from 1 to 65535";
+    if (equals == NULL) {
+        slots->others = (uint32_t)n;
+        return NULL;
+    }
+    if (!fleet_group_valid(name))
+        return "a group has letters, digits, dots and hyphens only";
+    struct fleet_group *group = find(slots, name);
+    if (group == NULL && slots->n_groups == FLEET_GROUPS_MAX)
+        return "that is one more than the 64 groups there can be";
+    if (group == NULL)
+        group = &slots->groups[slots->n_groups++];
+    *group = (struct fleet_group){name, (uint32_t)n};
+    return NULL;
+}
+
+uint32_t fleet_slots_of(const struct fleet_slots *slots, struct bytes group)
+{
+    const struct fleet_group *found = find(slots, group);
+    return found != NULL ? found->n : slots->others != 0 ? slots->others : 1;
+}

@@ -1,0 +1,85 @@
+#include "tools/gateway/config/origin.h"
+
+#include "raftstore/base/buf.h"
+#include "raftstore/base/duration.h"
+
+#include <ctype.h>
+#include <string.h>
+
+static const char schemes[] = "abcdefghijklmnopqrstuvwxyz0123456789+-.";
+static const char names[] = "abcdefghijklmnopqrstuvwxyz0123456789-._";
+
+static const char *check_port(const char *text)
+{
+    uint64_t port;
+    if (number_parse(bytes_str(text), &port) < 0 || port == 0 || port > 65535 || text[0] == '0')
+        return "its port must be a number from 1 to 65535";
+    return NULL;
+}
+
+/* A name, an IPv4 address, or an IPv6 address in brackets.  Return: its end; NULL: it is none. */
+static char *skip_host(char *host)
+{
+    size_t n = strspn(host, names);
+    if (host[0] == '[') {
+        n = 1 + strspn(host + 1, "0123456789abcdef:.");
+        n = host[n] == ']' ? n + 1 : 0;
+    }
+    return n > 0 ? host + n : NULL;
+}
+
+const char *origin_parse(const char *text, char *ret)
+{
+    size_t size = strlen(text);
+    if (strcmp(text, "null") == 0)
+        return "that is any page from a file or in a sandbox";
+    if (size >= ORIGIN_BYTES_MAX)
+        return "it is too long";
+    for (size_t i = 0; i <= size; i++) {
+        if ((unsigned char)text[i] > 0x7E)
+            return "write the name as browsers send it, in ASCII (xn--...)";
+        ret[i] = (char)tolower((unsigned char)text[i]);
+    }
+    size_t n_scheme = strspn(ret, schemes);
+    if (n_scheme == 0 || strncmp(ret + n_scheme, "://", 3) != 0)
+        return "it must begin with its scheme, as https://app.example does";
+    char *end = skip_host(ret + n_scheme + 3);
+    if (end == NULL)
+        return "there must be a name behind the scheme, as in https://app.example";
+    if (size > 0 && ret[size - 1] == '/')
+        ret[size - 1] = '\0';
+    if (*end == ':') {
+        const char *wrong = check_port(end + 1);
+        if (wrong != NULL)
+            return wrong;
+        bool own = (n_scheme == 4 && strcmp(end, ":80") == 0 && strncmp(ret, "http", 4) == 0) ||
+                   (n_scheme == 5 && strcmp(end, ":443") == 0 && strncmp(ret, "https", 5) == 0);
+        *end = own ? '\0' : ':';
+    } else if (*end != '\0') {
+        return "it must be scheme, name and port alone, as https://app.example:8443";
+    }
+    return NULL;
+}
+
+const char *origins_add(struct origins *origins, const char *text)
+{
+    char origin[ORIGIN_BYTES_MAX];
+    if (strcmp(text, "*") == 0) {
+        origins->any = true;
+        return NULL;
+    }
+    const char *wrong = origin_parse(text, origin);
+    if (wrong == NULL && origins->n == ORIGINS_MAX)
+        wrong = "that is one more than the 32 there can be";
+    if (wrong == NULL)
+        origins->list[origins->n++] = xstrdup(origin);
+    return wrong;
+}
+
+bool origins_name(const struct origins *origins, const char *origin)
+{
+    for (unsigned i = 0; i < origins->n; i++)
+        if (strcmp(origin, origins->list[i]) == 0)
+            return true;
+    return false;
+}

@@ -1,0 +1,34 @@
+#include "tools/gateway/core/grant_cache.h"
+
+#include <stddef.h>
+
+/* No path has a NUL: it stands between the two. */
+static uint64_t key_of(struct bytes path, struct bytes owner)
+{
+    uint64_t key = bytes_hash(BYTES_HASH_BEGIN, path);
+    return bytes_hash(bytes_hash(key, bytes_of("", 1)), owner);
+}
+
+/* Its upper bits depend on all bytes, the lower ones of FNV less so. */
+static struct grant *place_of(struct grants *g, uint64_t key)
+{
+    return &g->places[(key ^ key >> 32) % GRANTS_PLACES];
+}
+
+uint64_t grants_take(struct grants *g, struct bytes path, struct bytes owner)
+{
+    uint64_t key = key_of(path, owner);
+    struct grant *place = place_of(g, key);
+    uint64_t token = place->key == key ? place->token : 0;
+    if (token != 0)
+        *place = (struct grant){0};
+    return token;
+}
+
+void grants_add(struct grants *g, struct bytes path, struct bytes owner, uint64_t token)
+{
+    uint64_t key = key_of(path, owner);
+    struct grant *place = place_of(g, key);
+    bool renewed = place->key == key && place->token == token;
+    *place = renewed ? (struct grant){0} : (struct grant){key, token};
+}

@@ -1,0 +1,356 @@
+#include "tools/gateway/http/conn_internal.h"
+
+#include "raftstore/base/buf.h"
+#include "tools/gateway/core/metrics.h"
+
+#include <assert.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+
+#define DRAIN_QUIET_MS 1000
+#define REST_MS        500
+#define PARKED_MAX     512u /* To find one that goes on, MHD looks at all of them. */
+
+void conns_init(
+    struct conns *cs, uv_loop_t *loop, struct metrics *metrics, unsigned n_max, uint64_t idle_ms)
+{
+    cs->loop = loop;
+    cs->metrics = metrics;
+    cs->n_max = n_max;
+    cs->limit_ms[PHASE_FRESH] = 10000;
+    cs->limit_ms[PHASE_IDLE] = idle_ms;
+    cs->limit_ms[PHASE_BODY] = 20000;
+    cs->limit_ms[PHASE_WORKING] = UINT64_MAX;
+    cs->limit_ms[PHASE_ANSWERING] = 60000;
+    for (unsigned i = 0; i < PHASES; i++)
+        TAILQ_INIT(&cs->by_phase[i]);
+}
+
+/* A peer that vanished without a word is found within a minute; one that takes no data, too. */
+static void set_keepalive(int fd)
+{
+    int on = 1, idle_s = 30, interval_s = 10, count = 3;
+    unsigned user_ms = 60000;
+    if (setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on) < 0)
+        return; /* No TCP. */
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof count);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &user_ms, sizeof user_ms);
+}
+
+/* Did something come that nobody has read yet? */
+static bool has_news(const struct conn *c)
+{
+    int n = 0;
+    return ioctl(c->fd, FIONREAD, &n) == 0 && n > 0;
+}
+
+/* Who said nothing yet goes first, who does nothing next, then the slowest: never who waits. */
+static void make_room(struct conns *cs)
+{
+    struct conn *c;
+    if (cs->n < cs->n_max - cs->n_max / 16)
+        return;
+    static const enum phase order[] = {PHASE_FRESH, PHASE_IDLE, PHASE_BODY, PHASE_ANSWERING};
+    for (unsigned i = 0; i < sizeof order / sizeof order[0]; i++) {
+        TAILQ_FOREACH(c, &cs->by_phase[order[i]], link)
+        {
+            if (c->shut || has_news(c))
+                continue;
+            cs->metrics->evicted++;
+            conn_shut(c);
+            return;
+        }
+    }
+}
+
+/* Of IPv6 the first half: whoever has one address of it has all. */
+static void take_peer(struct conn *c)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(c->mhd, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
+    const struct sockaddr *a = info != NULL ? info->client_addr : NULL;
+    if (a == NULL)
+        return;
+    if (a->sa_family == AF_INET6) {
+        const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)(const void *)a;
+        bool mapped = IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr);
+        memcpy(c->peer, &v6->sin6_addr, mapped ? 16 : 8);
+    } else if (a->sa_family == AF_INET) {
+        c->peer[10] = c->peer[11] = 0xFF; /* As IPv6 maps it. */
+        memcpy(c->peer + 12, &((const struct sockaddr_in *)(const void *)a)->sin_addr, 4);
+    }
+}
+
+struct conn *conn_open(struct conns *cs, struct MHD_Connection *mhd)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_CONNECTION_FD);
+    if (info == NULL)
+        return NULL;
+    make_room(cs);
+    struct conn *c = xcalloc(1, sizeof *c);
+    c->conns = cs;
+    c->mhd = mhd;
+    c->fd = info->connect_fd;
+    c->phase = PHASE_FRESH;
+    c->since_ms = uv_now(cs->loop);
+    TAILQ_INSERT_TAIL(&cs->by_phase[PHASE_FRESH], c, link);
+    cs->n++;
+    cs->metrics->connections = cs->n;
+    set_keepalive(c->fd);
+    take_peer(c);
+    return c;
+}
+
+static unsigned is_busy(const struct conn *c)
+{
+    return c->phase != PHASE_FRESH && c->phase != PHASE_IDLE && !c->suspended;
+}
+
+static void on_poll_closed(uv_handle_t *handle)
+{
+    free(handle->data);
+}
+
+void conn_closed(struct conn *c)
+{
+    struct conns *cs = c->conns;
+    cs->n_busy -= is_busy(c);
+    cs->n_leaving -= c->leaving;
+    TAILQ_REMOVE(&cs->by_phase[c->phase], c, link);
+    if (cs->n-- == cs->n_max)
+        cs->on_work(cs->arg); /* It accepts again only when it is run once more. */
+    cs->metrics->connections = cs->n;
+    if (c->has_poll)
+        uv_close((uv_handle_t *)&c->poll, on_poll_closed);
+    else
+        free(c);
+}
+
+struct bytes conn_peer(const struct conn *c)
+{
+    return bytes_of(c->peer, sizeof c->peer);
+}
+
+void conn_phase(struct conn *c, enum phase phase)
+{
+    TAILQ_REMOVE(&c->conns->by_phase[c->phase], c, link);
+    TAILQ_INSERT_TAIL(&c->conns->by_phase[phase], c, link);
+    c->conns->n_busy -= is_busy(c);
+    c->phase = phase;
+    c->conns->n_busy += is_busy(c);
+    c->spared = false;
+    c->answered = phase == PHASE_IDLE;
+    c->since_ms = uv_now(c->conns->loop);
+    if (phase == PHASE_IDLE && c->conns->draining)
+        conn_shut(c);
+}
+
+/* MHD closes it when it sees the end; one that is suspended is told of it as of a hang-up. */
+void conn_shut(struct conn *c)
+{
+    if (c->shut)
+        return;
+    c->shut = true;
+    (void)shutdown(c->fd, SHUT_RDWR); /* Fails when the peer was faster. */
+}
+
+void conns_drain(struct conns *cs)
+{
+    static const enum phase quiet[] = {PHASE_FRESH, PHASE_IDLE};
+    struct conn *c;
+    cs->draining = true;
+    for (unsigned i = 0; i < sizeof quiet / sizeof quiet[0]; i++) {
+        cs->limit_ms[quiet[i]] = DRAIN_QUIET_MS;
+        TAILQ_FOREACH(c, &cs->by_phase[quiet[i]], link)
+        c->since_ms = uv_now(cs->loop);
+    }
+}
+
+/* Those that rest for long are MHD's again, so that others can. */
+static void wake_old(struct conns *cs, uint64_t now)
+{
+    struct conn *c, *next;
+    unsigned n = cs->n_resting; /* They are among the last that got idle. */
+    TAILQ_FOREACH_REVERSE_SAFE(c, &cs->by_phase[PHASE_IDLE], conn_list, link, next)
+    {
+        if (n == 0)
+            return;
+        n -= c->resting;
+        if (c->resting && now - c->since_ms >= REST_MS)
+            conn_wake(c);
+    }
+}
+
+void conns_sweep(struct conns *cs)
+{
+    struct conn *c;
+    uint64_t now = uv_now(cs->loop);
+    wake_old(cs, now);
+    for (unsigned i = 0; i < PHASES; i++) {
+        TAILQ_FOREACH(c, &cs->by_phase[i], link)
+        {
+            if (cs->limit_ms[i] == UINT64_MAX || now - c->since_ms < cs->limit_ms[i])
+                break;
+            if (!c->spared && has_news(c)) { /* A request that came in time is answered. */
+                c->spared = true;
+                continue;
+            }
+            cs->metrics->timed_out += !c->shut;
+            conn_shut(c);
+        }
+    }
+}
+
+/* ---- Suspension ------------------------------------------------------------------------ */
+
+static void hung_up(struct conn *c)
+{
+    struct call *call = c->call;
+    assert(call != NULL); /* It is suspended for one. */
+    c->conns->metrics->hang_ups++;
+    c->shut = true;
+    c->conns->on_hang_up(call);
+    if (c->suspended)
+        conn_resume(c); /* MHD ends it. */
+}
+
+static bool watch(struct conn *c, int events);
+
+static void on_poll(uv_poll_t *poll, int status, int events)
+{
+    struct conn *c = poll->data;
+    if (c->resting) {
+        conn_wake(c); /* A request, or the end. */
+        return;
+    }
+    if (status == 0 && (events & UV_DISCONNECT) == 0) {
+        (void)watch(c, UV_DISCONNECT); /* MHD reads it when it is its turn. */
+        return;
+    }
+    (void)uv_poll_stop(poll);
+    c->events = 0;
+    if (c->suspended)
+        hung_up(c); /* Else MHD sees it itself. */
+}
+
+/* Return: false: there are no descriptors. */
+static bool watch(struct conn *c, int events)
+{
+    if (c->events == events)
+        return true;
+    if (!c->has_poll) {
+        if (uv_poll_init(c->conns->loop, &c->poll, c->fd) < 0)
+            return false;
+        c->has_poll = true;
+        c->poll.data = c;
+    }
+    c->events = uv_poll_start(&c->poll, events, on_poll) == 0 ? events : 0;
+    return c->events != 0;
+}
+
+static void park(struct conn *c)
+{
+    c->conns->n_parked++;
+    MHD_suspend_connection(c->mhd);
+    if (c->events == 0)
+        (void)watch(c, UV_DISCONNECT); /* Else its hang-up is seen when it is answered. */
+}
+
+static void unpark(struct conn *c)
+{
+    c->conns->n_parked--;
+    MHD_resume_connection(c->mhd);
+}
+
+void conn_suspend(struct conn *c)
+{
+    assert(!c->suspended);
+    c->conns->n_busy -= is_busy(c);
+    c->suspended = true;
+    park(c);
+}
+
+void conn_wait(struct conn *c)
+{
+    assert(!c->suspended);
+    c->conns->n_busy -= is_busy(c);
+    c->suspended = c->leaving = true;
+    c->conns->n_leaving++;
+}
+
+static void leave(struct conn *c)
+{
+    c->conns->n_leaving -= c->leaving;
+    c->leaving = false;
+}
+
+void conn_resume(struct conn *c)
+{
+    assert(c->suspended);
+    c->suspended = false;
+    c->conns->n_busy += is_busy(c);
+    if (c->leaving)
+        leave(c); /* MHD has it still, and will ask again. */
+    else
+        unpark(c);
+    c->conns->on_work(c->conns->arg);
+}
+
+/* ---- Rest ------------------------------------------------------------------------------ */
+
+/* They are among the last that began to work. */
+static void leave_all(struct conns *cs)
+{
+    struct conn *c;
+    TAILQ_FOREACH_REVERSE(c, &cs->by_phase[PHASE_WORKING], conn_list, link)
+    {
+        if (cs->n_leaving == 0)
+            return;
+        if (!c->leaving)
+            continue;
+        leave(c);
+        park(c);
+    }
+}
+
+/* MHD has already begun with what came behind a request.  Nobody would hear of that again if it is
+ * where no poll sees it, as can be with TLS, or garbage that MHD is answering. */
+static void rest_all(struct conns *cs)
+{
+    struct conn *c;
+    bool may_rest = !cs->tls && !cs->complains;
+    cs->complains = false;
+    TAILQ_FOREACH_REVERSE(c, &cs->by_phase[PHASE_IDLE], conn_list, link)
+    {
+        if (!c->answered)
+            return;
+        c->answered = false;
+        if (!may_rest || c->shut || cs->n_parked >= PARKED_MAX ||
+            !watch(c, UV_READABLE | UV_DISCONNECT))
+            continue;
+        c->resting = true;
+        cs->n_resting++;
+        park(c);
+    }
+}
+
+void conns_ran(struct conns *cs)
+{
+    leave_all(cs);
+    rest_all(cs);
+}
+
+void conn_wake(struct conn *c)
+{
+    assert(c->resting);
+    c->resting = false;
+    c->conns->n_resting--;
+    unpark(c);
+    c->conns->on_work(c->conns->arg);
+}

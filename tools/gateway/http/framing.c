@@ -1,0 +1,87 @@
+#include "tools/gateway/http/framing.h"
+
+#include <stdbool.h>
+#include <string.h>
+#include <strings.h>
+
+#define DIGITS          "0123456789"
+#define SIZE_DIGITS_MAX 18u /* Fits 64 bits, signed ones too. */
+
+static const char *const names[FRAMING_FIELDS] = {
+    [FRAMING_SIZE] = "Content-Length",
+    [FRAMING_CODING] = "Transfer-Encoding",
+    [FRAMING_HOST] = "Host",
+    [FRAMING_TOKEN] = "Authorization",
+};
+
+/* RFC 9110, 5.6.2. */
+static bool is_token(const char *name)
+{
+    const char *c = name;
+    while ((*c >= 'a' && *c <= 'z') || (*c >= 'A' && *c <= 'Z') || (*c >= '0' && *c <= '9') ||
+           (*c != '\0' && strchr("-!#$%&'*+.^_`|~", *c) != NULL))
+        c++;
+    return c > name && *c == '\0';
+}
+
+/* Access tokens are long: one look for each sign. */
+static bool has_control(const char *value)
+{
+    static const bool may_stand[256] = {
+        ['\t'] = true, [' ' ... '~'] = true, [0x80 ... 0xFF] = true};
+    const unsigned char *c = (const unsigned char *)value;
+    while (may_stand[*c])
+        c++;
+    return *c != '\0';
+}
+
+void framing_add(struct framing *f, const char *name, const char *value)
+{
+    if (!is_token(name))
+        f->wrong =
+            "a header's name has a sign in it that none may have (a space before the colon?)";
+    if (has_control(value))
+        f->wrong = "a header has a control character in it (a line that ends with CR alone?)";
+    for (unsigned i = 0; i < FRAMING_FIELDS; i++) {
+        if (strcasecmp(name, names[i]) != 0)
+            continue;
+        if (f->values[i] != NULL)
+            f->wrong = "Content-Length, Transfer-Encoding, Host and Authorization may stand once";
+        f->values[i] = value;
+    }
+}
+
+static bool has_space(const char *target)
+{
+    for (const char *c = target; *c != '\0'; c++)
+        if ((unsigned char)*c <= ' ' || *c == 0x7F)
+            return true;
+    return false;
+}
+
+static bool is_size(const char *text)
+{
+    size_t n = strspn(text, DIGITS);
+    return n > 0 && n <= SIZE_DIGITS_MAX && text[n] == '\0';
+}
+
+const char *framing_problem(const struct framing *f, const char *target, const char *version)
+{
+    const char *size = f->values[FRAMING_SIZE], *coding = f->values[FRAMING_CODING];
+    bool old = strcmp(version, "HTTP/1.1") != 0;
+    if (f->wrong != NULL)
+        return f->wrong;
+    if (has_space(target))
+        return "there is a space or control character in the request's target: write it %20";
+    if (f->values[FRAMING_HOST] == NULL && !old)
+        return "there is no Host header";
+    if (size != NULL && !is_size(size))
+        return "Content-Length is a number of at most 18 digits";
+    if (coding == NULL)
+        return NULL;
+    if (old)
+        return "Transfer-Encoding is not of this version of HTTP";
+    if (size != NULL)
+        return "Content-Length and Transfer-Encoding exclude each other";
+    return strcasecmp(coding, "chunked") == 0 ? NULL : "the only Transfer-Encoding is chunked";
+}

@@ -1,0 +1,174 @@
+#include "tools/gateway/http/http_span.h"
+
+#include <arpa/inet.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+/* Of http.request.method; anything else is _OTHER, so that strangers can't make up new ones. */
+static const char *const methods[] = {"GET",     "HEAD",  "POST",  "PUT",  "DELETE",
+                                      "OPTIONS", "PATCH", "TRACE", "QUERY"};
+
+static const char *const routes[CALL_KINDS] = {
+    [CALL_KIND_ACQUIRE] = "/locks/acquire",
+    [CALL_KIND_ACQUIRE_ANY] = "/locks/acquire-any",
+    [CALL_KIND_RELEASE] = "/locks/release",
+    [CALL_KIND_RENEW] = "/locks/renew",
+    [CALL_KIND_BREAK] = "/locks/break",
+    [CALL_KIND_PRE_REBOOT] = "/fleetlock/v1/pre-reboot",
+    [CALL_KIND_STEADY_STATE] = "/fleetlock/v1/steady-state",
+    [CALL_KIND_STATE_LOCK] = "/terraform/{name}",
+    [CALL_KIND_STATE_UNLOCK] = "/terraform/{name}",
+    [CALL_KIND_SHOW] = "/locks/{lock_id}",
+    [CALL_KIND_LIST] = "/locks",
+    [CALL_KIND_EVENTS] = "/locks/{lock_id}/events",
+};
+
+/* ---- Queries --------------------------------------------------------------------------- */
+
+static bool is_known(struct bytes name)
+{
+    static const char *const known[] = {"prefix", "cursor", "limit"};
+    for (unsigned i = 0; i < sizeof known / sizeof known[0]; i++)
+        if (bytes_equal(name, bytes_str(known[i])))
+            return true;
+    return false;
+}
+
+void http_span_query(struct bytes query, struct buf *out)
+{
+    static const char hidden[] = "REDACTED"; /* The conventions' word. */
+    const char *p = query.data, *end = p + query.size;
+    while (p < end) {
+        const char *next = memchr(p, '&', (size_t)(end - p));
+        size_t size = (size_t)((next != NULL ? next : end) - p);
+        const char *equals = memchr(p, '=', size);
+        size_t n_name = equals != NULL ? (size_t)(equals - p) : 0;
+        if (out->size > 0)
+            buf_add(out, "&", 1);
+        if (equals != NULL && is_known(bytes_of(p, n_name))) {
+            buf_add(out, p, size);
+        } else {
+            buf_add(out, p, equals != NULL ? n_name + 1 : 0);
+            buf_add(out, hidden, sizeof hidden - 1);
+        }
+        p = next != NULL ? next + 1 : end;
+    }
+}
+
+/* ---- Who asks whom --------------------------------------------------------------------- */
+
+static const char *header(const struct call *call, const char *name)
+{
+    return MHD_lookup_connection_value(call->mhd, MHD_HEADER_KIND, name);
+}
+
+static const char *peer(const struct call *call, char out[INET6_ADDRSTRLEN])
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(call->mhd, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
+    const struct sockaddr *a = info != NULL ? info->client_addr : NULL;
+    const void *address = NULL;
+    if (a != NULL && a->sa_family == AF_INET)
+        address = &((const struct sockaddr_in *)(const void *)a)->sin_addr;
+    else if (a != NULL && a->sa_family == AF_INET6)
+        address = &((const struct sockaddr_in6 *)(const void *)a)->sin6_addr;
+    return address != NULL ? inet_ntop(a->sa_family, address, out, INET6_ADDRSTRLEN) : NULL;
+}
+
+/* The first one that the proxies in front tell of, if it is an address. */
+static const char *forwarded(const struct call *call, char out[INET6_ADDRSTRLEN])
+{
+    const char *list = header(call, "X-Forwarded-For");
+    uint8_t ignored[sizeof(struct in6_addr)];
+    size_t n = list != NULL ? strcspn(list, ", ") : 0;
+    if (n == 0 || n >= INET6_ADDRSTRLEN)
+        return NULL;
+    memcpy(out, list, n);
+    out[n] = '\0';
+    return inet_pton(AF_INET, out, ignored) == 1 || inet_pton(AF_INET6, out, ignored) == 1 ? out
+                                                                                           : NULL;
+}
+
+static const char *scheme(const struct call *call)
+{
+    const char *outside = header(call, "X-Forwarded-Proto");
+    if (outside != NULL && strcasecmp(outside, "https") == 0)
+        return "https";
+    return call->gw->options->tls_cert != NULL ? "https" : "http";
+}
+
+static void tell_addresses(struct call *call)
+{
+    char text[INET6_ADDRSTRLEN];
+    struct address server;
+    const char *host = header(call, "Host"), *from = peer(call, text);
+    if (from != NULL)
+        span_text(call->span, "network.peer.address", bytes_str(from));
+    const char *client = forwarded(call, text);
+    if (client == NULL)
+        client = peer(call, text);
+    if (client != NULL)
+        span_text(call->span, "client.address", bytes_str(client));
+    if (host == NULL || strchr(host, '@') != NULL)
+        return;
+    if (address_parse(host, &server) == 0 && !server.is_unix) {
+        span_text(call->span, "server.address", bytes_str(server.host));
+        span_number(call->span, "server.port", server.port);
+    } else {
+        span_text(call->span, "server.address", bytes_str(host));
+    }
+}
+
+/* ---- Requests -------------------------------------------------------------------------- */
+
+static const char *known_method(const char *method)
+{
+    for (unsigned i = 0; i < sizeof methods / sizeof methods[0]; i++)
+        if (strcmp(method, methods[i]) == 0)
+            return methods[i];
+    return NULL;
+}
+
+void http_span_request(struct call *call, const char *method, struct bytes path)
+{
+    struct buf query = BUF_INIT;
+    const char *known = known_method(method), *agent;
+    if (call->span == NULL)
+        return;
+    call->method = known;
+    span_text(call->span, "http.request.method", bytes_str(known != NULL ? known : "_OTHER"));
+    if (known == NULL)
+        span_text(call->span, "http.request.method_original", bytes_str(method));
+    span_text(call->span, "url.scheme", bytes_str(scheme(call)));
+    span_text(call->span, "url.path", path);
+    http_span_query(call->query, &query);
+    span_text(call->span, "url.query", buf_bytes(&query));
+    buf_deinit(&query);
+    agent = header(call, "User-Agent");
+    if (agent != NULL)
+        span_text(call->span, "user_agent.original", bytes_str(agent));
+    tell_addresses(call);
+}
+
+void http_span_answer(struct call *call, unsigned status)
+{
+    char text[16], name[SPAN_NAME_BYTES_MAX];
+    const char *route = routes[call->kind], *method = call->method;
+    if (call->span == NULL)
+        return;
+    (void)snprintf(name, sizeof name, "%s%s%s", method != NULL ? method : "HTTP",
+                   route != NULL ? " " : "", route != NULL ? route : "");
+    span_rename(call->span, name);
+    if (route != NULL)
+        span_text(call->span, "http.route", bytes_str(route));
+    span_text(call->span, "holdfast.lock", buf_bytes(&call->lock_id));
+    span_number(call->span, "http.response.status_code", status);
+    if (call->caller != NULL)
+        span_text(call->span, "enduser.id", call_subject(call));
+    if (status < 500)
+        return;
+    (void)snprintf(text, sizeof text, "%u", status);
+    span_text(call->span, "error.type", bytes_str(text));
+    span_set_status(call->span, SPAN_ERROR, NULL);
+}

@@ -1,0 +1,111 @@
+/* Problem documents (RFC 9457). */
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/http/request.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define RETRY_AFTER_S 1
+
+const struct problem PROBLEM_BAD_REQUEST = {400, "bad-request", "The request is malformed"};
+const struct problem PROBLEM_BAD_LOCK_ID = {400, "bad-lock-id", "This can't be a lock's name"};
+const struct problem PROBLEM_NOT_FOUND = {404, "not-found", "Nothing here"};
+const struct problem PROBLEM_FREE = {404, "free", "Nobody holds this lock"};
+const struct problem PROBLEM_METHOD = {405, "method", "Not with this method"};
+const struct problem PROBLEM_TOO_LARGE = {413, "too-large", "The request is too large"};
+const struct problem PROBLEM_UNAUTHORIZED = {401, "unauthorized", "No valid access token"};
+const struct problem PROBLEM_FORBIDDEN = {403, "forbidden", "Not allowed"};
+const struct problem PROBLEM_OTHER_SUBJECT = {403, "other-subject", "Somebody else's owner_id"};
+const struct problem PROBLEM_RATE = {429, "rate", "Too many requests"};
+const struct problem PROBLEM_HELD = {409, "held", "The lock can't be had"};
+const struct problem PROBLEM_DEADLOCK = {409, "deadlock", "Two requests would wait for each other"};
+const struct problem PROBLEM_NOT_HELD = {409, "not-held", "This owner does not hold the lock"};
+const struct problem PROBLEM_NO_LOCK = {404, "not-held", "This owner does not hold the lock"};
+const struct problem PROBLEM_NO_MAJORITY = {503, "no-majority",
+                                            "The cluster did not answer in time"};
+const struct problem PROBLEM_NO_KEYS = {503, "no-keys",
+                                        "The keys of the authorization server can't be had"};
+const struct problem PROBLEM_BUSY = {503, "busy", "The cluster is too busy"};
+const struct problem PROBLEM_LIMIT = {503, "limit", "A bound of the cluster is reached"};
+const struct problem PROBLEM_STOPPING = {503, "stopping", "This gateway stops"};
+const struct problem PROBLEM_INTERNAL = {500, "internal", "The gateway made a mistake"};
+
+static struct buf document(const struct problem *p, struct bytes detail)
+{
+    char type[64];
+    struct buf o = json_begin();
+    (void)snprintf(type, sizeof type, "urn:holdfast:problem:%s", p->name);
+    json_add_text(&o, "type", type);
+    json_add_text(&o, "title", p->title);
+    json_add_u64(&o, "status", p->status);
+    json_add_bytes(&o, "detail", detail);
+    return o;
+}
+
+struct buf problem_begin(const struct problem *p, const char *format, ...)
+{
+    va_list args;
+    struct buf detail = BUF_INIT;
+    va_start(args, format);
+    buf_vprintf(&detail, format, args);
+    va_end(args);
+    struct buf o = document(p, bytes_of(detail.data, detail.size));
+    buf_deinit(&detail);
+    return o;
+}
+
+void call_problem_json(struct call *call, const struct problem *p, struct buf *o)
+{
+    json_close(o, '}');
+    if (p->status == 503 && p != &PROBLEM_NO_KEYS) /* That tells its own. */
+        call_header(call, "Retry-After", "%d", RETRY_AFTER_S);
+    call_answer_text(call, p->status, "application/problem+json", o);
+}
+
+void call_problem(struct call *call, const struct problem *p, const char *format, ...)
+{
+    va_list args;
+    struct buf text = BUF_INIT;
+    va_start(args, format);
+    buf_vprintf(&text, format, args);
+    va_end(args);
+    struct bytes detail = bytes_of(text.data, text.size);
+    struct buf o = document(p, detail);
+    if (call->kind == CALL_KIND_PRE_REBOOT || call->kind == CALL_KIND_STEADY_STATE) {
+        json_add_text(&o, "kind", p->name); /* As the FleetLock protocol calls them. */
+        json_add_bytes(&o, "value", detail);
+    }
+    buf_deinit(&text);
+    call_problem_json(call, p, &o);
+}
+
+void call_problem_status(struct call *call, int status)
+{
+    switch (status) {
+    case -ETIMEDOUT:
+        call_problem(call, &PROBLEM_NO_MAJORITY,
+                     "no majority of the nodes answered within %llu ms; whether it was done is not "
+                     "known: repeat it",
+                     (unsigned long long)call->gw->options->timeout_ms);
+        break;
+    case -EBUSY:
+        call_problem(call, &PROBLEM_BUSY, "it was not done: try again later");
+        break;
+    case -ECANCELED:
+    case -ESHUTDOWN:
+        call_problem(call, &PROBLEM_STOPPING,
+                     "this gateway stops; whether it was done is not known: repeat it");
+        break;
+    case -EPERM:
+    case -EACCES:
+        call_problem(call, &PROBLEM_FORBIDDEN, "the cluster does not let this gateway do that");
+        break;
+    case -EMSGSIZE:
+    case -EINVAL:
+        call_problem(call, &PROBLEM_BAD_REQUEST, "the cluster calls it malformed");
+        break;
+    default:
+        call_problem(call, &PROBLEM_INTERNAL, "%s", strerror(-status));
+        break;
+    }
+}

@@ -1,0 +1,79 @@
+#include "tools/gateway/http/ratelimit_headers.h"
+
+#include "raftstore/base/clock.h"
+
+#include <stdio.h>
+
+static const char *const names[CALL_RATES] = {
+    [CALL_RATE_SUBJECT] = "subject",
+    [CALL_RATE_OWNER] = "owner",
+    [CALL_RATE_ADDRESS] = "bad-tokens",
+};
+
+static const struct rate_limit *limit_of(const struct options *o, unsigned rate)
+{
+    return rate == CALL_RATE_SUBJECT ? &o->rate_subject
+           : rate == CALL_RATE_OWNER ? &o->rate_owner
+                                     : &o->rate_failed;
+}
+
+/* So long does an empty bucket take to be full, in whole seconds. */
+static uint64_t window_s(const struct rate_limit *l)
+{
+    uint64_t ns = l->period_ns / l->number * l->burst;
+    return ns > NS_PER_S ? (ns + NS_PER_S - 1) / NS_PER_S : 1;
+}
+
+static void add_number(struct MHD_Response *response, const char *name, uint64_t value)
+{
+    char text[24];
+    (void)snprintf(text, sizeof text, "%llu", (unsigned long long)value);
+    (void)MHD_add_response_header(response, name, text);
+}
+
+/* Of those that were let in the policy names all their limits, counted now or not: so it is the same
+ * from answer to answer. */
+static bool applies(const struct call *call, unsigned rate)
+{
+    if (rate == CALL_RATE_ADDRESS || call->rates[rate].limit != 0)
+        return call->rates[rate].limit != 0;
+    return call->caller != NULL && limit_of(call->gw->options, rate)->number != 0;
+}
+
+static void add_lists(const struct call *call, struct MHD_Response *response)
+{
+    char policy[200] = "", now[200] = "";
+    size_t n_policy = 0, n_now = 0;
+    for (unsigned i = 0; i < CALL_RATES; i++) {
+        const struct rate_limit *l = limit_of(call->gw->options, i);
+        const struct rate_state *r = &call->rates[i];
+        if (!applies(call, i))
+            continue;
+        n_policy += (size_t)snprintf(policy + n_policy, sizeof policy - n_policy,
+                                     "%s\"%s\";q=%llu;w=%llu", n_policy > 0 ? ", " : "", names[i],
+                                     (unsigned long long)l->burst, (unsigned long long)window_s(l));
+        if (r->limit != 0)
+            n_now += (size_t)snprintf(
+                now + n_now, sizeof now - n_now, "%s\"%s\";r=%llu;t=%llu", n_now > 0 ? ", " : "",
+                names[i], (unsigned long long)r->remaining, (unsigned long long)r->next_s);
+    }
+    if (n_policy > 0)
+        (void)MHD_add_response_header(response, "RateLimit-Policy", policy);
+    if (n_now > 0)
+        (void)MHD_add_response_header(response, "RateLimit", now);
+}
+
+void rate_fields_add(const struct call *call, struct MHD_Response *response)
+{
+    const struct rate_state *subject = &call->rates[CALL_RATE_SUBJECT];
+    const struct rate_state *owner = &call->rates[CALL_RATE_OWNER];
+    const struct rate_state *r = subject->limit == 0 ? owner
+                                 : owner->limit == 0 ? subject
+                                                     : rate_tighter(subject, owner);
+    if (r->limit != 0) {
+        add_number(response, "RateLimit-Limit", r->limit);
+        add_number(response, "RateLimit-Remaining", r->remaining);
+        add_number(response, "RateLimit-Reset", r->reset_s);
+    }
+    add_lists(call, response);
+}

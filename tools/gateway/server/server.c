@@ -1,0 +1,427 @@
+#include "tools/gateway/server/server.h"
+
+#include "raftstore/base/log.h"
+#include "raftstore/telemetry/http_loop.h"
+#include "tools/gateway/core/certificate.h"
+#include "tools/gateway/http/conn_internal.h"
+#include "tools/gateway/http/framing.h"
+#include "tools/gateway/http/request.h"
+#include "tools/gateway/server/router.h"
+
+#include <errno.h>
+#include <gnutls/gnutls.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#define SWEEP_MS         500
+#define DRAIN_SWEEP_MS   50
+#define ACCEPT_TURNS_MAX 1024u /* At a stop; each takes several connections. */
+/* Head and answer of one connection, kept while it is open: an access token of 20 KiB, and what
+ * browsers and proxies add. */
+#define CONNECTION_MEMORY ((size_t)32768)
+#define HEAD_MEMORY_MAX   (CONNECTION_MEMORY - 4096) /* The answer's head needs room as well. */
+#define FIELD_MEMORY      ((size_t)64) /* Of libmicrohttpd, for each field of a head. */
+#define DESCRIPTORS_ASIDE 128          /* For everything but connections. */
+/* TLS 1.2 is for proxies: nginx offers no later version to a server unless it is told to. */
+#define TLS_PRIORITIES                                                                             \
+    "SECURE128:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-KX-ALL:+ECDHE-ECDSA:+ECDHE-RSA:-MAC-ALL:+AEAD"
+
+struct server {
+    struct gateway *gw;
+    struct MHD_Daemon *mhd;
+    struct conns conns;
+    struct http_loop http;
+    uv_timer_t sweep;
+    int fd; /* Listens; -1 once it is MHD's or closed. */
+    char address[300];
+    unsigned n_open; /* Loop and timer, until they are closed. */
+    void (*on_closed)(void *arg);
+    void *arg;
+};
+
+/* ---- What libmicrohttpd tells ---------------------------------------------------------- */
+
+static struct conn *conn_of(struct MHD_Connection *mhd)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
+    return info != NULL ? info->socket_context : NULL;
+}
+
+/* libmicrohttpd closes without an alert when a handshake fails.  Who offers no version that is spoken
+ * here is told so; the legacy_version of RFC 8446, 4.1.2, is 1.2 for all who speak that or more. */
+static int
+on_hello(gnutls_session_t tls, unsigned type, unsigned when, unsigned in, const gnutls_datum_t *msg)
+{
+    (void)type, (void)when, (void)in;
+    if (msg->size < 2 || msg->data[0] > 3 || (msg->data[0] == 3 && msg->data[1] >= 3))
+        return 0;
+    (void)gnutls_alert_send(tls, GNUTLS_AL_FATAL, GNUTLS_A_PROTOCOL_VERSION);
+    return GNUTLS_E_UNSUPPORTED_VERSION_PACKET;
+}
+
+static void tell_old_clients(struct MHD_Connection *mhd)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+    if (info != NULL && info->tls_session != NULL)
+        gnutls_handshake_set_hook_function(info->tls_session, GNUTLS_HANDSHAKE_CLIENT_HELLO,
+                                           GNUTLS_HOOK_PRE, on_hello);
+}
+
+static void on_connection(void *cls,
+                          struct MHD_Connection *mhd,
+                          void **context,
+                          enum MHD_ConnectionNotificationCode what)
+{
+    struct server *s = cls;
+    if (what == MHD_CONNECTION_NOTIFY_STARTED) {
+        *context = conn_open(&s->conns, mhd);
+        tell_old_clients(mhd);
+    } else if (*context != NULL) {
+        conn_closed(*context);
+    }
+}
+
+static void *on_uri(void *cls, const char *uri, struct MHD_Connection *mhd)
+{
+    struct server *s = cls;
+    (void)mhd;
+    return call_begin(s->gw, uri);
+}
+
+static enum MHD_Result queue(struct call *call)
+{
+    enum MHD_Result rv = MHD_queue_response(call->mhd, call->status, call->response);
+    call->state = CALL_ANSWERED;
+    if (call->on_gone == NULL) /* Else it is a stream, which has no end. */
+        conn_phase(call->conn, PHASE_ANSWERING);
+    return rv;
+}
+
+/* Must an answer go out before the body came, since reading that would be a waste? */
+static bool refuse_body(struct call *call)
+{
+    const char *size =
+        MHD_lookup_connection_value(call->mhd, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_LENGTH);
+    const char *expect =
+        MHD_lookup_connection_value(call->mhd, MHD_HEADER_KIND, MHD_HTTP_HEADER_EXPECT);
+    unsigned long long bytes = size != NULL ? strtoull(size, NULL, 10) : 0;
+    if (bytes > CALL_BODY_BYTES_MAX && call->response == NULL) {
+        call->too_large = true;
+        call_problem(call, &PROBLEM_TOO_LARGE, "a body may have %u bytes, not %llu",
+                     CALL_BODY_BYTES_MAX, bytes);
+    }
+    return call->response != NULL && (bytes > CALL_SWALLOW_MAX || (bytes > 0 && expect != NULL));
+}
+
+struct head {
+    struct framing framing;
+    size_t memory; /* That it takes of the connection's. */
+};
+
+static enum MHD_Result
+on_field(void *cls, enum MHD_ValueKind kind, const char *name, const char *value)
+{
+    struct head *head = cls;
+    struct framing *f = &head->framing;
+    (void)kind;
+    head->memory +=
+        strlen(name) + (value != NULL ? strlen(value) : 0) + strlen(": \r\n") + FIELD_MEMORY;
+    framing_add(f, name, value != NULL ? value : "");
+    /* A line that begins with a space goes on with the one before. libmicrohttpd 0.9.75 adds it to
+     * that one's name, for which it makes room behind all that came: of "Content-: 9" and
+     * " Length" it makes a length that nobody else sees. */
+    if (value != NULL && (uintptr_t)value < (uintptr_t)name)
+        f->wrong = "a header goes on in the next line";
+    return MHD_YES;
+}
+
+static enum MHD_Result
+on_head(struct call *call, struct MHD_Connection *mhd, const char *method, const char *version)
+{
+    struct conn *conn = conn_of(mhd);
+    /* What comes behind the end that the client was told must not be done: it would never hear. */
+    if (conn == NULL || conn->shut)
+        return MHD_NO;
+    call->mhd = mhd;
+    call->conn = conn;
+    call->conn->call = call;
+    conn_phase(call->conn, PHASE_BODY);
+    struct head head = {.memory = strlen(call->uri)};
+    (void)MHD_get_connection_values(mhd, MHD_HEADER_KIND, on_field, &head);
+    const char *wrong = framing_problem(&head.framing, call->uri, version);
+    if (wrong == NULL && head.memory > HEAD_MEMORY_MAX)
+        wrong = "the head is too long: it may have about 24 kB";
+    router_head(call, method, wrong);
+    call->state = CALL_BODY;
+    return wrong != NULL || refuse_body(call) ? queue(call) : MHD_YES;
+}
+
+static enum MHD_Result on_end(struct call *call)
+{
+    conn_phase(call->conn, PHASE_WORKING);
+    call->state = CALL_RUNNING;
+    if (call->response == NULL)
+        router_run(call);
+    if (call->response != NULL)
+        return queue(call);
+    call->state = CALL_PARKED;
+    conn_wait(call->conn);
+    return MHD_YES;
+}
+
+static enum MHD_Result on_request(void *cls,
+                                  struct MHD_Connection *mhd,
+                                  const char *url,
+                                  const char *method,
+                                  const char *version,
+                                  const char *data,
+                                  size_t *size,
+                                  void **context)
+{
+    struct call *call = *context;
+    (void)cls;
+    (void)url; /* Decoded: a slash in a lock's name can't be told from a separator any more. */
+    switch (call->state) {
+    case CALL_HEAD:
+        return on_head(call, mhd, method, version);
+    case CALL_BODY:
+        if (*size == 0)
+            return on_end(call);
+        call_body(call, data, *size);
+        *size = 0;
+        return call->body_bytes <= CALL_SWALLOW_MAX ? MHD_YES : MHD_NO;
+    case CALL_PARKED:
+        return call->response != NULL ? queue(call) : MHD_YES;
+    default: /* Gone. */
+        return MHD_NO;
+    }
+}
+
+static void on_completed(void *cls,
+                         struct MHD_Connection *mhd,
+                         void **context,
+                         enum MHD_RequestTerminationCode code)
+{
+    struct call *call = *context;
+    (void)cls;
+    (void)mhd;
+    (void)code;
+    *context = NULL;
+    if (call == NULL)
+        return;
+    if (call->conn != NULL) {
+        call->conn->call = NULL;
+        conn_phase(call->conn, PHASE_IDLE);
+    }
+    call_gone(call);
+    call_free(call);
+}
+
+/* The target stays as it came: what is an escaped slash matters. */
+static size_t on_unescape(void *cls, struct MHD_Connection *mhd, char *text)
+{
+    (void)cls;
+    (void)mhd;
+    return strlen(text);
+}
+
+static void on_log(void *cls, const char *format, va_list args)
+{
+    struct server *s = cls;
+    char line[300];
+    s->conns.complains = true;
+    if (!log_enabled(LOG_LEVEL_DEBUG))
+        return;
+    (void)vsnprintf(line, sizeof line, format, args);
+    line[strcspn(line, "\n")] = '\0';
+    LOG_DEBUG("http", "what=%s", log_quote(bytes_str(line)));
+}
+
+/* ---- The loop -------------------------------------------------------------------------- */
+
+static void on_work(void *arg)
+{
+    struct server *s = arg;
+    http_loop_due(&s->http);
+}
+
+static void on_ran(void *arg)
+{
+    struct server *s = arg;
+    s->gw->n_runs++;
+    conns_ran(&s->conns);
+}
+
+static void on_sweep(uv_timer_t *timer)
+{
+    struct server *s = timer->data;
+    conns_sweep(&s->conns);
+    http_loop_due(&s->http); /* Out of descriptors it accepts again only when it is run. */
+}
+
+/* ---- Beginning and end ----------------------------------------------------------------- */
+
+/* As many connections as asked for, or as there can be. */
+static unsigned connections_max(unsigned wanted)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_cur == RLIM_INFINITY)
+        return wanted;
+    rlim_t room = limit.rlim_cur > 2 * DESCRIPTORS_ASIDE ? limit.rlim_cur - DESCRIPTORS_ASIDE
+                                                         : limit.rlim_cur / 2;
+    return room < wanted ? (unsigned)room : wanted;
+}
+
+static int start_mhd(struct server *s, const struct options *o, char **ret_message)
+{
+    unsigned flags = MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ERROR_LOG;
+    struct MHD_OptionItem tls[] = {
+        {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, (void *)(uintptr_t)certificate_retrieve},
+        {MHD_OPTION_HTTPS_PRIORITIES, 0, (void *)(uintptr_t)TLS_PRIORITIES},
+        {MHD_OPTION_END, 0, NULL},
+    };
+    if (o->tls_cert != NULL)
+        flags |= MHD_USE_TLS;
+    else
+        tls[0].option = MHD_OPTION_END;
+    s->mhd = MHD_start_daemon(
+        flags, 0, NULL, NULL, on_request, s, MHD_OPTION_EXTERNAL_LOGGER, on_log, s,
+        MHD_OPTION_LISTEN_SOCKET, s->fd, MHD_OPTION_CONNECTION_LIMIT, s->conns.n_max,
+        MHD_OPTION_CONNECTION_MEMORY_LIMIT, CONNECTION_MEMORY, MHD_OPTION_CONNECTION_TIMEOUT, 0u,
+        MHD_OPTION_NOTIFY_CONNECTION, on_connection, s, MHD_OPTION_NOTIFY_COMPLETED, on_completed,
+        s, MHD_OPTION_URI_LOG_CALLBACK, on_uri, s, MHD_OPTION_UNESCAPE_CALLBACK, on_unescape, s,
+        MHD_OPTION_STRICT_FOR_CLIENT, 0, MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_ARRAY,
+        tls, MHD_OPTION_END);
+    if (s->mhd != NULL)
+        return 0;
+    *ret_message = xstrdup("libmicrohttpd could not start");
+    return -EIO;
+}
+
+static int start_handles(struct server *s, char **ret_message)
+{
+    uv_loop_t *loop = s->gw->loop;
+    if (s->gw->options->tls_cert != NULL)
+        s->http.n_busy = &s->conns.n_busy;
+    s->http.on_ran = on_ran;
+    s->http.ran_arg = s;
+    int rv = http_loop_start(&s->http, loop, s->mhd);
+    if (rv < 0) {
+        *ret_message = xasprintf("libmicrohttpd has no epoll: %s", uv_strerror(rv));
+        return rv;
+    }
+    (void)uv_timer_init(loop, &s->sweep); /* These can't fail. */
+    s->sweep.data = s;
+    (void)uv_timer_start(&s->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
+    return 0;
+}
+
+int server_new(struct gateway *gw, struct server **ret, char **ret_message)
+{
+    const struct options *o = gw->options;
+    struct server *s = xcalloc(1, sizeof *s);
+    s->gw = gw;
+    s->fd = -1;
+    conns_init(&s->conns, gw->loop, gw->metrics, connections_max(o->connections_max),
+               o->idle_timeout_ms);
+    s->conns.tls = o->tls_cert != NULL;
+    s->conns.on_hang_up = call_gone;
+    s->conns.on_work = on_work;
+    s->conns.arg = s;
+    /* What may be beyond loopback was decided with the options. */
+    s->fd = http_listen(&o->listen, true, "--insecure", s->address, ret_message);
+    int rv = s->fd < 0 ? s->fd : 0;
+    if (rv == 0)
+        rv = start_mhd(s, o, ret_message);
+    if (rv == 0)
+        rv = start_handles(s, ret_message);
+    if (rv < 0) {
+        if (s->mhd != NULL)
+            MHD_stop_daemon(s->mhd); /* Closes the socket, too. */
+        else if (s->fd >= 0)
+            (void)close(s->fd);
+        free(s);
+        return rv;
+    }
+    *ret = s;
+    return 0;
+}
+
+const char *server_address(const struct server *s)
+{
+    return s->address;
+}
+
+unsigned server_n_connections(const struct server *s)
+{
+    return s->conns.n;
+}
+
+/* With the listening socket the kernel resets what it has accepted and nobody has taken yet. */
+static void take_accepted(struct server *s)
+{
+    struct pollfd p = {.fd = s->fd, .events = POLLIN};
+    for (unsigned i = 0; i < ACCEPT_TURNS_MAX && poll(&p, 1, 0) > 0; i++)
+        http_loop_run(&s->http);
+}
+
+void server_drain(struct server *s)
+{
+    take_accepted(s);
+    MHD_socket fd = MHD_quiesce_daemon(s->mhd);
+    if (fd != MHD_INVALID_SOCKET)
+        (void)close(fd);
+    conns_drain(&s->conns);
+    (void)uv_timer_start(&s->sweep, on_sweep, DRAIN_SWEEP_MS, DRAIN_SWEEP_MS);
+}
+
+static void unref(struct server *s)
+{
+    if (--s->n_open > 0)
+        return;
+    void (*cb)(void *arg) = s->on_closed;
+    void *arg = s->arg;
+    free(s);
+    cb(arg);
+}
+
+static void on_http_closed(void *arg)
+{
+    unref(arg);
+}
+
+static void on_sweep_closed(uv_handle_t *handle)
+{
+    unref(handle->data);
+}
+
+void server_close(struct server *s, void (*cb)(void *arg), void *arg)
+{
+    s->on_closed = cb;
+    s->arg = arg;
+    for (unsigned i = 0; i < PHASES; i++) {
+        struct conn *c;
+        TAILQ_FOREACH(c, &s->conns.by_phase[i], link)
+        {
+            conn_shut(c);
+            if (c->resting)
+                conn_wake(c);
+            if (!c->suspended)
+                continue;
+            call_gone(c->call);
+            if (c->suspended)
+                conn_resume(c);
+        }
+    }
+    (void)MHD_run(s->mhd); /* Nothing may be suspended when it is stopped. */
+    s->n_open = 2;
+    http_loop_close(&s->http, on_http_closed, s);
+    uv_close((uv_handle_t *)&s->sweep, on_sweep_closed);
+    MHD_stop_daemon(s->mhd);
+}
