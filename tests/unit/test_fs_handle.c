@@ -49,28 +49,6 @@ bool lease_is_live(struct lease *h)
     return h->state == LEASE_LIVE;
 }
 
-void lockers_forget(struct handle *h)
-{
-    (void)h;
-}
-
-bool locker_holds(const struct locker *l)
-{
-    (void)l;
-    return false;
-}
-
-bool locker_check(struct locker *l)
-{
-    (void)l;
-    return false;
-}
-
-void poll_free(struct handle *h)
-{
-    (void)h;
-}
-
 int fuse_reply_err(fuse_req_t req, int error)
 {
     (void)req;
@@ -97,7 +75,8 @@ static struct fs *begin(struct records *records)
 static void end(struct fs *fs)
 {
     struct records *records = fs->saved.records;
-    handle_free_all(fs);
+    while (!LIST_EMPTY(&fs->handles))
+        handle_unref(fs, LIST_FIRST(&fs->handles));
     inode_table_deinit(&fs->inodes);
     saved_deinit(&fs->saved);
     records_close(records);
