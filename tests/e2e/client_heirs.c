@@ -1,16 +1,16 @@
-/* Clients whose processes are killed at random moments, and whose successors go on with what they had
- * (raftstore/client/resume.h).
+/* Tests client resumption (raftstore/client/resume.h): client processes are killed at random
+ * moments, and their successors continue with the same session and requests.
  *
  *     client_heirs ADDRESSES chaos SECONDS [SEED]
- *         Users on some hosts take locks, give them back, and change their minds, while their hosts'
- *         processes are killed.  Then it prints "quiet", when everybody has given back what he had,
- *         and ends as soon as a line comes on stdin.  The pauses between the kills add up to
- *         SECONDS, so the sequence of kills depends only on SECONDS and SEED (default 1).
+ *         Users on several hosts acquire, release and cancel while their hosts' processes are
+ *         killed.  Prints "quiet" once all locks are released, and exits after reading a line from
+ *         stdin.  The pauses between kills add up to SECONDS, so the sequence of kills depends
+ *         only on SECONDS and SEED (default 1).
  *     client_heirs ADDRESSES wait PATH
- *         One user waits for a lock, prints "locked", and holds it until a line comes on stdin; with
- *         SIGUSR1 its process is killed.
+ *         One user waits for a lock, prints "locked", and holds the lock until a line arrives on
+ *         stdin.  SIGUSR1 kills the user's process.
  *
- * Exit status: 0; 1: two had a lock at once, or one lost its own. */
+ * Exit status: 0, or 1 if a lock had two holders or a holder lost its lock. */
 #include "raftstore/base/buf.h"
 #include "raftstore/base/random.h"
 #include "raftstore/client/resume.h"

@@ -1,11 +1,11 @@
-/* A preload library that kills its process by a fault, for tests of what a mount's daemon leaves behind.
+/* A preload library that crashes a mount's daemon at a chosen point, to test crash recovery.
  *
- * DEATHIO_READ   dies when it has read this text: as a request that it can't stand
- * DEATHIO_WRITE  dies when it is about to write it: when that request has been dealt with, and the cluster is asked
- * DEATHIO_UNLINK dies when it has read the kernel's request to remove this name, and whoever writes to the FIFO
- *                DEATHIO_UNTIL closes it
- * DEATHIO_RENAME dies instead of renaming a file, once it has renamed so many; its children don't
- * DEATHIO_HANG   "sleep" or "spin": it hangs in this way instead of dying */
+ * DEATHIO_READ    crash after reading this text, as if the request were fatal
+ * DEATHIO_WRITE   crash before writing this text, when the request is about to reach the cluster
+ * DEATHIO_UNLINK  crash after reading the kernel's request to remove this name, once the writer of
+ *                 the FIFO DEATHIO_UNTIL closes it
+ * DEATHIO_RENAME  crash at the next rename after this many renames; child processes are exempt
+ * DEATHIO_HANG    "sleep" or "spin": hang in this way instead of crashing */
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <linux/fuse.h>

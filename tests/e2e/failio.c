@@ -1,10 +1,10 @@
-/* A preload library that makes a write or a sync fail, for tests of a failing disk.
+/* A preload library that makes a write or a sync fail, to simulate a failing disk.
  *
- * FAILIO_DIR    only files below this directory count
+ * FAILIO_DIR    affect only files below this directory
  * FAILIO_CALL   "write" (write, pwrite, pwritev) or "sync" (fsync, fdatasync)
- * FAILIO_AFTER  so many calls succeed, then each one fails with EIO
- * FAILIO_FILE   while this file does not exist, nothing counts (so a test chooses the moment)
- * FAILIO_HANG   set: instead of failing, such a call waits until that file is gone */
+ * FAILIO_AFTER  this many calls succeed, and all later ones fail with EIO
+ * FAILIO_FILE   count calls only while this file exists, so that a test can choose the moment
+ * FAILIO_HANG   if set, the call blocks until that file is removed instead of failing */
 /* Both names of each function are wanted, not one for the other. */
 #undef _FILE_OFFSET_BITS
 

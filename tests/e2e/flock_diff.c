@@ -1,18 +1,18 @@
-/* Compare flock and fcntl locks on a mount with those of a local file system.
+/* Compares flock and fcntl locks on a mount with those of a local file system.
  *
  *     flock_diff LOCAL MOUNT [SEED [COUNT]]
  *
- * Each sequence (its number is its seed) is a list of operations by several processes: open, close,
- * dup, flock, fcntl, F_OFD_*, fork, kill -9.  It runs first in the directory LOCAL and then in
- * MOUNT; every result and errno must be the same.  What the kernel granted at once in LOCAL is
- * asked for with or without waiting in MOUNT.  Known differences, which are kept out:
+ * Each seed generates a sequence of operations by several processes: open, close, dup, flock,
+ * fcntl, F_OFD_*, fork and kill -9.  The sequence runs in the directory LOCAL and then in MOUNT,
+ * and every result and errno must match.  A lock that was granted immediately in LOCAL is requested
+ * with or without blocking in MOUNT.  The test avoids the known differences:
  *
- * - flock and fcntl locks exclude one another on a mount: they get a file each;
- * - F_GETLK names one of several locks in the way: another one, perhaps; and it names the process
- *   of an F_OFD_* lock, where Linux says -1.
+ * - flock and fcntl locks exclude each other on a mount, so they use separate files.
+ * - F_GETLK may report a different one of several conflicting locks.  It also reports the process
+ *   of an F_OFD_* lock, where Linux reports -1.
  *
- * Prints the first difference with its seed.  Exit status: 0 none; 1 a difference; 2 wrong usage or
- * a failure of the machine. */
+ * Prints the first difference and its seed.  Exit status: 0 if there is none, 1 for a difference, 2
+ * for a usage or system error. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>

@@ -1,9 +1,8 @@
-/* A program that locks with lockf(3), as one would write it for a local disk.
+/* A program that locks with lockf(3), written as for a local disk.
  *
- *     lockf_locker loop PATH COUNT N    N times: lock, add one to the number in the file COUNT,
- * unlock lockf_locker hold PATH            lock, print "locked", keep it until a line comes on
- * stdin lockf_locker attempt PATH         lock without waiting: exit status 0, or 77 if it is held
- */
+ *     lockf_locker loop PATH COUNT N   N times: lock, increment the number in COUNT, unlock
+ *     lockf_locker hold PATH           lock, print "locked", and wait for a line on stdin
+ *     lockf_locker attempt PATH        lock without waiting; exit with 77 if the lock is held */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

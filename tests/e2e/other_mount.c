@@ -1,10 +1,10 @@
-/* Runs one program on two mounts: every second child that a process forks sees mount B where its parent
- * sees mount A, in a mount name space of its own.
+/* A preload library that spreads one program over two mounts.  Every second child of a process gets
+ * its own mount namespace, with mount B in the place of its parent's mount A.
  *
  *   cc -shared -fPIC -o other_mount.so other_mount.c
  *   unshare -m env LD_PRELOAD=$PWD/other_mount.so SIDES=A:B PROGRAM...
  *
- * docs/suites.md has what it is for.  Descriptors that a child inherits stay on its parent's mount. */
+ * Inherited descriptors stay on the parent's mount.  docs/suites.md describes the use. */
 #define _GNU_SOURCE
 #include <limits.h>
 #include <pthread.h>

@@ -1,9 +1,9 @@
-/* Tokens, key sets and policies: texts from outside that decide who may do what.
+/* Fuzz target for access tokens, key sets and policies.
  *
- * Tokens are checked against real keys (of the corpus' key set, see `seeds`): a token that is let
- * through must be one of those that were signed; bytes alone can't make one.
+ * Tokens are verified against the real keys of the corpus (see `seeds`).  An accepted token must be
+ * one that was signed with them.
  *
- * Input: a byte that chooses, then the text. */
+ * Input: one byte that selects the parser, then the text. */
 #include "tests/fuzz/fuzz.h"
 
 #include <stdlib.h>

@@ -1,12 +1,11 @@
-/* What clients say to a node: the product's listener, queries and events over streams in memory,
- * with a replica behind them that is a cluster by itself, and whose disk is at once.
+/* Fuzz target for client requests to a node.  It runs the real listener, queries and events over
+ * in-memory streams, on a single-node replica with an instant disk.
  *
- * Half of the inputs have a policy: connections of a mount that may see and lock below `a` only,
- * and of an operator, who locks at a name that nothing sent to the mount may ever hold, unless the
- * mount said it itself.
+ * Half of the inputs use a policy.  A mount may then see and lock only below `a`, and an operator
+ * locks a name that must never appear in output to the mount, unless the mount sent that name.
  *
- * Input: a byte for that; then commands, one byte each and what belongs to it: frames of clients,
- * time, connections that come and go.  Addresses that frames name are never dialled. */
+ * Input: one byte that enables the policy, then commands of one byte with their arguments: client
+ * frames, time steps, connects and disconnects.  Addresses in frames are never contacted. */
 #include "tests/fuzz/fuzz.h"
 
 #include <errno.h>

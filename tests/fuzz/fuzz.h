@@ -1,11 +1,10 @@
-/* What the fuzz targets share.
+/* Support code for the fuzz targets.
  *
- * A target is one file (or a few) with LLVMFuzzerTestOneInput().  It is linked twice: with clang's
- * libFuzzer by tests/fuzz/run, which looks for inputs that break it, and with main.c into a plain
- * program that runs the inputs in corpus/TARGET (a unit test, with any compiler).  A target is a
- * pure function of its input: no clock, no randomness of its own, nothing kept from run to run.
+ * A target defines LLVMFuzzerTestOneInput() and is linked twice: with libFuzzer by tests/fuzz/run,
+ * and with main.c into a unit test that replays corpus/TARGET with any compiler.  A target must be
+ * a pure function of its input, with no clock, randomness or state between runs.
  *
- * What breaks a target: a sanitizer's report, an assertion, or fuzz_fail(). */
+ * A target fails by a sanitizer report, an assertion or fuzz_fail(). */
 #ifndef HOLDFAST_FUZZ_H
 #define HOLDFAST_FUZZ_H
 

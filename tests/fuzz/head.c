@@ -1,6 +1,6 @@
-/* Those between a client and the gateway have habits.  A head that the gateway accepts must have a
- * body of the same length for all of them, with any combination of habits; and one that has nothing
- * odd in it must be accepted. */
+/* HTTP proxies differ in how they parse a request head.  For a head that the gateway accepts, every
+ * combination of known proxy quirks must yield the same body length.  A head without anomalies must
+ * be accepted. */
 #include "tests/fuzz/head.h"
 
 #include <ctype.h>

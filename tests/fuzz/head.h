@@ -1,5 +1,4 @@
-/* The head of a request: what the gateway's guard against request smuggling says of it, compared
- * with what others may read. */
+/* Compares the gateway's request smuggling check with the ways in which proxies parse a head. */
 #ifndef HOLDFAST_FUZZ_HEAD_H
 #define HOLDFAST_FUZZ_HEAD_H
 

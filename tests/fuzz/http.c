@@ -1,14 +1,11 @@
-/* Requests to the gateway, from the request line to the answer: the product's own handlers, with a
- * cluster that says anything.
+/* Fuzz target for the gateway's request handlers, from the request line to the response.
  *
- * In the place of the client library are functions that check what the gateway asks the cluster
- * for, and answer with what the input says; in the place of libmicrohttpd's connection is none, so
- * the handlers see no headers, but for the one that the FleetLock protocol wants.  The guard of the
- * request's framing does (head.c).
+ * Stubs replace the client library: they validate the gateway's requests and return responses from
+ * the input.  There is no libmicrohttpd connection, so the handlers see only the header that
+ * FleetLock requires.  The framing check sees all headers (head.c).
  *
- * Input: a byte for the method, the version and the number of headers, the target (behind its
- * size), the headers, the body (likewise), and what the cluster answers, one answer behind the
- * other. */
+ * Input: one byte for the method, version and header count; the target, preceded by its size; the
+ * headers; the body, preceded by its size; then the cluster's responses. */
 #include "tests/fuzz/head.h"
 
 #include <errno.h>

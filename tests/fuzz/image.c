@@ -1,11 +1,10 @@
-/* Images that lie: SQLite databases of a lock table's form, given to the product's reader.
+/* Fuzz target for the snapshot reader, which receives corrupt SQLite databases.
  *
- * Two kinds.  Bytes: those of a real image with some of them changed.  Values: a sound database
- * whose rows say something else, with every checksum and digest made to fit, as one would have it
- * who wants to be believed; nothing hides behind a checksum then.  What is accepted must be as good
- * as any table (rows.h).
+ * One kind of input changes bytes of a real snapshot.  The other changes row values and then
+ * recomputes every checksum and digest, as an attacker would, so that no defect hides behind a
+ * checksum.  An accepted snapshot must yield a valid lock table (rows.h).
  *
- * Input: a byte for the kind, one for the table to start from, then edits. */
+ * Input: one byte for the kind, one for the initial table, then edits. */
 #include "tests/fuzz/fuzz.h"
 
 #include <stdio.h>

@@ -1,10 +1,10 @@
-/* Rows of a snapshot that lie, given to the import of the lock table (lock/restore.h).
+/* Fuzz target for importing forged snapshot rows into the lock table (lock/restore.h).
  *
- * A liar knows the rules: the digest in the meta row is made to fit what the rows say, so that
- * nothing hides behind it.  What is accepted must be as good as any table (rows.h).
+ * The digest in the meta row is recomputed, so that no defect hides behind it.  Accepted rows must
+ * yield a valid lock table (rows.h).
  *
- * Input: a byte for the table to start from, then edits of its rows.  Each input runs twice, the
- * second time on a table at LOCK_LEVEL_FAIRNESS. */
+ * Input: one byte for the initial table, then edits of its rows.  Each input runs twice, the second
+ * time on a table at LOCK_LEVEL_FAIRNESS. */
 #include "tests/fuzz/fuzz.h"
 
 #include <stdlib.h>

@@ -1,10 +1,10 @@
-/* What nodes say to a client: the product's client library over connections in memory, with calls
- * of an application under way.
+/* Fuzz target for the client library, which receives arbitrary frames from nodes while application
+ * calls are in flight.
  *
- * conn.h and boot_alarm.h are implemented here, over the input; nothing that a node names is ever
- * connected to.  Each command is answered once; the client closes.
+ * This file implements conn.h and boot_alarm.h on top of the input, so no address is ever
+ * contacted.  Each command must complete exactly once, and the client must close.
  *
- * Input: commands, one byte each and what belongs to it. */
+ * Input: commands of one byte with their arguments. */
 #include "tests/fuzz/fuzz.h"
 
 #include <errno.h>

@@ -1,9 +1,10 @@
-/* Commands of the lock table, against the naive model (tests/model): every result and effect is
- * the model's, the digests of a table and of one that is exported and imported now and then are
- * equal, and every invariant holds.  A second pass raises the level to LOCK_LEVEL_FAIRNESS in
- * mid-run and compares three replicas instead (level5.h).
+/* Fuzz target that compares the lock table with the reference model (tests/model).
  *
- * Input: two bytes choose what the run is about, then each four bytes are a command. */
+ * All results and effects must match, all invariants must hold, and a table that is periodically
+ * exported and imported must keep the same digest.  A second pass raises the feature level to
+ * LOCK_LEVEL_FAIRNESS during the run and compares three replicas instead (level5.h).
+ *
+ * Input: two bytes that configure the run, then four bytes per command. */
 #include "tests/fuzz/fuzz.h"
 
 #include "raftstore/lock/restore.h"

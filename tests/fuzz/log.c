@@ -1,9 +1,10 @@
-/* Log entries and commands as bytes: what the hand-written readers (replica_entry.h, translate.h)
- * and pack_parse() make of them is what protobuf-c makes of them, and whatever they say, applying it keeps the lock
- * table whole.  And stores that lie: entries, terms and images that contradict themselves are
- * refused at start, or can be lived with.
+/* Fuzz target for log entries, commands and stored replica state.
  *
- * Input: a byte that chooses, then the bytes of an entry, a command, or a store. */
+ * The hand-written decoders (replica_entry.h, translate.h) and pack_parse() must agree with
+ * protobuf-c, and applying any entry must keep the lock table valid.  A store whose entries, terms
+ * and snapshots are inconsistent must be rejected at startup or be harmless.
+ *
+ * Input: one byte that selects the kind, then the bytes of an entry, a command or a store. */
 #include "tests/fuzz/fuzz.h"
 
 #include <stdlib.h>

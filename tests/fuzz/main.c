@@ -1,9 +1,10 @@
-/* A target without libFuzzer: runs every file it is given, and those in directories.
+/* Runs a fuzz target without libFuzzer, on the given files and on the files in the given
+ * directories.
  *
  *     fuzz_TARGET FILE|FILE.pack|DIRECTORY...
  *
- * Exit status: 0 all ran; 1 one could not be read, or there were none.  An input that breaks the
- * target ends the program with its report, behind a line that names the file. */
+ * Exit status: 0, or 1 if an input is unreadable or there is none.  An input that fails the target
+ * aborts the program, after a line that names the file. */
 #include "tests/fuzz/fuzz.h"
 
 #include <dirent.h>

@@ -1,11 +1,11 @@
-/* What nodes say to each other before the replica hears of it: hellos, images and their receipts,
- * with the product's peers*.c over streams in memory.
+/* Fuzz target for the protocol between nodes: handshakes, snapshot transfers and their
+ * acknowledgements, with the real peers*.c over in-memory streams.
  *
- * bind.h, dial.h and libuv's worker pool are implemented here: connections come when the input says
- * so, nothing is ever dialled, and work is done at a step of its own.  An image that arrives is
- * read as the product does it (image.h), from a file in a directory of the target's own.
+ * This file implements bind.h, dial.h and libuv's worker pool.  The input decides when connections
+ * arrive and when work runs, and no address is ever contacted.  A received snapshot is read by the
+ * real reader from a private directory.
  *
- * Input: commands, one byte each and what belongs to it. */
+ * Input: commands of one byte with their arguments. */
 #include "tests/fuzz/fuzz.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* Outputs of a replica that nobody hears: the base of a target that cares for a few of them. */
+/* Replica callbacks that discard their output.  A fuzz target overrides those that it checks. */
 #ifndef TESTS_FUZZ_QUIET_IO_H
 #define TESTS_FUZZ_QUIET_IO_H
 

@@ -1,21 +1,21 @@
-/* The fuzz target of the replica: real replicas in one process, with virtual disks, a virtual
- * network, and liars.
+/* Fuzz target for the replica: real replicas in one process, with virtual disks, a virtual network
+ * and Byzantine nodes ("liars").
  *
- *   replica.c        the input's commands; what must hold at the end
- *   replica_node.c   a node: the replica's driver, its disk, what must hold at each output
- *   replica_lies.c   frames and images that decode well and are not true
+ *   replica.c        decodes the input's commands and makes the final checks
+ *   replica_node.c   drives one replica and its disk, and checks each output
+ *   replica_lies.c   forges well-formed frames and snapshots
  *
- * Who may lie is part of the input (enum liars).  What a lie may achieve, and what it may not, is
- * written in docs/fuzzing.md ("What a lying node can do") and checked here:
+ * The input selects the liars (enum liars).  docs/fuzzing.md ("What a lying node can do") states
+ * their limits, which this target checks:
  *
- *   always           no crash; terms, and the commit index of a running node, never go back; one
- *                    vote a term; what is committed is never truncated; nothing leaves before the
- *                    term or vote that it claims is durable; each request is answered once
- *                    (a node stops only for what a false leader had committed)
- *   LIARS_OUTSIDE    liars are no voters, and none claims to lead: nodes agree on every applied
- *                    entry, reads are linearizable, no node stops, and when the lies end a command
- *                    is committed within ten seconds
- *   LIARS_ALONE      whatever is claimed: the node does not stop, and goes on committing */
+ *   always           No crash.  Terms and a running node's commit index never decrease.  A node
+ *                    votes once per term, never truncates committed entries, and sends nothing
+ *                    before its term and vote are durable.  Each request completes once.  A node
+ *                    stops only because of entries that a false leader committed.
+ *   LIARS_OUTSIDE    Liars are not voters and do not claim leadership.  Nodes agree on every
+ *                    applied entry, reads are linearizable, no node stops, and a command commits
+ *                    within ten seconds after the last forged frame.
+ *   LIARS_ALONE      The node keeps running and committing, whatever the liars send. */
 #ifndef HOLDFAST_FUZZ_REPLICA_H
 #define HOLDFAST_FUZZ_REPLICA_H
 

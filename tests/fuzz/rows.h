@@ -1,4 +1,4 @@
-/* Tables to start from, and rows that lie: shared by the targets `import` and `image`. */
+/* Initial lock tables and forged rows for the fuzz targets `import` and `image`. */
 #ifndef HOLDFAST_FUZZ_ROWS_H
 #define HOLDFAST_FUZZ_ROWS_H
 

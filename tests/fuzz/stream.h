@@ -1,5 +1,5 @@
-/* raftstore/stream/stream.h over memory, in the place of stream.c: what comes in is the input's, what
- * goes out is looked at and forgotten. */
+/* An in-memory implementation of raftstore/stream/stream.h.  It reads from the fuzzer's input, and
+ * checks and then discards all output. */
 #ifndef HOLDFAST_FUZZ_STREAM_H
 #define HOLDFAST_FUZZ_STREAM_H
 

@@ -1,7 +1,7 @@
-/* Small texts that people, programs and other systems write: each parser takes or refuses them, and
- * what it took can be written and read back.
+/* Fuzz target for the parsers of short texts.  Any value that a parser accepts must survive
+ * formatting and parsing again.
  *
- * Input: a byte that chooses the parser, then the text. */
+ * Input: one byte that selects the parser, then the text. */
 #include "tests/fuzz/fuzz.h"
 
 #include <errno.h>

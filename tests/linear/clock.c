@@ -1,13 +1,12 @@
-/* A preload library that makes a program's clocks wrong.
+/* A preload library that skews a program's clocks.
  *
- * CLOCKIO_FILE  a file of two 64-bit numbers, which a test may change at any moment:
- *                   what is added to the wall clock, in ns;
- *                   by how much CLOCK_MONOTONIC and CLOCK_BOOTTIME run too fast (< 0: too slow), in
- *                   millionths.
+ * CLOCKIO_FILE names a file of two 64-bit numbers, which a test may change at any time: the offset
+ * of the wall clock in ns, and the drift of CLOCK_MONOTONIC and CLOCK_BOOTTIME in parts per million
+ * (negative for a slow clock).
  *
- * The file is mapped, so that looking at a clock costs no system call.  Steady clocks never go
- * back and never jump: a change of speed goes on from where they are.  Times of timerfd_settime(2)
- * that are instants are translated back. */
+ * The file is mapped, so reading a clock costs no system call.  The monotonic clocks never jump: a
+ * new drift applies from their current value.  Absolute times for timerfd_settime(2) are converted
+ * back to real time. */
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <pthread.h>

@@ -1,20 +1,20 @@
-/* A network in one process: hosts are network name spaces, each with one TUN device, and every
- * packet between them passes through here, where it can be dropped, delayed, doubled or overtaken.
+/* A simulated network in one process.  Each host is a network namespace with a TUN device, and this
+ * program forwards, drops, delays, duplicates or reorders the packets between them.
  *
  * Usage: linear_network N_HOSTS SEED TUN       TUN: the device node, /dev/net/tun
  *
- * Host I (from 1) has the address 10.99.0.I.  For each a line "host I FD" is written: its name
- * space is /proc/PID/fd/FD, for nsenter(1) and setns(2), until this process and the last one in it
- * have ended; nothing has to be removed.  Then commands are read, each answered by "ok" or "error":
+ * Host I (from 1) has the address 10.99.0.I.  For each host the program prints "host I FD".  The
+ * namespace is then /proc/PID/fd/FD, for nsenter(1) and setns(2), and disappears with its last
+ * process.  The program reads commands and responds to each with "ok" or "error":
  *
  *     link A B drop=0|1 delay_us=N jitter_us=N loss=N double=N reorder=N
- *         What happens to packets from host A to host B (* = each); what is not named is 0.  loss,
- *         double, reorder: in a million packets.
- *     mtu A N      the largest packet of host A (a small one splits every message)
- *     count        answers "ok passed=N dropped=N lost=N doubled=N reordered=N"
+ *         Configure packets from host A to host B (* for all hosts).  Omitted values are 0.
+ *         loss, double and reorder are per million packets.
+ *     mtu A N      set the largest packet of host A; a small value splits every message
+ *     count        print "ok passed=N dropped=N lost=N doubled=N reordered=N"
  *
- * It ends with its standard input.  Exit status: 0; 1 failed; 2 wrong usage; 77 the kernel has no
- * TUN device or name spaces for us. */
+ * The program exits at the end of its input.  Exit status: 0, 1 on failure, 2 for a usage error, 77
+ * if TUN devices or namespaces are unavailable. */
 #include "raftstore/base/random.h"
 
 #include <arpa/inet.h>

@@ -1,9 +1,9 @@
-/* What programs do with small files, as the history has it (history.py): they write them whole, read and
- * remove them, and make them with O_EXCL.
+/* Worker operations on small files, recorded in the history (history.py): write, read, remove, and
+ * create with O_EXCL.
  *
- * Each text is written once and all are equally long, so a text tells who wrote it.  Every few seconds all
- * workers go on to new names: an operation without an answer may take effect at any time, and would leave
- * nothing to be said of a name for ever. */
+ * Each text is unique and all have the same length, so a text identifies its writer.  All workers
+ * switch to new names every few seconds, because an operation with an unknown result may take
+ * effect at any later time, which would make a name uncheckable. */
 #include "tests/linear/worker.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* The ways in which programs lock by files. */
+/* The file locking idioms that the workers use. */
 #include "tests/linear/worker.h"
 
 #include <errno.h>

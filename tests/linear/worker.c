@@ -1,9 +1,11 @@
-/* Usage: linear_worker MOUNT STYLE LOCKS TTL_MS SEED UID LOG [RATE]      until SIGTERM
+/* A client process of the linearizability test, which runs until SIGTERM.
  *
- * RATE: so many times a second, at most, it tries to lock; 0 or none: as often as it can.
- * Each worker needs a user id of its own: processes of one user that have a common ancestor may
- * inherit each other's locks (fs/lease/lease_table.h), and the history would not know.
- * It ends with 0, or with 3 when the mount is gone (its daemon was killed). */
+ * Usage: linear_worker MOUNT STYLE LOCKS TTL_MS SEED UID LOG [RATE]
+ *
+ * RATE limits the lock attempts per second; 0 or no value means no limit.  Each worker needs its
+ * own uid, because processes of one user with a common ancestor may inherit each other's locks
+ * (fs/lease/lease_table.h), which the history cannot express.  Exit status: 0, or 3 if the mount
+ * has failed. */
 #include "tests/linear/worker.h"
 
 #include <errno.h>

@@ -1,8 +1,8 @@
-/* A client of a mount that writes its history (the format: history.py).
+/* A client of a mount that records its operations in the format of history.py.
  *
- * One process is one client, named by its process id, since that is what a lock's text shows of its
- * holder.  It locks in one style, one lock at a time, and believes in a lease until its own
- * deadline, which it counts from before the call (docs/design.md#time). */
+ * Each process is one client, identified by the pid that a lock's report shows.  It uses one
+ * locking idiom and holds one lock at a time.  It relies on a lease until a local deadline, counted
+ * from before the call (docs/design.md#time). */
 #ifndef HOLDFAST_TESTS_LINEAR_WORKER_H
 #define HOLDFAST_TESTS_LINEAR_WORKER_H
 

@@ -1,4 +1,4 @@
-/* The real table against the model: answers, effects, state. */
+/* Compares the results, effects and state of the real lock table with those of the model. */
 #ifndef HOLDFAST_TESTS_MODEL_COMPARE_H
 #define HOLDFAST_TESTS_MODEL_COMPARE_H
 

@@ -1,4 +1,5 @@
-/* Random commands that bite: few paths, few owners, short ttls, stamps that jump, retries. */
+/* Generates random commands that provoke conflicts: few paths and owners, short TTLs, jumps in
+ * time, and retries. */
 #ifndef HOLDFAST_TESTS_MODEL_GENERATE_H
 #define HOLDFAST_TESTS_MODEL_GENERATE_H
 

@@ -1,11 +1,10 @@
-/* The lock table against the naive model.
+/* Tests the lock table against the reference model.
  *
  *     model [--seed N | --seeds A-B] [--commands N] [--check-every N] [--trace]
  *
- * Each seed is a run of random commands.  Four tables take them: the model, a real one, one that is
- * exported and imported into a fresh table now and then, and a mute one.  Every result and every
- * effect must be equal, and the digests of the real ones after each command; of the mute one now
- * and then. */
+ * Each seed generates random commands for four tables: the model, a real table, a table that is
+ * periodically exported and imported, and a muted table.  Results, effects and the digests of the
+ * real tables must match after each command.  The muted table's digest is compared periodically. */
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>

@@ -1,7 +1,7 @@
-/* A naive lock table: the rules of raftstore/lock once more, as lists that are scanned.
+/* A reference implementation of the rules of raftstore/lock, using linear lists.
  *
- * Written for being obvious, not fast, and sharing no code with the real one.  Names are at most
- * 159 bytes here, which the generator keeps to. */
+ * The model is written for clarity and shares no code with the real table.  Names are limited to
+ * 159 bytes, which the generator respects. */
 #ifndef HOLDFAST_TESTS_MODEL_MODEL_H
 #define HOLDFAST_TESTS_MODEL_MODEL_H
 

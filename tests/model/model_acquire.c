@@ -1,4 +1,4 @@
-/* Acquiring, waiting, converting; who waits for whom. */
+/* The model's acquisition, queueing, conversion and deadlock detection. */
 #include <assert.h>
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* The model's directories that leases stand for.  A path may be a directory and be locked, too. */
+/* The model's lock directories.  A path can be both a directory and a lock. */
 #include "tests/model/model.h"
 
 #include <assert.h>

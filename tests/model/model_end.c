@@ -1,4 +1,4 @@
-/* The ends of the model's sessions, holds and lock-delays: asked for, or by time. */
+/* Release and expiry of the model's sessions, holds and lock-delays. */
 #include "tests/model/model.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* What the model is asked to do with small files: WRITE, REMOVE; LINK and RENAME of a file. */
+/* The model's commands on small files: WRITE, REMOVE, LINK and RENAME. */
 #include "tests/model/model.h"
 
 #include <stdlib.h>

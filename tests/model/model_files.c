@@ -1,4 +1,5 @@
-/* The model's small files: texts, names, and what a hold leaves behind. */
+/* The model's small files: their contents, their names, and the file that remains after a release.
+ */
 #include "tests/model/model.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* The model's waiters: who may have what, and who gets it when something ends. */
+/* The model's wait queues: which requests are grantable, and in which order. */
 #include "tests/model/model.h"
 
 #include <assert.h>

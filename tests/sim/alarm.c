@@ -1,4 +1,4 @@
-/* raftstore/client/boot_alarm.h in virtual time, in the place of boot_alarm.c. */
+/* Implements raftstore/client/boot_alarm.h in virtual time. */
 #include "raftstore/client/boot_alarm.h"
 
 #include "tests/sim/cable.h"

@@ -1,7 +1,7 @@
-/* Applications: they use the product's own client library, over virtual cables and time.
+/* Simulated applications that use the real client library over virtual connections.
  *
- * What an application believes is what the library told it, judged by its own clock.  They take
- * the same locks as the clients that client.c models. */
+ * An application relies on what the library reports, measured by its own clock.  It competes for
+ * the same locks as the modelled clients of client.c. */
 #ifndef HOLDFAST_SIM_APP_H
 #define HOLDFAST_SIM_APP_H
 

@@ -1,8 +1,8 @@
-/* TCP connections between applications and nodes, in virtual time.
+/* Simulated TCP connections between applications and nodes.
  *
- * Bytes arrive in order, whole or in pieces; while the way is cut nothing arrives, and when it is
- * cut for too long both ends lose the connection, each for itself.  A node that crashes takes its
- * ends with it: the other side is told, once the way is open. */
+ * Bytes arrive in order, possibly in pieces.  Nothing arrives during a partition, and after a long
+ * one each end times out independently.  When a node crashes, its peers see the connection close
+ * once the network is reachable. */
 #ifndef HOLDFAST_SIM_CABLE_H
 #define HOLDFAST_SIM_CABLE_H
 

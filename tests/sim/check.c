@@ -1,4 +1,4 @@
-/* What must hold after every step. */
+/* The invariants that the simulator checks after every step. */
 #include "tests/sim/sim.h"
 
 #include <stdlib.h>

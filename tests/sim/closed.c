@@ -1,4 +1,5 @@
-/* What a close(2) ended is free at once: no try that begins later is refused because of it. */
+/* Checks that a lock released by close(2) is free immediately: no later non-blocking request may
+ * fail because of it. */
 #include "tests/sim/sim.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* raftstore/client/conn.h over virtual cables, in the place of conn.c. */
+/* Implements raftstore/client/conn.h over simulated connections. */
 #include "raftstore/client/conn.h"
 
 #include "raftstore/wire/frame.h"

@@ -1,8 +1,8 @@
-/* The kernel's side of /dev/fuse: calls wait here until a daemon answers, and it need not be the one that has read
- * them.  What the kernel keeps of a mount it keeps here, too.
+/* Simulates the kernel's side of /dev/fuse and the kernel's state of a mount.  A call waits here
+ * until a daemon replies, which need not be the daemon that read the call.
  *
- * fs/recovery/inflight.c reads and writes a descriptor.  So read(2) and its kin come here first: the linker sees to it
- * (--wrap, in meson.build). */
+ * fs/recovery/inflight.c uses a real descriptor, so the linker redirects read(2) and related calls
+ * to this file (--wrap in meson.build). */
 #include "tests/sim/kernel.h"
 
 #include "raftstore/base/buf.h"

@@ -1,17 +1,15 @@
-/* The virtual disk: what node/store.h promises, without SQLite.
+/* A virtual disk that provides the guarantees of raftstore/store/store.h without SQLite.
  *
- * An ordered queue of writes, each a transaction that is durable after its latency.  A crash keeps
- * a prefix of the queue, and may tear the next one: parts of it are on the disk, but its last frame
- * is not, or does not verify, so what opens the store drops all of it (store_wal.h).  A write that
- * fails is the node's end (its next start is a recovery), and what waited behind it is lost.  Bits
- * that change later are found by the checksums when the node starts, and when another is to install
- * the image.
+ * Writes form a queue of transactions, each durable after its latency.  A crash keeps a prefix of
+ * the queue and may tear the next write; recovery then discards that whole write (store_wal.h).  A
+ * failed write stops the node and loses the writes behind it.  Checksums detect later corruption at
+ * startup and when another node installs the snapshot.
  *
- * What holds these promises in the product is tested for real: test_store_crash (power cut at every
- * sector), test_store_damage, test_store_fault; case_damage, case_disk_full, case_failing_disk.
+ * The real store is tested by test_store_crash (a power cut at every sector), test_store_damage,
+ * test_store_fault, case_damage, case_disk_full and case_failing_disk.
  *
- * Entries' bytes are taken from the replica's memory only when they become durable, which is as
- * long as the replica has to keep them. */
+ * An entry is copied from the replica's memory only when it becomes durable, which checks that the
+ * replica keeps it that long. */
 #include "tests/sim/sim.h"
 
 #include <stdlib.h>

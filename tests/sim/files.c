@@ -1,6 +1,6 @@
-/* What the log says of small files, and whether the tables keep to it.  What was written is there, word
- * for word, until a command takes it away: in the table that applies the log first, and in every other one
- * at the same index, however it came there.  Nobody takes a lock by making a name where a file stands. */
+/* Checks small files against the log.  Written contents must persist until a command changes them,
+ * in every table at the same index.  No lock may be acquired by creating a name that a file
+ * occupies. */
 #include "tests/sim/sim.h"
 
 #include <stdlib.h>

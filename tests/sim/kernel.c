@@ -1,4 +1,4 @@
-/* What a mount looks for in /proc, needs threads for, or serves as `.holdfast`. */
+/* Stubs for the parts of a mount that read /proc, need threads or serve `.holdfast`. */
 #include "tests/sim/kernel.h"
 
 #include "fs/control/control.h"

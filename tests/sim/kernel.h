@@ -1,10 +1,9 @@
-/* The machine that a mount runs on, in the simulation.
+/* The simulated host of a mount.
  *
- *     device.c   the kernel's side of /dev/fuse: calls of processes wait there for the daemon
- *     message.c  what those calls are as messages
- *     libfuse.c  functions of the names of libfuse's: the daemon's side
- *     kernel.c   what fs/sys/process.h, fs/watch/inotify_thread.h and fs/control/control.h would look for in /proc, need threads for, or
- *                serve as `.holdfast` */
+ *     device.c   the kernel's side of /dev/fuse, where calls wait for the daemon
+ *     message.c  the encoding of those calls as FUSE messages
+ *     libfuse.c  replacements for libfuse's functions on the daemon's side
+ *     kernel.c   stubs for /proc, the inotify thread and `.holdfast` */
 #ifndef HOLDFAST_SIM_KERNEL_H
 #define HOLDFAST_SIM_KERNEL_H
 

@@ -1,8 +1,9 @@
-/* What the log says, command by command, as whoever applies it first is told by the lock table: and
- * whether the table keeps to it.  Tokens increase; no lease and no session ends before the latest
- * deadline that it was given; a request is executed once, and a repetition is told the same; who
- * came first is served first; cluster time does not run back, nor ahead of real time.  From
- * LOCK_LEVEL_FAIRNESS on, a request may overtake a waiter that one hold has long blocked. */
+/* Checks the results and effects of each log entry when it is first applied.
+ *
+ * Tokens increase.  No lease or session expires before its latest deadline.  A request executes
+ * once, and a retry gets the same result.  Waiters are served in order; from LOCK_LEVEL_FAIRNESS
+ * on, a request may overtake a waiter that one hold has blocked for long.  Cluster time neither
+ * decreases nor runs ahead of real time. */
 #include "tests/sim/sim.h"
 
 #include <stdio.h>

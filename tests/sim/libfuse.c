@@ -1,4 +1,4 @@
-/* The daemon's side of /dev/fuse: what libfuse does for a mount. */
+/* Replaces libfuse on the daemon's side of the simulated /dev/fuse. */
 #include "tests/sim/kernel.h"
 
 #include "fs/core/cached_size.h"

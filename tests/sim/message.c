@@ -1,4 +1,5 @@
-/* Calls of the simulation's processes as messages of /dev/fuse, and back into the operations of the mount. */
+/* Encodes the calls of simulated processes as FUSE messages, and dispatches those to the mount's
+ * operations. */
 #include "tests/sim/kernel.h"
 
 #include "fs/ops/ops.h"

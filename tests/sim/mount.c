@@ -1,4 +1,4 @@
-/* What the world asks of a mount. */
+/* The entry points through which the simulation drives a mount. */
 #include "tests/sim/mount_internal.h"
 
 #include "tests/sim/cable.h"

@@ -1,9 +1,9 @@
-/* A simulated mount: the product's file system over the product's client library, called by a
- * kernel and processes of the simulation instead of /dev/fuse and Linux.
+/* A simulated mount: the real file system code and client library, with a simulated kernel and
+ * simulated processes.
  *
- * A process opens locks, creates them with O_EXCL, renews, reads, unlinks, locks by flock and by
- * fcntl, on ranges, is interrupted and killed; the daemon is killed and started anew, stopped, cut
- * off.  What a process believes is what fsync(2) and its kin would tell it at this instant. */
+ * Processes create, renew, read and unlink leases, take flock and fcntl locks, and are interrupted
+ * and killed.  The daemon is killed, restarted, stopped and partitioned.  A process counts as
+ * relying on a lock if fsync(2) would currently confirm that lock. */
 #ifndef HOLDFAST_SIM_MOUNT_H
 #define HOLDFAST_SIM_MOUNT_H
 

@@ -1,4 +1,4 @@
-/* What a mount believes, compared with what the kernel and the cluster have of it. */
+/* Compares a mount's state with that of the simulated kernel and the cluster. */
 #include "tests/sim/mount_internal.h"
 
 #include "raftstore/client/internal.h"

@@ -1,5 +1,4 @@
-/* The daemon of a simulated mount, as fs/daemon/daemon.c and fs/daemon/fuse_session.c have it: from its start to the moment that nothing of
- * it is in memory any more. */
+/* Starts and frees the daemon of a simulated mount, as fs/daemon/ does for a real one. */
 #include "tests/sim/mount_internal.h"
 
 #include "fs/loss/lock_lost.h"

@@ -1,5 +1,5 @@
-/* What the processes of a simulated mount do with small files: they write, read, cut, touch and remove them,
- * and give them other names.  Each text is written once, so it tells who wrote it. */
+/* Small file operations of simulated processes: write, read, truncate, touch, remove, rename and
+ * link.  Each text is unique, so it identifies its writer. */
 #include "tests/sim/mount_internal.h"
 
 #include <errno.h>

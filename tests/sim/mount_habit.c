@@ -1,5 +1,5 @@
-/* The other habits of locking by a file: mkdir(2), link(2) and rename(2).  Such a lease has no
- * descriptor: it is renewed by touch(1) and released by its name. */
+/* Leases that simulated processes acquire with mkdir(2), link(2) and rename(2).  Such a lease has
+ * no descriptor, so it is renewed by touch(1) and released by name. */
 #include "tests/sim/mount_internal.h"
 
 #include "fs/file/handle.h"

@@ -1,15 +1,15 @@
-/* The parts of a simulated mount; for mount*.c only.
+/* Internal declarations of the simulated mount.
  *
- *     mount.c          what the world asks of a mount
- *     mount_daemon.c   its daemon
- *     mount_keeper.c   how that is killed, and another one takes its place
- *     mount_process.c  its processes: their calls, files and ends, what they believe, what is next
- *     mount_lease.c    what they do with leases
- *     mount_habit.c    and with those that are not made by O_EXCL
- *     mount_lock.c     and with flock and fcntl locks
- *     mount_file.c     and with small files
+ *     mount.c          entry points for the simulation
+ *     mount_daemon.c   the daemon
+ *     mount_keeper.c   the supervisor: killing and replacing the daemon
+ *     mount_process.c  processes: their calls, open files, exits and beliefs
+ *     mount_lease.c    leases acquired with O_EXCL
+ *     mount_habit.c    leases acquired with mkdir, link and rename
+ *     mount_lock.c     flock and fcntl locks
+ *     mount_file.c     small files
  *     mount_name.c     renames, links and unlinks of files that may be locked
- *     mount_check.c    what the mount believes, compared with what the kernel and the cluster have */
+ *     mount_check.c    comparison of the mount's state with the kernel and the cluster */
 #ifndef HOLDFAST_SIM_MOUNT_INTERNAL_H
 #define HOLDFAST_SIM_MOUNT_INTERNAL_H
 

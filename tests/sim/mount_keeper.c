@@ -1,12 +1,13 @@
-/* A daemon is killed, and another one goes on in its place.
+/* Simulates the supervisor of a mount: kills the daemon and starts its successor.
  *
- * A SIGKILL comes at a step: before or behind a commit of the records, an answer to the kernel, or bytes for a node.  What
- * is to survive is copied at that instant.  The daemon's code then runs on to the end of its turn, since it can't be left in
- * the middle; but nobody hears of it, and its memory goes.  Meanwhile calls wait in the kernel, and processes rely on what
- * they hold: until the keeper gives up, because the session's own deadline is over, the mount is there.
+ * SIGKILL strikes before or after a commit of the records, a reply to the kernel, or a write to a
+ * node.  The surviving state is copied at that instant.  The daemon's code cannot be abandoned
+ * midway, so it finishes its turn with all output discarded.  Calls then wait in the kernel, and
+ * processes keep relying on their locks until the session's deadline passes and the supervisor
+ * gives up.
  *
- * Then another daemon starts from the copy.  It is killed, too, now and then, or can't read what another version has
- * written. */
+ * The next daemon starts from the copy.  It is sometimes killed too, or rejects the records as
+ * those of another version. */
 #include "tests/sim/mount_internal.h"
 
 #include "tests/sim/cable.h"

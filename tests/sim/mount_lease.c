@@ -1,4 +1,4 @@
-/* What the processes of a simulated mount do with leases: O_EXCL. */
+/* Leases that simulated processes acquire with O_EXCL. */
 #include "tests/sim/mount_internal.h"
 
 #include "fs/file/handle.h"

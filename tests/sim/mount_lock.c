@@ -1,4 +1,4 @@
-/* What the processes of a simulated mount do with flock(2) and fcntl(2). */
+/* The flock(2) and fcntl(2) calls of simulated processes. */
 #include "tests/sim/mount_internal.h"
 
 #include <errno.h>

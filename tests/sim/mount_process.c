@@ -1,5 +1,4 @@
-/* The processes of a simulated mount: their calls, their open files, how they end, and what they
- * believe. */
+/* Simulated processes: their calls, open files and exits, and the locks that they rely on. */
 #include "tests/sim/mount_internal.h"
 
 #include "raftstore/client/internal.h"

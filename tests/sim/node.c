@@ -1,4 +1,4 @@
-/* The driver of a simulated node: what node/ does over sockets and SQLite, over events. */
+/* Drives a simulated node with events, as raftstore/node does with sockets and SQLite. */
 #include "tests/sim/sim.h"
 
 #include <stdio.h>

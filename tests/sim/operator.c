@@ -1,6 +1,5 @@
-/* Who looks after the nodes: one whose disk is damaged does not start any more, and is replaced by
- * a new one, as `holdfast member replace` replaces a dead one: the new one is added, the old one
- * removed, and then the new one gets its vote when it has everything. */
+/* A simulated operator who replaces a node with a corrupt disk, as `holdfast member replace` does:
+ * add the new node, remove the old one, and promote the new one once it has caught up. */
 #include "tests/sim/sim.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
-/* A simulated node's door to applications: the product's own listener, queries and notifications,
- * over virtual streams. */
+/* The client interface of a simulated node: the real listener, queries and events over virtual
+ * streams. */
 #ifndef HOLDFAST_SIM_SERVE_H
 #define HOLDFAST_SIM_SERVE_H
 

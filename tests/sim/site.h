@@ -1,8 +1,7 @@
-/* Where product code runs in the simulation that is tied to a loop: an application, or a mount.
- * uv_loop_t.data of its client points to it.
+/* The context in which a simulated application or mount runs code that needs an event loop.  The
+ * uv_loop_t.data of its client points to the site.
  *
- * libuv's timers and the system's clock, which a mount uses, are put in virtual time here: site.c
- * has functions of those names.  They are the current site's. */
+ * site.c replaces libuv's timers and the system clock with virtual ones of the current site. */
 #ifndef HOLDFAST_SIM_SITE_H
 #define HOLDFAST_SIM_SITE_H
 

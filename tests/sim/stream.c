@@ -1,7 +1,8 @@
-/* raftstore/stream/stream.h over virtual cables, in the place of stream.c: what the listener needs.
+/* Implements the part of raftstore/stream/stream.h that the listener needs, over simulated
+ * connections.
  *
- * stream_hub.loop's data is a function to be called after frames were delivered: the end of the
- * node's turn is to come. */
+ * The data of stream_hub.loop is a function that schedules the end of the node's turn.  It is
+ * called after frames have been delivered. */
 #include "tests/sim/stream.h"
 
 #include "raftstore/wire/frame.h"

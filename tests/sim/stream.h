@@ -1,4 +1,4 @@
-/* raftstore/stream/stream.h over virtual cables: how a stream comes to one. */
+/* Attaches a stream to a simulated connection. */
 #ifndef HOLDFAST_SIM_STREAM_H
 #define HOLDFAST_SIM_STREAM_H
 

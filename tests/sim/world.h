@@ -1,8 +1,8 @@
-/* What every part of the simulation may ask of the world, without seeing into it: virtual time,
- * chances from the seed, a trace, and calls at later instants.
+/* The services that the simulation offers its parts: virtual time, seeded randomness, tracing and
+ * scheduled calls.
  *
- * Apart from sim.h because the product's own headers, which the parts around its client library
- * and its listener need, have names of their own for nodes, clients and requests. */
+ * This header is separate from sim.h, whose names for nodes, clients and requests collide with
+ * those in the headers of the client library and the listener. */
 #ifndef HOLDFAST_SIM_WORLD_H
 #define HOLDFAST_SIM_WORLD_H
 

@@ -1,4 +1,4 @@
-/* A lock table with a policy, and who comes to it: for the unit tests of access*.c. */
+/* A lock table with a policy and clients, for the unit tests of access*.c. */
 #ifndef HOLDFAST_TESTS_ACCESS_WORLD_H
 #define HOLDFAST_TESTS_ACCESS_WORLD_H
 

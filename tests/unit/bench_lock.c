@@ -1,9 +1,9 @@
-/* How fast and how big: the lock table by itself, in one process.
+/* Measures the speed and memory use of the lock table in one process.
  *
- *     bench_lock [LOCKS] [PAIRS]      (1 000 000 and 2 000 000)
+ *     bench_lock [LOCKS] [PAIRS]      (defaults: 1 000 000 and 2 000 000)
  *
- * Prints acquire + release pairs a second, bytes of memory for each held lock, and what a release
- * costs with many waiters on one lock. */
+ * Prints acquire and release pairs per second, bytes per held lock, and the cost of releasing a
+ * lock with many waiters. */
 #include <inttypes.h>
 #include <malloc.h>
 #include <stdio.h>

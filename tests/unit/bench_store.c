@@ -1,5 +1,5 @@
-/* How long a commit takes (one write at a time, as an uncontended client sees it), how many a
- * second with writes queued, and how long an image takes.
+/* Measures the store: the latency of a single commit, the throughput with queued writes, and the
+ * time to write a snapshot.
  *
  *     bench_store [DIRECTORY]      default: $TMPDIR or /tmp */
 #include <stdio.h>

@@ -1,5 +1,5 @@
-/* What the tests of the client library share: a loop, up to three fake nodes, a client, and
- * waiting for conditions instead of sleeping. */
+/* Fixture for tests of the client library: a loop, up to three fake nodes, a client, and functions
+ * that wait for conditions. */
 #ifndef HOLDFAST_TESTS_CLIENT_HARNESS_H
 #define HOLDFAST_TESTS_CLIENT_HARNESS_H
 

@@ -1,5 +1,5 @@
-/* What the tests of a client's successors share: its process is killed, and another one goes on with
- * its records. */
+/* Fixture for tests in which a client's process is killed and a successor resumes from its records.
+ */
 #ifndef HOLDFAST_TESTS_CLIENT_LIVES_H
 #define HOLDFAST_TESTS_CLIENT_LIVES_H
 

@@ -1,8 +1,8 @@
-/* A scripted node for tests of the client library, in the test's own loop.
+/* A scripted node for tests of the client library, which runs on the test's loop.
  *
- * Left alone it behaves as a leader of a one-node cluster with just enough of the lock table to
- * answer: sessions, and each (session, seq) executed once.  Several nodes can share one cluster.
- * A script sees each frame first and may answer it otherwise, later, or not at all. */
+ * By default it acts as the leader of a one-node cluster with a minimal lock table: it keeps
+ * sessions and executes each (session, seq) once.  Several nodes can share one cluster.  A script
+ * sees each frame first, and may change, delay or drop the response. */
 #ifndef HOLDFAST_TESTS_FAKE_NODE_H
 #define HOLDFAST_TESTS_FAKE_NODE_H
 

@@ -1,5 +1,4 @@
-/* A layer under SQLite that fails or delays chosen writes and syncs, or forgets what was not
- * synced. */
+/* An SQLite VFS that fails or delays chosen writes and syncs, or discards unsynced data. */
 #ifndef HOLDFAST_TESTS_FAULT_VFS_H
 #define HOLDFAST_TESTS_FAULT_VFS_H
 

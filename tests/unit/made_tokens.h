@@ -1,4 +1,4 @@
-/* What make_tokens.py made, for the tests of auth/. */
+/* Access to the tokens and keys that make_tokens.py generates for the tests of raftstore/auth. */
 #ifndef HOLDFAST_TESTS_UNIT_MADE_TOKENS_H
 #define HOLDFAST_TESTS_UNIT_MADE_TOKENS_H
 

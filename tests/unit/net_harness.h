@@ -1,4 +1,4 @@
-/* For tests of the node's network parts: a loop with a hub, and raw clients beside it. */
+/* Fixture for tests of a node's networking: a loop with a stream hub, and raw socket clients. */
 #ifndef HOLDFAST_TESTS_NET_HARNESS_H
 #define HOLDFAST_TESTS_NET_HARNESS_H
 

@@ -1,5 +1,5 @@
-/* What the tests of the store share: a store with its loop in a directory of its own, and a model
- * of what it must hold. */
+/* Fixture for tests of the store: a store with its own loop and directory, and a model of its
+ * expected contents. */
 #ifndef HOLDFAST_TESTS_STORE_HARNESS_H
 #define HOLDFAST_TESTS_STORE_HARNESS_H
 

@@ -1,4 +1,4 @@
-/* Lock tables with something of everything in them, and log entries that make them. */
+/* Builds lock tables that contain every kind of object, and the log entries that produce them. */
 #ifndef HOLDFAST_TESTS_TABLE_HARNESS_H
 #define HOLDFAST_TESTS_TABLE_HARNESS_H
 

@@ -1,4 +1,4 @@
-/* Unit tests of raftstore/listener/access*.c: who may give which command, with and without a policy. */
+/* Tests the authorization of commands (raftstore/listener/access*.c), with and without a policy. */
 #include "tests/unit/access_world.h"
 
 #include <setjmp.h>

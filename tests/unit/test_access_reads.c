@@ -1,4 +1,5 @@
-/* Unit tests of raftstore/listener/access*.c: who is told what; and what follows from a new policy. */
+/* Tests the authorization of reads and events (raftstore/listener/access*.c), and policy reloads.
+ */
 #include "tests/unit/access_world.h"
 
 #include <setjmp.h>

@@ -1,5 +1,5 @@
-/* Audit lines: nothing that others choose can forge one, the queue is bounded and its losses are
- * told, files are rotated, and the last position is found again. */
+/* Tests the audit log: escaping of untrusted text, the bounded queue and its drop reports,
+ * rotation, and recovery of the last position. */
 #include "raftstore/telemetry/audit.h"
 
 #include <setjmp.h>

@@ -1,4 +1,4 @@
-/* The bench's histogram against a sorted array. */
+/* Tests the benchmark's histogram against a sorted array. */
 #include "raftstore/base/random.h"
 #include "tools/bench/histogram.h"
 

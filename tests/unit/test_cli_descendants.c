@@ -1,4 +1,4 @@
-/* holdfast run: who descends from the command. */
+/* Tests how `holdfast run` finds the descendants of its command. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* What `holdfast status --check` makes of what the nodes say. */
+/* Tests how `holdfast status --check` evaluates the status of nodes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

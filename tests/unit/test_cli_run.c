@@ -1,4 +1,4 @@
-/* holdfast run: names of files, exit codes, the command as a process. */
+/* Tests the path handling, exit codes and child process of `holdfast run`. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

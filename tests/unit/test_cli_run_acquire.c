@@ -1,5 +1,5 @@
-/* holdfast run: which locks it asks for, and what it gives back.  In the place of the cluster are
- * three locks and a list of what happens to them while the request waits. */
+/* Tests which locks `holdfast run` requests and releases.  A stub with three locks and a script of
+ * events replaces the cluster. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Durations, numbers and what is printed of bytes that others chose. */
+/* Tests the CLI's parsing of durations and numbers, and its escaping of untrusted text. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* What `holdfast top` knows, shows, and makes of keys. */
+/* Tests the model, rendering and key handling of `holdfast top`. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* The client library against scripted nodes: finding the leader, repeating, giving up. */
+/* Tests the client library against scripted nodes: leader discovery, retries and timeouts. */
 #include "client_harness.h"
 
 #include <errno.h>

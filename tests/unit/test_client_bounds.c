@@ -1,5 +1,5 @@
-/* What a client leaves undone for a cluster in trouble: breaker, retry budget and bulkhead by
- * tables, and by random sequences against what must hold. */
+/* Tests the client's circuit breaker, retry budget and bulkhead, with tables and with random
+ * sequences. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* A client's process is killed, and another one goes on with its commands. */
+/* Tests that a restarted client process resumes the commands of its predecessor. */
 #include "client_lives.h"
 #include "raftstore/client/lease.h"
 

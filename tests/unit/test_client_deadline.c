@@ -1,4 +1,4 @@
-/* The arithmetic of own deadlines, at its edges too. */
+/* Tests the arithmetic of the client's local deadlines, including edge cases. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,6 +1,6 @@
-/* The client library under load, and against nodes that don't answer: what is refused is refused at
- * once, one class of requests does not hold up another, repetitions are bounded, nodes that are
- * silent are left alone and found again. */
+/* Tests the client library under load and with unresponsive nodes.  Rejections are immediate,
+ * request classes do not block each other, retries are bounded, and silent nodes are avoided until
+ * they recover. */
 #include "client_harness.h"
 
 #include "raftstore/base/buf.h"

@@ -1,4 +1,4 @@
-/* A client's process is killed, and another one goes on: with its session, and with the events. */
+/* Tests that a restarted client process resumes the session and event stream of its predecessor. */
 #include "client_lives.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* A client's process is killed, and another one goes on with its places in queues. */
+/* Tests that a restarted client process keeps the queue positions of its predecessor. */
 #include "client_lives.h"
 
 static struct {

@@ -1,4 +1,4 @@
-/* Following what happens to paths, against a scripted node. */
+/* Tests the client's subscriptions to paths against a scripted node. */
 #include "client_harness.h"
 
 static void push_at(struct harness *h, uint64_t index, const char *path)

@@ -1,5 +1,5 @@
-/* The numbers of the wire are those of the lock table: checked when this is compiled, and the names
- * when it runs. */
+/* Checks that the wire protocol and the lock table use the same numbers (at compile time) and names
+ * (at run time). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

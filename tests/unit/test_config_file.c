@@ -1,5 +1,4 @@
-/* Unit tests of raftstore/base/config_file.c and option_reader.c: what a file says, and what counts of it beside a
- * command line. */
+/* Tests the parsing of configuration files, and their precedence relative to the command line. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

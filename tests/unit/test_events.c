@@ -1,4 +1,4 @@
-/* The ring of notifications, and the percentiles beside it. */
+/* Tests the listener's ring of events and its latency histogram. */
 #include "raftstore/listener/events.h"
 #include "raftstore/listener/histogram.h"
 

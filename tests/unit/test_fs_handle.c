@@ -1,4 +1,5 @@
-/* Open files, as another daemon finds them: what refers to something that is not there answers ESTALE. */
+/* Tests the restoration of open files after a daemon restart.  A file whose record refers to a
+ * missing object returns ESTALE. */
 #include "fs/file/handle.h"
 
 #include "fs/flock/lock_owner.h"

@@ -1,4 +1,5 @@
-/* A request of the kernel fails when daemons die of it, and not because it was there when they were killed. */
+/* Tests that a FUSE request fails if it crashes daemons, but not if it was merely in flight when
+ * they were killed. */
 #include "fs/core/request_progress.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/reply_replay.h"

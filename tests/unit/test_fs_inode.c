@@ -1,4 +1,4 @@
-/* Inodes, as another daemon finds them. */
+/* Tests the restoration of inodes after a daemon restart. */
 #include "fs/core/fs.h"
 #include "raftstore/wire/pack.h"
 

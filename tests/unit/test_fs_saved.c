@@ -1,4 +1,5 @@
-/* The mount's objects have records, and who changes one without a word is found. */
+/* Tests the mount's saved records, and the detection of objects that change without being marked.
+ */
 #include "fs/state/record.h"
 #include "raftstore/wire/pack.h"
 

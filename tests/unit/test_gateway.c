@@ -1,4 +1,4 @@
-/* Unit tests of tools/gateway/codec/owner_id.c, codec/lock_id.c, core/grant_cache.c, config/origin.c and metrics.c. */
+/* Tests the gateway's owner ids, lock ids, grant cache, origin check and metrics. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,4 @@
-/* Unit tests of what machines and Terraform send to the gateway: tools/gateway/compat/fleetlock_body.c, config/fleetlock_slots.c and
- * compat/terraform_lock_info.c. */
+/* Tests the gateway's parsers for FleetLock and Terraform request bodies, and FleetLock slots. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

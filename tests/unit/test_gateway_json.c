@@ -1,5 +1,4 @@
-/* Unit tests of tools/gateway/codec/json_write.c and codec/json_read.c; jansson says how each value is written,
- * and what stands in a text. */
+/* Tests the gateway's JSON writer and reader against jansson. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Unit tests of tools/gateway/codec/query_string.c: queries as programs write them, and cursors on their way. */
+/* Tests the gateway's parsing of query strings and its encoding of cursors. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Unit tests of raftstore/auth/authenticator.c: the parts together, on a loop, with keys and policy in files. */
+/* Tests raftstore/auth/authenticator.c as a whole, on a loop, with keys and a policy in files. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

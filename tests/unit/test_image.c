@@ -1,4 +1,5 @@
-/* Images: a round trip keeps every answer, the shell can read them, damage is found. */
+/* Tests snapshots: a round trip preserves every result, the SQLite shell can read them, and
+ * corruption is detected. */
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>

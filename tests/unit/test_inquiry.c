@@ -1,4 +1,5 @@
-/* Tries that a leader puts off until the holder's client has said whether it still uses the lock. */
+/* Tests holder probes: the leader defers a non-blocking request until the holder's client confirms
+ * that it still uses the lock. */
 #include "tests/unit/listener_harness.h"
 
 #include "raftstore/base/clock.h"

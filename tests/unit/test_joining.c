@@ -1,5 +1,5 @@
-/* Unit test of how machines join: the word, the rules of the inviting machine, and the exchange with a machine that
- * has no certificate yet. */
+/* Tests joining a cluster: the join token, the inviting host's admission rules, and the exchange
+ * with a host that has no certificate yet. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

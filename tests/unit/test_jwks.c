@@ -1,5 +1,4 @@
-/* Unit tests of raftstore/auth/jwks.c, raftstore/auth/base64url.c and, with the examples of RFC 7515 and RFC 8037, of
- * raftstore/auth/jws.c. */
+/* Tests key sets and base64url, and JWS verification with the examples of RFC 7515 and RFC 8037. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

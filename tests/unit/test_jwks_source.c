@@ -1,4 +1,4 @@
-/* Unit tests of raftstore/auth/jwks_fetch.c, jwks_retry.c, jwks_source.c and openid.c, with files and a real socket. */
+/* Tests fetching key sets from files and over a real socket, with retries and OpenID discovery. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
-/* Unit tests of raftstore/auth/jwt.c, raftstore/auth/jws.c and raftstore/auth/token_cache.c, with tokens that make_tokens.py made
- * with other software. */
+/* Tests JWT validation and the token cache, with tokens that make_tokens.py generates with
+ * independent software. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

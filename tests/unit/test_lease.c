@@ -1,4 +1,4 @@
-/* A followed lease: renewal, and its loss at the own deadline. */
+/* Tests the client's lease tracking: renewal, and loss at the local deadline. */
 #include "client_harness.h"
 
 #include "raftstore/client/lease.h"

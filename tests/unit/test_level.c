@@ -1,4 +1,4 @@
-/* Unit test of raftstore/wire/level.c: everything that a command can say belongs to a level. */
+/* Tests that every field and flag of a command is assigned to a feature level. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Connections of clients: hello, frames, bounds, slow and silent ones. */
+/* Tests client connections: the handshake, framing, limits, and slow or silent clients. */
 #include "tests/unit/listener_harness.h"
 
 #include <errno.h>

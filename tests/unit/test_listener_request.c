@@ -1,4 +1,4 @@
-/* What clients ask of a node: commands, queries, events, administration. */
+/* Tests how a node handles commands, queries, subscriptions and administrative requests. */
 #include "tests/unit/listener_harness.h"
 
 #include "raftstore/base/clock.h"

@@ -1,5 +1,5 @@
-/* lock_check() finds what is wrong: a table with something of everything, in which one thing after
- * another is spoiled.  (The model and the simulator trust it after each step.) */
+/* Tests that lock_check() detects each kind of corruption in a lock table.  The model test and the
+ * simulator rely on it after each step. */
 #include <stdlib.h>
 
 #include "raftstore/lock/restore.h"

@@ -1,4 +1,4 @@
-/* The lock table, as scripts: leases made by mkdir(2), and what is made in them. */
+/* The lock table, as scripts: leases acquired by mkdir(2), and the entries in such directories. */
 #include "raftstore/lock/view.h"
 #include "tests/unit/lock_script.h"
 

@@ -1,4 +1,4 @@
-/* How a hold's file is shown: its names, and its time. */
+/* Tests the names and modification time that the lock table shows for a lease's file. */
 #include <errno.h>
 
 #include "raftstore/lock/restore.h"

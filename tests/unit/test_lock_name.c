@@ -1,5 +1,5 @@
-/* The rule for a lock's name, and that every door keeps to it: the lock table, the mount, the
- * gateway and the CLI take and refuse the same names. */
+/* Tests that the lock table, the mount, the gateway and the CLI accept and reject the same lock
+ * names. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

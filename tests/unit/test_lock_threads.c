@@ -1,8 +1,8 @@
-/* Threads that have one range at a time, and so can't be in a circle, are never told that they are.
+/* Tests that deadlock detection has no false positives for threads that hold one range at a time.
  *
- * Some share an owner, as the POSIX locks of a process do; others have one each, as F_OFD_* locks.
- * Each thread is an agent, which is what makes the difference: were the owner one, it would hold
- * something by one thread while it waits by another. */
+ * Some threads share an owner, as with POSIX locks; others have their own, as with F_OFD_* locks.
+ * Each thread is its own agent.  If the owner were the agent, it would appear to hold one range
+ * while waiting for another. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Paths, the reads of the lock table, and what an import refuses. */
+/* Tests path validation, reads of the lock table, and the rejection of invalid imports. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* The log when nobody reads it: no line waits, and what was dropped is told. */
+/* Tests logging to a blocked reader: no call blocks, and dropped lines are reported. */
 #include <fcntl.h>
 #include <pthread.h>
 #include <setjmp.h>

@@ -1,4 +1,4 @@
-/* What a peak needed goes back to the system. */
+/* Tests that memory is returned to the system after a peak. */
 #include "raftstore/base/memory.h"
 #include "raftstore/base/sanitized.h"
 

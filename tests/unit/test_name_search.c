@@ -1,4 +1,4 @@
-/* Who tries name after name. */
+/* Tests the detection of callers that try one name after another, as mkstemp(3) does. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
-/* Names and addresses under the client library: name servers that are silent or fail, addresses where
- * nobody answers.  The resolver is the test's own; the addresses are those of this machine. */
+/* Tests the client library with silent or failing DNS servers and unreachable addresses.  The test
+ * supplies its own resolver and uses only local addresses. */
 #include "client_harness.h"
 
 #include <arpa/inet.h>

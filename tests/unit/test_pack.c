@@ -1,4 +1,4 @@
-/* Messages are packed and unpacked as protobuf-c does it, to the byte. */
+/* Tests that messages are encoded and decoded exactly as protobuf-c does. */
 #include "raftstore/base/random.h"
 #include "raftstore/wire/pack.h"
 

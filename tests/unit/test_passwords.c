@@ -1,4 +1,4 @@
-/* Unit tests of raftstore/auth/passwords.c: the file, and what a request sends. */
+/* Tests the password file and the verification of a request's credentials. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

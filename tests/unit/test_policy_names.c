@@ -1,5 +1,4 @@
-/* Unit tests of names in policies: spellings that are canonically equal, and names that can hardly be what
- * their writer meant. */
+/* Tests names in policies: canonically equivalent spellings, and warnings about likely mistakes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

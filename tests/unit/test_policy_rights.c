@@ -1,5 +1,4 @@
-/* Unit tests of raftstore/auth/policy_rights.c: rights worked out beforehand decide as policy_allows() does.
- */
+/* Tests that precomputed rights give the same decisions as policy_allows(). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Records outlive their writer, whole batches of them. */
+/* Tests that records survive the death of their writer, with atomic batches. */
 #include "raftstore/base/buf.h"
 #include "raftstore/base/random.h"
 #include "raftstore/base/records.h"

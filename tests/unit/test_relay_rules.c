@@ -1,4 +1,4 @@
-/* What an ordinary user may ask for by way of a mount. */
+/* Tests which requests an ordinary user may send through a mount's proxy socket. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* The replica at work: start, reads, snapshots, and what it does with nonsense. */
+/* Tests the replica's startup, reads, snapshots and handling of invalid input. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>

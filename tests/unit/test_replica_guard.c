@@ -1,5 +1,5 @@
-/* Each rule that keeps the core sound, twice: with it, and without it, where the harm has to
- * show.  A rule that nothing tells from its absence would fail here. */
+/* Tests each rule that protects the Raft core twice: enabled, and disabled to show the resulting
+ * harm.  A rule without any effect fails this test. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

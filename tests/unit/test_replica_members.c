@@ -1,4 +1,4 @@
-/* Who belongs to a cluster: founding it, what all members know, and changes of them. */
+/* Tests cluster bootstrap, feature level agreement and membership changes. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>

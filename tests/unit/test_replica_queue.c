@@ -1,4 +1,4 @@
-/* Commands on their way into the log: which of them share an entry, and which are refused. */
+/* Tests how the replica batches commands into log entries, and when it rejects them. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

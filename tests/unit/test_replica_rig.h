@@ -1,5 +1,4 @@
-/* A replica on a bench: what goes out is written down, what comes in is made by hand, and time is
- * a number. */
+/* Fixture for a single replica: the test supplies its input and time, and records its output. */
 #ifndef HOLDFAST_TEST_REPLICA_RIG_H
 #define HOLDFAST_TEST_REPLICA_RIG_H
 

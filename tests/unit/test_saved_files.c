@@ -1,5 +1,6 @@
-/* Unit test of the files that people write: each kind, saved in each way, gives what the clean file gives or
- * is refused with the cause.  Then what is often given instead of a certificate or a key. */
+/* Tests configuration files as editors save them.  Each variant must give the same result as the
+ * clean file, or an error that names the cause.  Also covers files that are commonly mistaken for a
+ * certificate or key. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Another version of the daemon says beforehand whether it can go on with a mount. */
+/* Tests the compatibility check of saved records that precedes a live upgrade. */
 #include "fs/state/record.h"
 #include "fs/state/record_compat.h"
 #include "raftstore/wire/pack.h"

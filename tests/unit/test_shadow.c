@@ -1,4 +1,5 @@
-/* The shadow: the snapshot it writes is the state at the mark, and loads back. */
+/* Tests that a snapshot from the shadow table contains the state at the requested index and can be
+ * loaded. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>

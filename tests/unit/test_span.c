@@ -1,4 +1,4 @@
-/* Spans: who is recorded, whose child, what the collector is sent, and the bound of the queue. */
+/* Tests tracing spans: sampling, parents, the exported data and the queue limit. */
 #include "raftstore/base/clock.h"
 #include "raftstore/telemetry/otlp_encode.h"
 #include "raftstore/telemetry/span.h"

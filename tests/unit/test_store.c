@@ -1,4 +1,4 @@
-/* The store without accidents: what is written is there after a reopen. */
+/* Tests that the store keeps what was written across a reopen, in the absence of faults. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>

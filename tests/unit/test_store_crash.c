@@ -1,10 +1,9 @@
-/* The store when its process is killed: everything acknowledged is there, and nothing that was
- * never asked for.
+/* Tests that the store keeps every acknowledged write, and invents none, when its process is
+ * killed.
  *
- * A child writes random operations in small batches.  Before each batch it notes, in memory shared
- * with the parent, the state that is acknowledged and the operations under way.  After the kill the
- * directory must hold the acknowledged state, plus the effect of the first n of those operations
- * for some n. */
+ * A child writes random operations in small batches.  Before each batch it records the acknowledged
+ * state and the operations in flight in shared memory.  After the kill, the directory must hold
+ * that state plus the effect of a prefix of those operations. */
 #include <pthread.h>
 #include <setjmp.h>
 #include <signal.h>

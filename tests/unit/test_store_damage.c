@@ -1,5 +1,5 @@
-/* The store over damaged files: it opens with exactly what was acknowledged (the damage hit nothing
- * that counts), or it fails with a sentence that names the file.  Never anything in between. */
+/* Tests the store with corrupt files.  It must either open with exactly the acknowledged data, or
+ * fail with an error that names the file. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

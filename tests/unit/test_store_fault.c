@@ -1,5 +1,5 @@
-/* The store when writes fail: it says so once, naming the file, reports nothing more, and what it
- * had reported is there after a restart. */
+/* Tests the store with failing writes.  It reports the failure once with the file name,
+ * acknowledges nothing further, and keeps all acknowledged data across a restart. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>

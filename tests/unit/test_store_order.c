@@ -1,5 +1,5 @@
-/* What must be durable before what: a step of the store is held, and nothing that builds on it may
- * be reported, or be found after a crash at this moment. */
+/* Tests the store's write ordering.  While one step is blocked, no dependent step may be
+ * acknowledged or be visible after a crash. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
-/* The audit of a write-ahead log, over files that are made here byte by byte: what a crash, a full
- * disk, a recycled file and a flipped bit leave. */
+/* Tests the check of SQLite's write-ahead log, with files that simulate a crash, a full disk, a
+ * recycled file and a flipped bit. */
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>

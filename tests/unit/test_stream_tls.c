@@ -1,5 +1,5 @@
-/* Unit test of raftstore/node/stream with TLS: a real hub and real sockets; the other side is a
- * tls_session by hand. */
+/* Tests streams with TLS, using a real hub and real sockets.  The test drives the peer's
+ * tls_session directly. */
 #include "tests/unit/net_harness.h"
 
 #include <setjmp.h>

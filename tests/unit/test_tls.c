@@ -1,5 +1,4 @@
-/* Unit test of raftstore/tls: two sessions wired together in memory, with certificates that the
- * authority made. */
+/* Tests two TLS sessions that are connected in memory, with certificates from Holdfast's CA. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

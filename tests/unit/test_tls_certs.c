@@ -1,6 +1,5 @@
-/* Unit test of raftstore/tls: which certificates are good.  They are made here by hand, with what
- * the authority of the product does not do: intermediate authorities, RSA, revocation, odd names.
- */
+/* Tests certificate validation with features that Holdfast's CA does not use: intermediate CAs,
+ * RSA, revocation and unusual names. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

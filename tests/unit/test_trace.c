@@ -1,4 +1,4 @@
-/* W3C Trace Context: what is one, what is none, and what is passed on. */
+/* Tests the validation and propagation of W3C Trace Context. */
 #include "raftstore/base/trace.h"
 #include "raftstore/wire/trace.h"
 

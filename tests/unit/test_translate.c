@@ -1,4 +1,5 @@
-/* The decoder of commands by hand agrees with protobuf-c: on whole ones, and on damaged ones. */
+/* Tests that the hand-written command decoder agrees with protobuf-c, on valid and corrupt input.
+ */
 #include "raftstore/replica/apply.h"
 #include "raftstore/replica/replica_entry.h"
 #include "raftstore/replica/translate.h"

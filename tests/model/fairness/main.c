@@ -4,7 +4,7 @@
  *
  * With an odd seed, processes run random jobs (jobs.h), all of which must complete.  With an even
  * seed, a stream of overlapping holders continues until one or two other processes have completed
-  * their jobs.  With every 16th seed, readers repeat a nested shared lock while a writer waits, and
+ * their jobs.  With every 16th seed, readers repeat a nested shared lock while a writer waits, and
  * must not take much longer than without the writer.  Every command is checked by the oracle
  * (oracle.h) and on three replicas.  A run of a single seed prints every effect. */
 #include <inttypes.h>
