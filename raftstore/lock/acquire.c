@@ -1,4 +1,4 @@
-/* ACQUIRE and CANCEL: asking for holds, and waiting for them. */
+/* The ACQUIRE and CANCEL commands: grant a lock request, queue it, or cancel it. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/resolve.h"
 #include "raftstore/lock/small_file.h"
@@ -29,8 +29,8 @@ bool limit_valid(
                           !kind_is_posix(kind) && start == 0 && end == LOCK_RANGE_END);
 }
 
-/* Does the first one stand in the way of a second one of the same command: above it, or as the lock of
- * a tree that it is in? */
+/* Does `path` rule out `other` in the same command?  It does if it is equal, an ancestor, or a tree
+ * lock that covers `other`. */
 bool path_excludes(struct bytes path, struct bytes other)
 {
     if (bytes_equal(path, other) || path_is_below(other, path))
@@ -106,8 +106,8 @@ static struct acquisition request_of(const struct op *o)
     };
 }
 
-/* Where the paths lead to; an error is that of the first path that has one.  A directory that has a
- * lock of its own is locked by that. */
+/* Look up all paths of a command and return the first error.  A directory resolves to its own lock.
+ */
 static enum lock_code
 find_places(const struct op *o, struct place *places, struct path_node **nodes)
 {
@@ -138,10 +138,10 @@ static bool stop(void *arg, struct hold *h)
 {
     (void)arg;
     (void)h;
-    return false; /* One is enough. */
+    return false; /* Stop at the first hold. */
 }
 
-/* Whether the owner is known on one of the paths, and what it follows from that. */
+/* Compute the queue priority flags from what the owner already holds or awaits. */
 static uint32_t
 standing(const struct op *o, const struct acquisition *r, const struct place *places)
 {
@@ -168,7 +168,7 @@ standing(const struct op *o, const struct acquisition *r, const struct place *pl
     return flags;
 }
 
-/* May it be granted at once? LOCK_OK, LOCK_CONFLICT, LOCK_DELAYED. */
+/* Can the request be granted immediately?  Return: LOCK_OK, LOCK_CONFLICT or LOCK_DELAYED. */
 static enum lock_code
 judge(const struct lock_table *t, const struct acquisition *r, const struct place *places)
 {
@@ -183,7 +183,7 @@ judge(const struct lock_table *t, const struct acquisition *r, const struct plac
         if (t->n_subtrees == 0 && !lock_name_is_tree(places[i].rest) &&
             (LIST_EMPTY(&t->linked) || node_linked_file(t, n) == NULL))
             continue;
-        /* Last: it may look at all who wait in a tree. */
+        /* This check comes last because it may visit every waiter in a tree. */
         struct around x = place_around(&places[i]);
         enum lock_code around = around_judge(&x, &r->claim, r->flags, UINT64_MAX);
         if (around == LOCK_CONFLICT)
@@ -206,13 +206,14 @@ room_for_all_parents(struct lock_table *t, const struct place *places, unsigned 
     return true;
 }
 
-/* Tell the holders that somebody waits for them; those who knew it already aren't told again. */
+/* Notify the holders that block a new waiter, except those already notified for another waiter. */
 static void tell_wanted(struct lock_table *t, const struct waiter *w, const struct path_node *n)
 {
     struct claim c = waiter_claim(w);
     if (n->crowd->n_exclusive == 0 && !c.exclusive)
         return;
-    /* Behind one who wants everything, only that one's own holds can be unaware. */
+    /* If the first waiter wants the whole lock exclusively, only its owner's holds are not yet
+     * notified. */
     const struct link *first = TAILQ_FIRST(&n->crowd->line);
     t->n_own = 0;
     if (first != NULL && first->waiter != w && first->waiter->exclusive &&
@@ -228,9 +229,8 @@ static void tell_wanted(struct lock_table *t, const struct waiter *w, const stru
     }
 }
 
-/* Let a request wait in line.
- *
- * Return: LOCK_QUEUED; LOCK_LIMIT and LOCK_DEADLOCK: nothing was changed. */
+/* Queue a request.
+ * Return: LOCK_QUEUED, or LOCK_LIMIT or LOCK_DEADLOCK with the table unchanged. */
 enum lock_code
 queue_up(struct op *o, struct acquisition *r, uint64_t convert_token, const struct place *places)
 {
@@ -274,7 +274,7 @@ queue_up(struct op *o, struct acquisition *r, uint64_t convert_token, const stru
     return LOCK_QUEUED;
 }
 
-/* End the lapsed sessions in the way. Return: were there any? */
+/* End the lapsed sessions that block a request.  Return: true if there were any. */
 static bool evict_all(struct op *o, const struct acquisition *r, const struct place *places)
 {
     bool any = false;
@@ -306,7 +306,7 @@ grant_now(struct op *o, struct acquisition *r, const struct place *places, struc
     return LOCK_OK;
 }
 
-/* Does it hold anything on the path? */
+/* Does the owner of a single-path request already have a hold on that lock? */
 static bool is_holder(const struct acquisition *r, const struct path_node *n)
 {
     struct owner_cursor own;
@@ -326,10 +326,9 @@ static bool any_tree_awaited(const struct acquisition *r, const struct place *pl
     return any;
 }
 
-/* Wait in line.  Where that would close a circle, because those in line there wait for each other
- * and for what this owner holds beside, he stands in front of them: nobody's hold need be in his
- * way, and by the rules of fcntl(2) only holds are.  At first he goes ahead of those only who wait for
- * a tree.  From LOCK_LEVEL_FAIRNESS on, only holds can close a cycle. */
+/* Queue a request.  If its queue position would close a cycle, move it ahead: first of the waiters
+ * for a tree lock, then of all waiters.  By the rules of fcntl(2), only holds may cause a deadlock.
+ * From LOCK_LEVEL_FAIRNESS on, queue positions cannot close a cycle. */
 static enum lock_code wait_in_line(struct op *o,
                                    struct acquisition *r,
                                    const struct place *places,
@@ -350,7 +349,7 @@ static enum lock_code wait_in_line(struct op *o,
                                              : queue_up(o, r, 0, places);
 }
 
-/* The lease that the request is to take the place of, with LOCK_F_LEAVE; NULL: none. */
+/* Return the lease that a request with LOCK_F_LEAVE replaces, or NULL. */
 static struct hold *lease_that_leaves(const struct op *o, const struct path_node *n)
 {
     const struct lock_command *c = o->c;
@@ -360,8 +359,7 @@ static struct hold *lease_that_leaves(const struct op *o, const struct path_node
     return h != NULL && c->n_paths == 1 && h->node == n && node_only_lease(n) == h ? h : NULL;
 }
 
-/* A program made the file by O_EXCL and locks it now: from here on its lock is that lock, and
- * nobody can come between. */
+/* Atomically replace an O_EXCL lease with the lock that the file's creator now requests. */
 static enum lock_code lock_made_file(struct op *o,
                                      const struct acquisition *r,
                                      struct hold *lease,
@@ -371,7 +369,7 @@ static enum lock_code lock_made_file(struct op *o,
     x.skips_leases = true;
     if (around_holds_conflict(&x, &r->claim)) {
         conflict_show(o);
-        return LOCK_CONFLICT; /* The lease's owner had the tree, or something in it. */
+        return LOCK_CONFLICT; /* The lease's owner holds a related tree lock or covered lock. */
     }
     if (!room_for_holds(o->t, r->account, o->s, request_need(r->kind, 1)) ||
         (table_has_identity(o->t) && hold_twin(lease) != 0 && !lease_file_has_room(o->t, lease)))
@@ -474,7 +472,7 @@ enum lock_code op_acquire(struct op *o)
     return LOCK_OK;
 }
 
-/* Show who is in the way on a lock. Return: is there anybody? */
+/* Put a hold that blocks the claim into the result.  Return: true if there is one. */
 static bool conflict_show_at(struct op *o, const struct place *p, const struct claim *claim)
 {
     struct around x = place_around(p);
@@ -502,12 +500,12 @@ bool conflict_show_path(struct op *o, struct bytes path)
     return !(is_directory && place.node == NULL) && conflict_show_at(o, &place, &claim);
 }
 
-/* Fill in who is in the way of an acquire or a convert, as things stand now. */
+/* Put the current conflicting holder into the result of an ACQUIRE or CONVERT. */
 void conflict_show(struct op *o)
 {
     const struct lock_command *c = o->c;
     if (c->op != LOCK_OP_ACQUIRE && c->op != LOCK_OP_CONVERT)
-        return; /* Of a file. */
+        return; /* File commands report no holder. */
     if (c->op == LOCK_OP_CONVERT) {
         struct hold *own;
         if (find_own(o, &own) != LOCK_OK)
@@ -515,7 +513,7 @@ void conflict_show(struct op *o)
         struct claim claim = hold_claim(own);
         claim.exclusive = true;
         struct place place = {.node = own->node};
-        (void)conflict_show_at(o, &place, &claim); /* Perhaps only waiters are. */
+        (void)conflict_show_at(o, &place, &claim); /* Only waiters may conflict. */
         return;
     }
     for (unsigned i = 0; i < c->n_paths && i < LOCK_PATHS_MAX; i++) {

@@ -1,16 +1,16 @@
-/* Every invariant of the table, checked the slow way; and those that a snapshot's rows could break,
- * in linear time. */
+/* Consistency checks of the lock table: a full check for tests, and a linear-time check for
+ * imported snapshots. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/tree_lock.h"
 
 struct tally {
     const struct lock_table *t;
-    bool thorough; /* With the digest, and what is not linear. */
+    bool thorough; /* Include the digest and the superlinear checks. */
     uint64_t n_locks, n_holds, n_delays, n_directories, n_links, n_agent_holds;
 };
 
-/* Of a tree lock, and between it and what it covers: each pair is looked at from below. */
+/* Check a hold against the tree locks above it.  Each pair is checked from the lower lock. */
 static const char *check_around(const struct path_node *n, const struct hold *h)
 {
     struct around above = {.above = node_covering(n)};
@@ -65,7 +65,7 @@ static const char *check_pairs(const struct path_node *n)
     return NULL;
 }
 
-/* No more hold a lock than each of its semaphores allows. */
+/* Check that the number of holders exceeds no holder's semaphore limit. */
 static const char *check_semaphores(const struct path_node *n)
 {
     size_t n_semaphores = 0;
@@ -221,7 +221,7 @@ static const char *check_session(const struct session *s)
         n_holds++;
         if (hold_session(h) != s || (next != NULL && hold_order(h, next) >= 0))
             return "a session's holds are out of order";
-        if (s->lapsed && hold_is_awaited(h)) /* That would have ended it. */
+        if (s->lapsed && hold_is_awaited(h)) /* A waiter would have ended the session. */
             return "somebody waits for what a lapsed session holds";
     }
     const struct waiter *w;

@@ -1,4 +1,4 @@
-/* Who is in whose way. */
+/* Conflict checks between a request and the holds and waiters of one lock. */
 #include "raftstore/lock/tree_lock.h"
 
 struct claim hold_claim(const struct hold *h)
@@ -11,7 +11,7 @@ struct claim waiter_claim(const struct waiter *w)
     return (struct claim){waiter_owner(w), w->start, w->end, w->exclusive, w->limit};
 }
 
-/* Can no hold of the node be in the way of this claim, by the counters alone? */
+/* Do the counters alone prove that no hold of the lock conflicts with the claim? */
 static bool surely_free(const struct path_node *n, const struct claim *c)
 {
     return n->holds == NULL || (n->crowd != NULL && n->crowd->n_exclusive == 0 && !c->exclusive);
@@ -19,8 +19,8 @@ static bool surely_free(const struct path_node *n, const struct claim *c)
 
 struct first_conflict {
     const struct claim *claim;
-    struct hold *best; /* The first one by (start, token). */
-    bool any;          /* Any one will do. */
+    struct hold *best; /* The first conflict by (start, token). */
+    bool any;          /* Stop at any conflict. */
 };
 
 static bool look(void *arg, struct hold *h)
@@ -31,8 +31,8 @@ static bool look(void *arg, struct hold *h)
     if (f->best == NULL || hold_start(h) < hold_start(f->best) ||
         (hold_start(h) == hold_start(f->best) && h->token < f->best->token))
         f->best = h;
-    /* Behind this one only others that begin later come: by start with an index, and those from
-     * zero on by token without. */
+    /* With an index, holds are visited by start, so the first match is the best.  Without one they
+     * are visited by token, so only a match at offset 0 is final. */
     return !f->any && hold_start(h) != 0 &&
            (h->node->crowd == NULL || h->node->crowd->index == NULL);
 }
@@ -42,7 +42,7 @@ static struct hold *find_conflict(const struct path_node *n, const struct claim 
     struct first_conflict f = {.claim = c, .any = any};
     if (surely_free(n, c))
         return NULL;
-    (void)holds_visit(n, c->start, c->end, !c->exclusive, look, &f); /* Stops when it knows. */
+    (void)holds_visit(n, c->start, c->end, !c->exclusive, look, &f); /* May stop early. */
     return f.best;
 }
 
@@ -78,17 +78,17 @@ static bool count_own(void *arg, struct hold *h)
     return true;
 }
 
-/* Has a semaphore's claim a slot left, beside what others hold? */
+/* Is a semaphore slot free for the claim, not counting its owner's holds? */
 static bool has_room(const struct path_node *n, const struct claim *c)
 {
     size_t n_holds = n->crowd == NULL ? 1 : n->crowd->n_holds;
     struct own_holds own = {0};
-    (void)own_visit(n, c->owner, 0, LOCK_RANGE_END, count_own, &own); /* It never stops. */
+    (void)own_visit(n, c->owner, 0, LOCK_RANGE_END, count_own, &own); /* Never stops early. */
     size_t n_others = n_semaphores(n) - own.n_slots;
     if (n_holds - own.n > n_others)
-        return false; /* Somebody has more here than a slot, and so the only one. */
-    /* The owner's own slot may be in `smallest`: fewer others than that have one, or it could not
-     * be there. */
+        return false; /* Another owner has a hold that is not a slot. */
+    /* `smallest` may come from the owner's own slot.  That is harmless: the other holders are
+     * always fewer than that slot's limit. */
     uint32_t smallest = smallest_limit(n);
     return n_others < (c->limit < smallest ? c->limit : smallest);
 }
@@ -108,7 +108,7 @@ bool node_is_saturated(const struct path_node *n)
     return h != NULL && h->exclusive && hold_is_whole(h) && !hold_is_provisional(h);
 }
 
-/* The one in the way that begins first, by (start, token); NULL: none. */
+/* Return the first conflicting hold by (start, token), or NULL. */
 struct hold *node_first_conflict(const struct path_node *n, const struct claim *c)
 {
     if (c->limit != 0 && !node_holds_conflict(n, c))
@@ -119,18 +119,18 @@ struct hold *node_first_conflict(const struct path_node *n, const struct claim *
 static bool blocks(void *arg, struct hold *h)
 {
     const struct claim *c = arg;
-    return !h->exclusive && !c->exclusive; /* False, to stop, for one in the way. */
+    return !h->exclusive && !c->exclusive; /* A conflict stops the visit. */
 }
 
-/* Does a hold of this owner, which is not the claim's, stand in the way of the claim? */
+/* Does a hold of `owner`, which must differ from the claim's owner, conflict with the claim? */
 bool node_owner_blocks(const struct path_node *n, struct bytes owner, const struct claim *c)
 {
     struct claim copy = *c;
     return !own_visit(n, owner, c->start, c->end, blocks, &copy);
 }
 
-/* Must a request with these flags yield to this waiter?  Not if that one waits, be it for a tree, for a
- * hold of the request's own owner: then neither could ever go on. */
+/* Must a request with these flags queue behind this waiter?  Not if the waiter is blocked by a hold
+ * of the request's owner, directly or through a tree lock, because that would deadlock. */
 bool waiter_is_ahead(const struct link *l, const struct claim *c, uint32_t flags)
 {
     struct claim ahead = waiter_claim(l->waiter);
@@ -140,9 +140,8 @@ bool waiter_is_ahead(const struct link *l, const struct claim *c, uint32_t flags
            (!owner_blocks(l->node, c->owner, &ahead) && !waiter_is_passed(l, flags));
 }
 
-/* Whom a waiter has ahead of it: the front before those in line.
- *
- * @before: its own place; NULL: behind all of its sort. */
+/* Does a conflicting waiter precede the request?  The `front` queue precedes `line`.
+ * @before: the request's own queue entry; NULL for a new request at the end of its queue. */
 bool node_waiters_conflict(const struct path_node *n,
                            const struct claim *c,
                            uint32_t flags,
@@ -170,8 +169,8 @@ bool node_waiters_conflict(const struct path_node *n,
     return false;
 }
 
-/* A lapsed session's hold is wanted by whoever conflicts with it, and by its own owner; a slot by
- * whoever asks for one. */
+/* Does the claim need a lapsed session's hold to end?  It does if the ranges overlap and either is
+ * exclusive (a semaphore slot is) or the owner is the same. */
 bool claim_wants(const struct claim *c, const struct hold *h)
 {
     if (hold_start(h) > c->end || c->start > hold_end(h))

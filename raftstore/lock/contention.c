@@ -1,4 +1,5 @@
-/* What a lock has only while several hold it, somebody waits for it, or a delay runs. */
+/* The extra state that a lock has only while it has several holds, waiters, a lock-delay or a file.
+ */
 #include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
@@ -22,7 +23,7 @@ struct crowd *crowd_need(struct path_node *n)
     struct crowd *c = xcalloc(1, sizeof *c);
     TAILQ_INIT(&c->front);
     TAILQ_INIT(&c->line);
-    c->dirty_start = 1; /* Nothing. */
+    c->dirty_start = 1; /* Empty range. */
     for (const struct hold *h = n->holds; h != NULL; h = h->next)
         count_hold(c, h, 1);
     n->crowd = c;
@@ -40,7 +41,7 @@ void crowd_drop(struct path_node *n)
     n->crowd = NULL;
 }
 
-/* Before the hold is in the node's list. */
+/* Count a hold.  Call this before inserting it into the node's list. */
 void crowd_add_hold(struct path_node *n, struct hold *h)
 {
     if (n->crowd == NULL && n->holds == NULL)
@@ -50,7 +51,7 @@ void crowd_add_hold(struct path_node *n, struct hold *h)
     members_add_hold(c, h);
 }
 
-/* After the hold left the node's list. */
+/* Stop counting a hold.  Call this after removing it from the node's list. */
 void crowd_remove_hold(struct path_node *n, struct hold *h)
 {
     if (n->crowd == NULL)

@@ -1,7 +1,7 @@
-/* Deadlock detection: agents and the search for a cycle of waits.
+/* Deadlock detection: search the wait-for graph of agents (client threads) for a cycle.
  *
- * Who waits for a semaphore's slot waits for any of its holders, not for all: a cycle through such
- * a wait is a deadlock only if too many of those holders are stuck themselves. */
+ * A semaphore waiter needs any one holder to release.  A cycle through such a wait is a deadlock
+ * only if enough of those holders are themselves stuck. */
 #include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
@@ -30,7 +30,7 @@ struct agent *agent_need(struct lock_table *t, uint64_t session_id, uint64_t num
     return a;
 }
 
-/* Free it if it neither holds nor waits. */
+/* Free an agent if it has no holds and no waiters. */
 void agent_drop(struct lock_table *t, struct agent *a)
 {
     if (a->n_holds > 0 || a->n_waiters > 0)
@@ -43,10 +43,10 @@ void agent_drop(struct lock_table *t, struct agent *a)
 struct wait_search {
     struct lock_table *t;
     const struct agent *origin;
-    const struct place *places; /* Of the new waiter, whose locks may not be there yet. */
-    size_t edges;               /* Looked at so far. */
+    const struct place *places; /* Paths of the new waiter; their locks may not exist yet. */
+    size_t edges;               /* Edges examined so far. */
     bool closed;                /* The origin was reached. */
-    bool choice;                /* Somebody came by who waits for any of several. */
+    bool choice;                /* The search passed a semaphore wait. */
 };
 
 /* With overtaking (overtake.c) a place in a queue delays a request but cannot block it for good. */
@@ -55,7 +55,7 @@ static bool follows_queues(const struct wait_search *s)
     return !table_is_fair(s->t);
 }
 
-/* The mark of who waits: of his agent, whose other waits count, too; or of the waiter alone. */
+/* Return the search mark of a waiter: its agent's, shared by all that agent's waits, or its own. */
 static uint64_t *mark_of(struct waiter *w)
 {
     return w->agent != NULL ? &w->agent->mark : &w->mark;
@@ -67,7 +67,7 @@ static void found_add(struct lock_table *t, struct waiter *w)
     t->found[t->n_found++] = w;
 }
 
-/* Somebody waits for this agent. Return: false when the search is over. */
+/* Follow an edge to an agent.  Return: false to stop the search. */
 static bool reach(struct wait_search *s, struct agent *a)
 {
     struct lock_table *t = s->t;
@@ -76,7 +76,7 @@ static bool reach(struct wait_search *s, struct agent *a)
         return true;
     if (a == s->origin) {
         s->closed = true;
-        return s->choice; /* Then the whole picture is needed. */
+        return s->choice; /* A semaphore wait needs the whole graph. */
     }
     if (a->mark == t->search || a->n_waiters == 0)
         return true;
@@ -88,8 +88,8 @@ static bool reach(struct wait_search *s, struct agent *a)
     return true;
 }
 
-/* Somebody stands behind this waiter.  Also one without an agent goes on only after those that it
- * waits for itself. */
+/* Follow an edge to a waiter that is ahead in a queue.  A waiter without an agent also passes on
+ * its own dependencies. */
 static bool reach_waiter(struct wait_search *s, struct waiter *w)
 {
     if (w->agent != NULL)
@@ -138,7 +138,7 @@ static bool reach_other(void *arg, struct waiter *w)
     return reach_waiter(arg, w);
 }
 
-/* Of tree locks, and those who are in their way.  Return: false when the search is over. */
+/* Follow a waiter's edges through tree locks.  Return: false to stop the search. */
 static bool search_around(struct wait_search *s, const struct waiter *w, unsigned i)
 {
     struct obstacles o = {reach_holder, follows_queues(s) ? reach_other : NULL, s, &s->edges};
@@ -146,7 +146,7 @@ static bool search_around(struct wait_search *s, const struct waiter *w, unsigne
     return obstacles_visit(&o, w, &x);
 }
 
-/* Whom does a waiter wait for on one of its paths? Return: false when the search is over. */
+/* Follow a waiter's edges on one of its paths.  Return: false to stop the search. */
 static bool search_link(struct wait_search *s, const struct link *l)
 {
     struct claim c = waiter_claim(l->waiter);
@@ -169,7 +169,7 @@ static bool search_link(struct wait_search *s, const struct link *l)
     return arrived || search_list(s, &l->node->crowd->line, l, &c, &arrived);
 }
 
-/* Could he not go on even if everybody did who is not marked as stuck? */
+/* Is the waiter still marked as stuck, that is, blocked even if all unmarked agents finish? */
 static bool is_stuck(const struct wait_search *s, struct waiter *w)
 {
     return *mark_of(w) == s->t->search;
@@ -180,7 +180,7 @@ static bool holder_is_stuck(const struct wait_search *s, const struct hold *h)
     return hold_agent(h) != NULL && hold_agent(h)->mark == s->t->search;
 }
 
-/* By what is held on one path. */
+/* Do stuck holders block the claim on this path? */
 static bool holds_block(struct wait_search *s, const struct link *l, const struct claim *c)
 {
     uint64_t n_stuck = 0;
@@ -217,7 +217,7 @@ static bool trees_block(struct wait_search *s, const struct waiter *w, unsigned 
     return !obstacles_visit(&o, w, &x);
 }
 
-/* And by who stands there before it. */
+/* Do stuck holders or stuck earlier waiters block the waiter on this path? */
 static bool link_blocks(struct wait_search *s, const struct link *l)
 {
     struct claim c = waiter_claim(l->waiter);
@@ -246,7 +246,7 @@ static bool waiter_blocked(struct wait_search *s, const struct waiter *w)
     return false;
 }
 
-/* This one, or another one of his agent's. */
+/* Is this waiter, or another waiter of its agent, blocked by stuck agents? */
 static bool any_blocked(struct wait_search *s, const struct waiter *w)
 {
     const struct waiter *v;
@@ -260,7 +260,7 @@ static bool any_blocked(struct wait_search *s, const struct waiter *w)
     return false;
 }
 
-/* Of those found, take the mark from one after another who could go on.  Is the origin left? */
+/* Repeatedly unmark the waiters that could proceed.  Return: true if the origin stays marked. */
 static bool origin_is_stuck(struct wait_search *s)
 {
     struct lock_table *t = s->t;
@@ -280,12 +280,12 @@ static bool origin_is_stuck(struct wait_search *s)
     return s->origin->mark == t->search;
 }
 
-/* Follow all waits from the origin on.  Return: false when the search is over before its end. */
+/* Follow all waits reachable from the origin.  Return: false if the search stopped early. */
 static bool search_all(struct wait_search *s)
 {
     const struct lock_table *t = s->t;
     for (size_t i = 0; i < t->n_found; i++) {
-        const struct waiter *w = t->found[i]; /* The list may move. */
+        const struct waiter *w = t->found[i]; /* The array may be reallocated. */
         for (unsigned p = 0; p < w->n_paths; p++) {
             if ((w->links[p].node != NULL && !search_link(s, &w->links[p])) ||
                 !search_around(s, w, p))
@@ -295,17 +295,17 @@ static bool search_all(struct wait_search *s)
     return true;
 }
 
-/* Does this waiter, which stands in its queues already, close a cycle of waits?
+/* Does this already queued waiter close a cycle of waits?
  *
- * Breadth first, in an order that the state fixes.  A search that would look at more
- * than LOCK_EDGES_MAX holds and waiters ends with "no": then the wait limits have to help. */
+ * The search is breadth-first and deterministic.  After LOCK_EDGES_MAX holds and waiters it reports
+ * no deadlock, and only wait timeouts can break the cycle. */
 bool deadlock_closes(struct lock_table *t, const struct waiter *w, const struct place *places)
 {
     struct agent *origin = w->agent;
     struct waiter *own;
     if (origin == NULL)
         return false;
-    /* Nobody can wait for one who holds nothing and stands before nobody. */
+    /* An agent that holds nothing and is last in its queues cannot block another agent. */
     if (origin->n_holds == 0 && origin->n_waiters == 1 &&
         (w->flags & (WAITER_F_FRONT | WAITER_F_INSIDE)) == 0)
         return false;
@@ -322,8 +322,8 @@ bool deadlock_closes(struct lock_table *t, const struct waiter *w, const struct 
     return whole && origin_is_stuck(&s);
 }
 
-/* Two holders who both wait to raise what they hold, each in the other's way, can never go on:
- * is there such another one? */
+/* Detect an upgrade deadlock: this waiter and an earlier one both wait to upgrade, and each one's
+ * hold blocks the other. */
 bool deadlock_raises(const struct waiter *w)
 {
     if ((w->flags & WAITER_F_FRONT) == 0)

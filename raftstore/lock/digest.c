@@ -1,9 +1,9 @@
-/* The digest of the state: the sum, modulo 2^128, of a hash of each object.
+/* The digest of the lock table: the sum, modulo 2^128, of a hash of each object.
  *
- * A sum does not depend on order and is kept up to date by subtracting the old and adding the
- * new.  It has to notice replicas that went apart, not to withstand an adversary, so the hash is
- * a fast one: the folded 64 x 64 -> 128 bit multiplication of Wang Yi's wyhash (public domain,
- * "final version 4", the variant whose state can't be lost to a factor of zero). */
+ * A sum is independent of order and can be updated incrementally.  It only has to detect diverged
+ * replicas, not resist an attacker, so the hash is a fast one: the folded 64 x 64 -> 128 bit
+ * multiplication of Wang Yi's wyhash (public domain, "final version 4", the variant whose state
+ * survives a factor of zero). */
 #include "raftstore/lock/small_file.h"
 
 #include "raftstore/lock/identity.h"
@@ -147,7 +147,7 @@ void digest_session(struct lock_table *t, const struct session *s, bool add)
     mix_add(t, &m, add);
 }
 
-/* Apart from the session's other fields, because it changes with nearly every command. */
+/* ack_seq is hashed separately from the session because nearly every command changes it. */
 void digest_ack(struct lock_table *t, const struct session *s, bool add)
 {
     if (t->mute)
@@ -182,7 +182,8 @@ void digest_directory(struct lock_table *t, const struct path_node *n, bool add)
     mix_add(t, &m, add);
 }
 
-/* Apart, because it changes whenever an entry comes or goes. */
+/* A directory's timestamps are hashed separately because every added or removed entry changes them.
+ */
 void digest_changed(struct lock_table *t, const struct path_node *n, bool add)
 {
     if (t->mute)
@@ -254,7 +255,7 @@ static void sum_lock(struct lock_table *sum, const struct path_node *n)
         digest_delay(sum, n, true);
 }
 
-/* As deep as free_tree(). */
+/* The recursion depth is bounded as in free_tree(). */
 static void sum_nodes(struct lock_table *sum, const struct path_node *n)
 {
     if (n == NULL)
@@ -320,7 +321,7 @@ struct lock_digest lock_digest(const struct lock_table *t)
     mix_pair(&m, t->next_queue_number, l->holds_max);
     mix_pair(&m, l->holds_per_session_max, l->waiters_max);
     mix_pair(&m, l->sessions_max, l->directories_max);
-    if (t->level != 0) /* Programs of level 0 don't know that there is one. */
+    if (t->level != 0) /* Programs of feature level 0 do not hash the level. */
         mix_pair(&m, t->level, t->review_ns);
     if (table_is_fair(t))
         mix_pair(&m, l->files_max, l->file_bytes_max);

@@ -1,4 +1,4 @@
-/* MKDIR, RMDIR, SETATTR: directories made by name. */
+/* The MKDIR, RMDIR and SETATTR commands for explicit directories. */
 #include "raftstore/lock/small_file.h"
 
 #include "raftstore/lock/identity.h"
@@ -28,10 +28,9 @@ static void take_attributes(struct op *o, struct path_node *n)
     tell(o, LOCK_EFFECT_MKDIR, n);
 }
 
-/* Is there room for something new at this path?
- *
- * Return: LOCK_OK, and nothing is there; LOCK_NO_PARENT, LOCK_NOT_DIR; LOCK_EXISTS, also for a
- *         file, and for a lock that is only waited for; LOCK_DELAYED; LOCK_LIMIT of directories. */
+/* Check that a new entry can be created at a path.
+ * Return: LOCK_OK if the path is free; LOCK_NO_PARENT; LOCK_NOT_DIR; LOCK_EXISTS, also for a file
+ * or a lock that only has waiters; LOCK_DELAYED; LOCK_LIMIT for too many directories. */
 enum lock_code place_free(struct op *o, struct bytes path, unsigned n_more, struct place *ret)
 {
     struct lock_table *t = o->t;
@@ -39,7 +38,7 @@ enum lock_code place_free(struct op *o, struct bytes path, unsigned n_more, stru
     enum lock_code code = place_find(t, path, parents, ret);
     if (code == LOCK_OK && ret->node != NULL && !ret->node->is_directory &&
         !something_stands_there(ret->node)) {
-        /* Whatever an absent session holds there is wanted now. */
+        /* The new entry needs the path, so end lapsed sessions that hold it. */
         struct claim all = {bytes_of(NULL, 0), 0, LOCK_RANGE_END, true, 0};
         if (evict_lapsed(t, ret->node, &all)) {
             settle(t);
@@ -93,7 +92,7 @@ enum lock_code op_rmdir(struct op *o)
     if (!lock_directory_is_empty(p.node))
         return LOCK_NOT_EMPTY;
     if (lock_stands_for_directory(directory_lock(p.node)))
-        return LOCK_NOT_OWNER; /* It goes with its lease. */
+        return LOCK_NOT_OWNER; /* Only the end of its lease removes it. */
     if (p.node->directory->n_entries > 0)
         lock_directory_close(o->t, p.node);
     else
@@ -101,7 +100,7 @@ enum lock_code op_rmdir(struct op *o)
     return LOCK_OK;
 }
 
-/* Is it the id of the directory, or the token of a lease that stands for it? */
+/* Is `id` the directory's id or the token of its mkdir lease? */
 static bool is_named(const struct lock_table *t, struct path_node *n, uint64_t id)
 {
     const struct hold *h = tokens_find(&t->tokens, id);
@@ -131,11 +130,11 @@ enum lock_code op_setattr(struct op *o)
     if (!n->is_directory && !lock_is_directory(t, n))
         return LOCK_NOT_DIR;
     if (c->token != 0 && !is_named(t, n, c->token))
-        return LOCK_NOT_FOUND; /* Another one than its caller was allowed to change. */
+        return LOCK_NOT_FOUND; /* Not the directory that the caller was authorized for. */
     if (!n->is_directory &&
         !room_for_directories(t, n->holds->account, 1, n->holds->kind == LOCK_KIND_MKDIR))
         return LOCK_LIMIT;
-    if (!n->is_directory) /* What looks like a directory becomes one, with a mode of its own. */
+    if (!n->is_directory) /* A mkdir lease needs a real directory to store the attributes. */
         n = lock_directory_open(t, n);
     struct directory *d = n->directory;
     digest_directory(t, n, false);

@@ -1,4 +1,4 @@
-/* Directories by id. */
+/* Index of the lock table's directories by id. */
 #include "raftstore/lock/identity.h"
 
 #include <assert.h>

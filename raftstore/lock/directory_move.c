@@ -1,22 +1,22 @@
-/* A directory gets another name, with all that is in it.
+/* Rename a directory of the lock table together with its contents.
  *
- * Leases go along, as they do when they are renamed themselves, and their holders are told.  But flock
- * and fcntl lock by name, as do those who wait, and a tree lock is about names: so nobody may do that in
- * it, nor do leases come below the tree lock of another directory.  Its own lock stays behind
- * at the old name; whoever moves a lease that stands for the directory carries that after it. */
+ * Leases move along, and their holders are notified.  Session holds, waiters and tree locks refer
+ * to paths, so any of them inside the directory prevents the rename.  Leases also cannot move under
+ * a conflicting tree lock.  The directory's own lock stays at the old path; a caller that renames a
+ * mkdir lease moves that lease afterwards. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 
-/* What is in a directory. */
+/* Summary of the contents of a directory that is to be moved. */
 struct survey {
-    size_t bytes;   /* Of the longest path, from its own on. */
-    unsigned depth; /* Components of the deepest. */
+    size_t bytes;   /* Length of the longest relative path. */
+    unsigned depth; /* Components of the deepest relative path. */
     size_t n_leases;
-    bool is_busy;           /* Somebody holds something by its name, or awaits it. */
-    struct session *lapsed; /* The first absent session that does; NULL: none. */
+    bool is_busy;           /* A lock inside is held by name or has waiters. */
+    struct session *lapsed; /* Lapsed holder with the lowest session id, or NULL. */
 };
 
 static void look_at_lock(struct survey *s, const struct path_node *n)
@@ -38,7 +38,7 @@ static void look_at_lock(struct survey *s, const struct path_node *n)
     }
 }
 
-/* @size, @depth: of the directory's path, from that on that is looked at. */
+/* @size, @depth: length and components of the directory's path, relative to the surveyed one. */
 static void
 look_into(struct survey *s, const struct path_node *directory, size_t size, unsigned depth)
 {
@@ -126,7 +126,8 @@ static void adopt(struct path_node *parent, struct path_node *n)
     adopt(parent, n->child[1]);
 }
 
-/* Its leases have another path: told with the old one before the move, and completed after it. */
+/* Emit RENAMED with the old path for each lease in a directory.  The new paths are filled in after
+ * the move. */
 static void tell_leases(struct lock_table *t, const struct path_node *directory, bool is_top)
 {
     const struct path_node *n = tree_from(directory, bytes_of(NULL, 0), /* behind= */ is_top);
@@ -167,7 +168,7 @@ directory_move(struct lock_table *t, struct path_node *from, const struct place 
     covered_move(t, from->parent, made->parent, made->directory);
     adopt(made, made->entries);
     tell_new_paths(t, first, end);
-    from->directory = spare; /* Empty; it goes at once. */
+    from->directory = spare; /* Empty; removed below. */
     from->entries = NULL;
     spare->uid = made->directory->uid;
     digest_directory(t, from, true);

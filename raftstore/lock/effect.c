@@ -1,4 +1,4 @@
-/* What a step did: the list of effects and the bytes that they point to. */
+/* The list of effects (events) that a step produces, and the arena for their byte strings. */
 #include "raftstore/lock/table.h"
 
 #include "raftstore/lock/identity.h"
@@ -8,7 +8,7 @@
 
 #define CHUNK_BYTES 16384
 
-/* Forget the last step's; one chunk is kept for the next. */
+/* Discard the previous step's effects.  One arena chunk is kept for reuse. */
 void effects_begin(struct lock_table *t)
 {
     t->n_effects = 0;
@@ -20,7 +20,7 @@ void effects_begin(struct lock_table *t)
     }
     if (c != NULL)
         c->used = 0;
-    if (t->effects_alloc > 4096) { /* After a burst. */
+    if (t->effects_alloc > 4096) { /* Release memory after a burst. */
         free(t->effects);
         t->effects = NULL;
         t->effects_alloc = 0;
@@ -61,8 +61,8 @@ struct bytes effects_path(struct lock_table *t, const struct path_node *n)
     return bytes_of(p, size);
 }
 
-/* A new effect, all zero but for its type; valid until the next one is added.  While the table is
- * mute, that one takes its place. */
+/* Append a zeroed effect of the given type.  The pointer is valid until the next call.  In a muted
+ * table the next effect overwrites it. */
 struct lock_effect *effect_add(struct lock_table *t, enum lock_effect_type type)
 {
     ARRAY_RESERVE(t->effects, t->n_effects, t->effects_alloc);

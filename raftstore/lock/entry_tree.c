@@ -19,7 +19,7 @@ static void height_set(struct path_node *n)
     n->height = (uint8_t)((a > b ? a : b) + 1);
 }
 
-/* Turn the subtree so that child[side] comes up. */
+/* Rotate the subtree so that child[side] becomes its root. */
 static void rotate(struct path_node **top, int side)
 {
     struct path_node *n = *top, *up = n->child[side];
@@ -31,7 +31,7 @@ static void rotate(struct path_node **top, int side)
     *top = up;
 }
 
-/* Return: is the subtree as high as before?  Then nothing changes above it. */
+/* Return: true if the subtree's height is unchanged, so that its ancestors need no update. */
 static bool rebalance(struct path_node **top)
 {
     struct path_node *n = *top;
@@ -60,7 +60,7 @@ struct path_node *tree_find(const struct path_node *directory, struct bytes name
     return NULL;
 }
 
-/* The first entry at or behind a name. */
+/* Return the first entry at or after `name`; strictly after it if the flag is set. */
 struct path_node *tree_from(const struct path_node *directory, struct bytes name, bool behind)
 {
     struct path_node *n = directory->entries, *best = NULL;
@@ -109,7 +109,7 @@ void tree_remove(struct path_node *directory, struct path_node *node)
     if (node->child[0] == NULL || node->child[1] == NULL) {
         *at = node->child[0] != NULL ? node->child[0] : node->child[1];
     } else {
-        /* The next entry by name takes its place. */
+        /* Replace the node with its in-order successor. */
         int top = depth;
         way[depth++] = at;
         struct path_node **next = &node->child[1];

@@ -1,9 +1,9 @@
-/* What a deadline does when it is over. */
+/* Expiry of leases, lock-delays, sessions and wait timeouts. */
 #include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 
-/* A lease ran out: if its holder asked for a delay, nobody gets the lock for so long. */
+/* End an expired lease and start its lock-delay, if it has one. */
 static void expire_hold(struct lock_table *t, struct hold *h)
 {
     struct path_node *n = h->node;

@@ -1,4 +1,4 @@
-/* The table as rows. */
+/* Export the lock table as snapshot rows. */
 #include "raftstore/lock/identity.h"
 
 #include "raftstore/lock/restore.h"
@@ -9,7 +9,7 @@ struct out {
     int (*visit)(void *arg, const struct lock_row *row);
     void *arg;
     int (*node)(struct out *o, const struct path_node *n, struct bytes path); /* For each node. */
-    char path[LOCK_PATH_BYTES_MAX + 1]; /* With a slash behind a directory's. */
+    char path[LOCK_PATH_BYTES_MAX + 1]; /* A directory's path ends with a slash. */
 };
 
 static int out_meta(struct out *o)
@@ -123,7 +123,7 @@ static int out_holds(struct out *o, const struct path_node *n, struct bytes path
     return r;
 }
 
-/* A lock's path as it stands in rows: with a slash behind it for a directory's own. */
+/* Return a lock's path for a row.  A directory's own lock gets a trailing slash. */
 static struct bytes row_path(const struct path_node *n, char *to)
 {
     size_t size = node_path_size(n);
@@ -224,7 +224,7 @@ static int out_all_files(struct out *o)
 
 static int out_subtree(struct out *o, const struct path_node *n, size_t size);
 
-/* A node, then what is below it; `size`: bytes of its directory's path, with the slash. */
+/* Export a node and its descendants.  @size: length of the parent's path, including the slash. */
 static int out_node(struct out *o, const struct path_node *n, size_t size)
 {
     memcpy(o->path + size, n->name, n->name_size);
@@ -237,7 +237,7 @@ static int out_node(struct out *o, const struct path_node *n, size_t size)
     return out_subtree(o, n->entries, size);
 }
 
-/* In order; as deep as a balanced tree, times the components of a path. */
+/* Traverse in order.  Recursion depth is at most the AVL height times the path depth. */
 static int out_subtree(struct out *o, const struct path_node *n, size_t size)
 {
     int r = n->child[0] == NULL ? 0 : out_subtree(o, n->child[0], size);

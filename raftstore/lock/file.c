@@ -1,8 +1,8 @@
-/* Hard links: leases on several paths that are shown as one file.
+/* Hard links between leases: leases on several paths that are shown as one file.
  *
- * Each is a lock of its own.  A ring of tokens goes round them, of at most LOCK_LINKS_MAX; what
- * they have in common is the token that names the file.  (A hold in a ring is whole and no POSIX
- * hold, so its token is its alone.) */
+ * Each lease is a separate lock.  Up to LOCK_LINKS_MAX of them form a ring of tokens and share the
+ * token that identifies the file.  A linked hold covers the whole range and is not a POSIX hold, so
+ * its token is unique. */
 #include "raftstore/lock/table.h"
 
 #include <assert.h>
@@ -34,7 +34,7 @@ static void set(struct lock_table *t, struct hold *h, uint64_t file_token, uint6
     digest_hold(t, h, true);
 }
 
-/* The one before a token in its ring. */
+/* Return the predecessor of `token` in the ring that contains `h`. */
 static struct hold *before(const struct lock_table *t, uint64_t token, struct hold *h)
 {
     while (hold_twin(h) != token) {
@@ -44,7 +44,7 @@ static struct hold *before(const struct lock_table *t, uint64_t token, struct ho
     return h;
 }
 
-/* `made` is one more name of what `h` is shown as; both have a hold_file. */
+/* Add `made` to the ring of `h`.  Both holds must have a hold_file. */
 void file_join(struct lock_table *t, struct hold *h, struct hold *made)
 {
     uint64_t file = file_token(h);
@@ -52,7 +52,7 @@ void file_join(struct lock_table *t, struct hold *h, struct hold *made)
     set(t, h, file, made->token);
 }
 
-/* It ends, or is no whole hold any more: the others are left. */
+/* Remove a hold from its ring because it ends or no longer covers the whole range. */
 void file_leave(struct lock_table *t, struct hold *h)
 {
     if (hold_twin(h) == 0)
@@ -63,7 +63,7 @@ void file_leave(struct lock_table *t, struct hold *h)
     set(t, h, hold_file(h)->file_token, 0);
 }
 
-/* It has a new token, and had this one. */
+/* Update the ring after a hold got a new token.  `token` is the old one. */
 void file_renumber(struct lock_table *t, const struct hold *h, uint64_t token)
 {
     if (hold_twin(h) == 0)
@@ -72,7 +72,7 @@ void file_renumber(struct lock_table *t, const struct hold *h, uint64_t token)
     set(t, last, hold_file(last)->file_token, h->token);
 }
 
-/* Does its ring come round to it?  For rows from a file, and lock_check(). */
+/* Verify a hold's ring.  Return: NULL, or an error message. */
 const char *file_check(const struct lock_table *t, const struct hold *h)
 {
     unsigned n = 1;

@@ -1,4 +1,5 @@
-/* What is done to small files: WRITE, REMOVE, LINK with LOCK_F_FILE.  (RENAME: file_rename.c) */
+/* Commands on small files: WRITE, REMOVE, and LINK with LOCK_F_FILE.  RENAME is in file_rename.c.
+ */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/tree_lock.h"
@@ -17,7 +18,7 @@ static void set_attributes(struct lock_table *t, struct small_file *f, const str
     digest_file(t, f, true);
 }
 
-/* The file that a WRITE goes to; NULL: a new one. */
+/* Return the existing file that a WRITE modifies, or NULL if it creates one. */
 static const struct small_file *written_file(const struct lock_table *t,
                                              const struct file_target *at)
 {
@@ -65,10 +66,10 @@ enum lock_code op_write(struct op *o)
         small_file_write(t, f, x);
     struct lock_command attributes = *c;
     if (command_has_identity(c) && old != NULL && writes && (c->flags & LOCK_F_MAKE) != 0)
-        attributes.uid = attributes.gid = attributes.perm = UINT32_MAX; /* Meant for a new file. */
+        attributes.uid = attributes.gid = attributes.perm = UINT32_MAX; /* Only for a new file. */
     set_attributes(t, f, &attributes);
     if (at.lease != NULL && (c->flags & LOCK_F_LEAVE) != 0)
-        (void)lease_leave(t, at.lease); /* It is told of below. */
+        (void)lease_leave(t, at.lease); /* The effect is emitted below. */
     file_tell(t, LOCK_EFFECT_FILE, at.name);
     o->r->token = f->id;
     o->r->file_id = command_has_identity(c) ? f->id : 0;
@@ -88,7 +89,7 @@ enum lock_code op_remove(struct op *o)
     if (at.name == NULL)
         return LOCK_NOT_FOUND;
     if (at.name->hold_token != 0)
-        return LOCK_NOT_OWNER; /* It goes with its lease. */
+        return LOCK_NOT_OWNER; /* Only the end of its lease removes the name. */
     if (file_name_is_pinned(o->t, at.node))
         return file_evict_lapsed(o->t, at.node) ? op_remove(o) : LOCK_CONFLICT;
     uint64_t id = at.name->file->id;
@@ -103,7 +104,7 @@ static bool link_valid(const struct lock_command *c)
            ttl_valid(c->ttl_ms) && c->note.size <= LOCK_NOTE_BYTES_MAX;
 }
 
-/* A place that nobody holds, nor the tree that it is in. */
+/* Find the place for a new lease, which must be free of holds and conflicting tree locks. */
 static enum lock_code find_place_for_lease(struct op *o, struct place *ret)
 {
     struct claim claim = {o->c->owner, 0, LOCK_RANGE_END, true, 0};
@@ -221,7 +222,7 @@ enum lock_code link_file(struct op *o)
         .n_paths = 1,
         .kind = c->kind,
     };
-    assert(n->holds == NULL && n->crowd == NULL); /* place_free() said so. */
+    assert(n->holds == NULL && n->crowd == NULL); /* Checked by place_free(). */
     struct hold *made = hold_new(t, n, &r, t->next_token++);
     (void)file_name_add(t, n, f, table_has_identity(t) && at.lease == NULL ? 0 : made->token);
     effect_hold(t, LOCK_EFFECT_GRANTED, made)->seq = c->seq;

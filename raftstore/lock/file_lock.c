@@ -1,4 +1,4 @@
-/* The lock of a file: where it stands, and how it moves when the file's names change. */
+/* Locate the lock of a small file, and move it when the file's names change. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/tree_lock.h"
 

@@ -1,8 +1,8 @@
-/* RENAME with LOCK_F_FILE: what stands at a path, a file or a directory, gets another name.
+/* RENAME with LOCK_F_FILE: rename a small file or a directory.
  *
- * The holds of the asking session move with the file, and so do waiters that carry identities.  The
- * rename is refused while another session holds the lock.  A lease stands for its file: it has to be named, and ends, as what is
- * published by rename(2) is no lock. */
+ * The holds of the requesting session move with the file, and so do waiters that carry identities.
+ * The rename fails while another session holds the lock.  If the file is a lease, the command must
+ * name that lease, and the lease ends: a file published by rename(2) is not a lock. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/tree_lock.h"
@@ -16,16 +16,15 @@ bool file_names_valid(const struct lock_command *c)
            !path_is_below(c->paths[0], c->paths[1]) && !path_is_below(c->paths[1], c->paths[0]);
 }
 
-/* Of the absent sessions that have to end first the lowest: the same one on all replicas. */
+/* Remember the lapsed session with the lowest id, so that all replicas end the same one first. */
 static void note_lapsed(struct session *s, struct session **ret_lapsed)
 {
     if (*ret_lapsed == NULL || s->id < (*ret_lapsed)->id)
         *ret_lapsed = s;
 }
 
-/* Is it held by others, by its name?
- *
- * @ret_lapsed: LOCK_OK: the first of the absent sessions that do, and have to end. */
+/* Check that no other session holds the source.
+ * @ret_lapsed: on LOCK_OK, a lapsed holder that the caller must end first, if there is one. */
 static enum lock_code
 judge_holders(const struct op *o, const struct file_target *at, struct session **ret_lapsed)
 {
@@ -67,7 +66,8 @@ static struct hold *replaced_lease(const struct op *o, const struct path_node *n
     return is_named && (o->c->flags & LOCK_F_REPLACE) != 0 ? h : NULL;
 }
 
-/* May a file come to this place?  Another one gives way, if it may, but no lease does. */
+/* Check the destination of a rename.  LOCK_F_REPLACE can replace a file, but not another's lease.
+ */
 static enum lock_code judge_new_name(const struct op *o, const struct place *to)
 {
     const struct path_node *n = to->node;
@@ -91,8 +91,8 @@ static bool holds_something(const struct op *o, const struct path_node *lock)
     return h != NULL;
 }
 
-/* Locks at two names can't be one.  So what comes along needs a name that nobody holds or awaits:
- * else it would be in the way of who was there first, or close a circle of waits unseen. */
+/* Check that a lock can move to the destination, which must have no holders or waiters.  Merging
+ * two locks could block earlier requests or create an undetected deadlock. */
 static enum lock_code
 judge_new_lock(const struct place *p, const struct path_node *from, struct session **ret_lapsed)
 {
@@ -102,7 +102,7 @@ judge_new_lock(const struct place *p, const struct path_node *from, struct sessi
     if (code != LOCK_OK || n == NULL)
         return code;
     if (node_name_of_file(n) != NULL && !node_keeps_users(n))
-        return LOCK_OK; /* They all leave with the file that is replaced. */
+        return LOCK_OK; /* All holds and waiters leave with the replaced file. */
     if (n->crowd != NULL && (n->crowd->n_links > 0 || n->crowd->delay_until_ns != 0))
         return LOCK_EXISTS;
     for (const struct hold *h = n->holds; h != NULL; h = h->next) {
@@ -147,7 +147,7 @@ static void move_holds(const struct op *o, struct path_node *from, struct path_n
         uint64_t token = h->token, start = hold_start(h);
         bool follows = command_has_identity(o->c) && node_name_of_file(to) != NULL &&
                        kind_is_advisory((enum lock_kind)h->kind);
-        assert(hold_session(h) == o->s); /* judge_holders() said so. */
+        assert(hold_session(h) == o->s); /* Checked by judge_holders(). */
         (void)hold_move(t, h, to, follows);
         waiters_refuse_converts(t, from, token, start);
     }
@@ -163,7 +163,7 @@ static void move_lock(const struct op *o, struct path_node *from, struct path_no
     move_holds(o, from, to);
 }
 
-/* The name goes to a node that has none; a lease that it stood for ends. */
+/* Move a file name to a node that has none, and end the lease that it was bound to. */
 static void move_name(const struct op *o,
                       const struct file_target *at,
                       struct path_node *locked,
@@ -179,8 +179,8 @@ static void move_name(const struct op *o,
     file_tell(t, LOCK_EFFECT_FILE, at->name);
 }
 
-/* Two names of one file: both stay (POSIX.1-2017, rename()).  But whoever was told that his file has
- * the new name looks for what he locked there. */
+/* Rename between two names of one file.  Both names stay (POSIX.1-2017, rename()), but an older
+ * mount then looks for its locks under the new name. */
 static enum lock_code rename_to_itself(const struct op *o,
                                        const struct file_target *at,
                                        const struct place *to,
@@ -260,9 +260,9 @@ rename_directory(const struct op *o, const struct file_target *at, struct sessio
     if (at->lease != NULL)
         (void)lease_leave(t, at->lease);
     if (!from->is_directory)
-        from = from->parent; /* What looked like a directory has become one. */
+        from = from->parent; /* The mkdir lease has become a real directory. */
     assert(from->is_directory);
-    struct path_node *made = directory_move(t, from, &to); /* Its own lock stays behind. */
+    struct path_node *made = directory_move(t, from, &to); /* Its own lock does not move. */
     if (at->lock != NULL && at->lock->holds != NULL)
         move_holds(o, at->lock, directory_lock_need(made));
     return LOCK_OK;

@@ -1,4 +1,4 @@
-/* What a command about a small file names, and making it where there is none.  See small_file.h. */
+/* Find or create the target of a small file command.  See small_file.h. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/tree_lock.h"
@@ -12,7 +12,7 @@ static void look_at(struct file_target *at, struct path_node *n)
     at->name = n != NULL ? node_name_of_file(n) : NULL;
 }
 
-/* Does what the token names stand there? */
+/* Is the hold or file that the command's token names located at the target? */
 static bool is_named(const struct file_target *at, const struct hold *h, const struct small_file *f)
 {
     return (h != NULL && h->node == at->lock) ||
@@ -27,7 +27,7 @@ enum lock_code target_find(const struct op *o, struct file_target *ret)
     struct small_file *f = c->token != 0 ? small_file_find(t, c->token) : NULL;
     *ret = (struct file_target){0};
     if (h != NULL && (node_is_subtree(h->node) || node_is_removed(h->node)))
-        return LOCK_INVALID; /* That is no file. */
+        return LOCK_INVALID; /* The hold has no file at its path. */
     enum lock_code code = place_find(t, c->paths[0], (c->flags & LOCK_F_PARENTS) != 0, &ret->place);
     if (code == LOCK_OK)
         look_at(ret, ret->place.node);

@@ -1,4 +1,4 @@
-/* Grants, and what is done to holds. */
+/* Grant, renew, convert, split and end holds. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/tree_lock.h"
@@ -21,8 +21,8 @@ static uint64_t take_tokens(struct lock_table *t, uint64_t n)
     return token;
 }
 
-/* A hold was made, or has more power than before: somebody may wait for it already, and its
- * owner's own waiters may have to yield to fewer. */
+/* Schedule rechecks after a hold was created or upgraded: it may block existing waiters, and its
+ * owner's waiters may now overtake others. */
 void hold_made(struct lock_table *t, const struct hold *h)
 {
     struct crowd *c = h->node->crowd;
@@ -53,7 +53,7 @@ void hold_finish(struct lock_table *t, struct hold *h, enum lock_code code)
     waiters_refuse_converts(t, n, token, start);
 }
 
-/* As above; and a lapsed session, which lives for its holds only, ends with the last of them. */
+/* End a hold.  A lapsed session ends together with its last hold. */
 void hold_end_now(struct lock_table *t, struct hold *h, enum lock_code code)
 {
     struct session *s = hold_session(h);
@@ -97,9 +97,8 @@ static void linked_leases_leave(struct lock_table *t, const struct hold *h)
     }
 }
 
-/* Its owner releases it, and what it was shown as stays, held by nobody.
- *
- * Return: the file's name, if there is one that was made or is free now. */
+/* Release a hold but keep its file or directory, unlocked.
+ * Return: the file name that was created or unbound, or NULL. */
 struct file_name *hold_leave(struct lock_table *t, struct hold *h)
 {
     struct file_name *left = NULL;
@@ -107,14 +106,14 @@ struct file_name *hold_leave(struct lock_table *t, struct hold *h)
     if (is_last_piece(h)) {
         if (kind_is_directory((enum lock_kind)h->kind))
             lock_directory_left_behind(t, h);
-        else if (!node_is_subtree(h->node)) /* That is never a file. */
+        else if (!node_is_subtree(h->node)) /* A tree lock has no file. */
             left = file_left_behind(t, h);
     }
     hold_end_now(t, h, LOCK_RELEASED);
     return left;
 }
 
-/* All pieces of a lease, from the first one on. */
+/* Apply hold_leave() to all pieces of a lease.  `h` must be the first piece. */
 struct file_name *lease_leave(struct lock_table *t, struct hold *h)
 {
     uint64_t token = h->token;
@@ -127,14 +126,14 @@ struct file_name *lease_leave(struct lock_table *t, struct hold *h)
     return left;
 }
 
-/* Take a range out of a hold, by the owner's wish; what remains keeps its token. */
+/* Release a byte range of a hold.  The remaining pieces keep the token. */
 void hold_cut(struct lock_table *t, struct hold *h, uint64_t start, uint64_t end)
 {
     struct path_node *n = h->node;
     uint64_t token = h->token, h_start = hold_start(h), h_end = hold_end(h);
     start = start > h_start ? start : h_start;
     end = end < h_end ? end : h_end;
-    assert(start <= end); /* They meet. */
+    assert(start <= end); /* The ranges overlap. */
     if (start == h_start && end == h_end) {
         hold_end_now(t, h, LOCK_RELEASED);
         return;
@@ -161,13 +160,12 @@ void hold_cut(struct lock_table *t, struct hold *h, uint64_t start, uint64_t end
     waiters_refuse_converts(t, n, token, h_start);
 }
 
-/* News of a lease go to the session that made it; once that has ended, to the one that renews.
- * renewed_ns always grows (two commands may have one stamp) and never is since_ns again:
- * LOCK_F_UNTOUCHED lives by that.
- *
- * @no_less: the deadline comes no earlier than it was.  So it is in any case for who renews a lease
- *           that another session made: its holder may be cut off, and relies on what he was told.
- * Return: the hold, perhaps in another place. */
+/* Renew a lease.  Its events go to the acquiring session or, once that has ended, to the renewing
+ * one.  renewed_ns always increases, even for equal timestamps, and never equals since_ns again;
+ * LOCK_F_UNTOUCHED depends on this.
+ * @no_less: never move the deadline earlier.  Implied if another session acquired the lease,
+ * because that holder may be partitioned and still rely on the old deadline.
+ * Return: the hold, which may have been reallocated. */
 struct hold *hold_renew(struct lock_table *t,
                         struct hold *h,
                         uint64_t ttl_ms,
@@ -185,7 +183,7 @@ struct hold *hold_renew(struct lock_table *t,
     assert(h->ttl_ms != 0 && ttl_valid(ttl_ms));
     no_less = no_less || h->session_id != session_id;
     digest_hold(t, h, false);
-    if ((x == NULL || x->agent == NULL) && /* An agent is one of its session. */
+    if ((x == NULL || x->agent == NULL) && /* An agent belongs to its session. */
         session_find(t, h->session_id) == NULL)
         h->session_id = session_id;
     if (no_less && time_after_ms(t->stamp_ns, ttl_ms) < hold_deadline(h)) {
@@ -203,7 +201,8 @@ struct hold *hold_renew(struct lock_table *t,
     return h;
 }
 
-/* Shared <-> exclusive.  More is a new grant with a new token; less keeps it. */
+/* Convert a hold between shared and exclusive.  An upgrade gets a new token; a downgrade does not.
+ */
 struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive)
 {
     uint64_t token = h->token;
@@ -217,7 +216,7 @@ struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive)
         d->token = take_tokens(t, 1);
         d->since_ns = t->stamp_ns;
     }
-    d->since_ns += d->since_ns == d->renewed_ns; /* Touched. */
+    d->since_ns += d->since_ns == d->renewed_ns; /* Defeats LOCK_F_UNTOUCHED. */
     hold_replace(t, h, d);
     file_renumber(t, d, token);
     file_hold_renumbered(t, d, token);
@@ -250,8 +249,8 @@ static bool take_exact(void *arg, struct hold *h)
     return true;
 }
 
-/* The owner's hold on just this range (POSIX holds and others don't mix), in the mode and with the
- * limit asked for or with any; the first one by token. */
+/* Return the owner's oldest hold on exactly the requested range, or NULL.  POSIX holds match only
+ * POSIX requests.  Mode and limit must match unless `any_mode` is set. */
 struct hold *own_exact(const struct path_node *n, const struct acquisition *r, bool any_mode)
 {
     struct exact e = {.request = r, .any_mode = any_mode};
@@ -260,7 +259,7 @@ struct hold *own_exact(const struct path_node *n, const struct acquisition *r, b
     return e.best;
 }
 
-/* Does the owner have all that it asks for already, with consecutive tokens? */
+/* Does the owner already hold every requested path exactly, with consecutive tokens? */
 bool own_all_exact(const struct acquisition *r, struct path_node *const *nodes)
 {
     uint64_t first = 0;
@@ -274,7 +273,7 @@ bool own_all_exact(const struct acquisition *r, struct path_node *const *nodes)
     return true;
 }
 
-/* Does a hold give all that is asked for? */
+/* Does the hold satisfy the claim's mode and limit? */
 static bool hold_covers(const struct hold *h, const struct claim *c)
 {
     uint32_t limit = hold_limit(h);
@@ -307,7 +306,8 @@ tell_granted(struct lock_table *t, const struct acquisition *r, const struct hol
     e->file_id = (r->flags & WAITER_F_IDENTITY) != 0 ? node_file_id(h->node) : 0;
 }
 
-/* What is held already stays; a lease runs anew.  Return: the hold, perhaps in another place. */
+/* Grant an existing hold again, renewing it if it is a lease.  Return: the hold, possibly
+ * reallocated. */
 static struct hold *
 grant_one_again(struct lock_table *t, const struct acquisition *r, struct hold *h, bool waited)
 {
@@ -333,8 +333,8 @@ static void grant_again(struct lock_table *t,
     }
 }
 
-/* A POSIX lock replaces what its owner holds in its range, and takes up what it joins with
- * (POSIX.1-2017, fcntl(): a lock of the same owner in the range is replaced). */
+/* Make room for a POSIX lock: cut the range out of the owner's holds, and merge adjacent holds of
+ * the same mode into `span` (POSIX.1-2017, fcntl()). */
 static void absorb_own(struct lock_table *t,
                        struct path_node *n,
                        const struct acquisition *r,
@@ -386,10 +386,9 @@ grant_path(struct lock_table *t, const struct acquisition *r, struct path_node *
     return h;
 }
 
-/* Give what was asked for: nothing is in the way any more.
- *
- * @nodes:  one for each path.
- * @waited: it was queued; the outcome is told for each path. */
+/* Grant a request.  The caller has checked that nothing conflicts with it.
+ * @nodes: one lock for each path.
+ * @waited: the request was queued, so an effect reports the outcome for each path. */
 void grant(struct lock_table *t,
            const struct acquisition *r,
            struct path_node *const *nodes,
@@ -424,7 +423,7 @@ void grant(struct lock_table *t,
     }
 }
 
-/* A queued CONVERT's turn. Another one of the same hold may have come first. */
+/* Grant a queued CONVERT.  An earlier CONVERT may already have upgraded the hold. */
 void grant_convert(struct lock_table *t,
                    const struct acquisition *r,
                    struct hold *h,

@@ -1,12 +1,12 @@
-/* After a change: grant what became grantable, tell who is wanted, free what nothing keeps.
+/* settle(): after a change, grant the unblocked waiters, notify holders, and free unused nodes.
  *
- * The rule: on the touched locks, as long as there is a waiter that may be granted, the first
- * such one (the front, then the line, each by queue number) is.  How it is kept cheap: only
- * waiters whose range meets the hull of what changed can have become grantable, and behind an
- * exclusive one in line that covers the hull nobody can, unless its owner was known there when
- * it came (all later waiters of the covering one's owner were).
+ * On each touched lock, the first grantable waiter is granted (`front` before `line`, each by queue
+ * number) until none is left.  Two facts keep this cheap.  Only waiters that overlap the changed
+ * range can have become grantable.  No waiter behind an exclusive one in `line` that covers this
+ * range can be granted, unless it has WAITER_F_KNOWN (as all later waiters of the same owner do).
  *
- * Then those are granted, by their numbers, who waited for something above or below: tree_lock_wait.c. */
+ * Waiters that were blocked through a tree lock are granted afterwards, by queue number
+ * (tree_lock_wait.c). */
 #include "raftstore/lock/tree_lock.h"
 
 #include "raftstore/lock/identity.h"
@@ -39,17 +39,17 @@ bool waiter_grantable(const struct lock_table *t, const struct waiter *w)
     return !is_pool;
 }
 
-/* The hold that it waits to convert. */
+/* Return the hold that a queued CONVERT upgrades. */
 static struct hold *convert_target(const struct lock_table *t, const struct waiter *w)
 {
     struct hold *h = tokens_find(&t->tokens, w->convert_token);
     while (h != NULL && hold_start(h) != w->start)
-        h = h->next; /* A piece of a split hold: they stand beside each other. */
+        h = h->next; /* The pieces of a split hold are adjacent. */
     return h;
 }
 
-/* Its owner got a lease of another limit while it waited, which a grant would replace: that may be
- * less than was promised with it. */
+/* Did the owner get a lease with another semaphore limit while this request waited?  A grant would
+ * replace that lease and could weaken it. */
 static bool is_at_odds(const struct waiter *w)
 {
     struct hold *h;
@@ -59,7 +59,7 @@ static bool is_at_odds(const struct waiter *w)
     return own_lease(w->links[0].node, &r, &h) == OWN_LEASE_OTHER;
 }
 
-/* Is there something by now where it wanted to make it? */
+/* Has a file or directory appeared at a path that the waiter wants to create? */
 static bool comes_too_late(const struct waiter *w)
 {
     bool any = false;
@@ -96,11 +96,11 @@ static void grant_waiter(struct lock_table *t, struct waiter *w, unsigned first,
     struct acquisition r = waiter_request(w);
     r.n_paths = n;
     if (w->agent != NULL)
-        w->agent->n_waiters++; /* So that it lives on if it gets the hold. */
+        w->agent->n_waiters++; /* Keep the agent alive until it has the hold. */
     struct agent *a = w->agent;
     waiter_dequeue(t, w);
-    /* The lock may need less now.  And of a semaphore's slots there may be one left for whom this
-     * one kept waiting; on the only path the scan goes on by itself. */
+    /* Touch the locks so that unused state is freed.  A semaphore may have another slot for the
+     * next waiter; for a single path the running scan finds that waiter anyway. */
     bool more = w->limit != 0 && w->n_paths > 1;
     for (unsigned i = 0; i < n; i++)
         node_touch(t, nodes[i], more ? 0 : 1, more ? LOCK_RANGE_END : 0);
@@ -119,7 +119,7 @@ static void grant_waiter(struct lock_table *t, struct waiter *w, unsigned first,
     free(w);
 }
 
-/* It is its turn.  Return: was it granted? */
+/* Grant a grantable waiter, or refuse it if a precondition now fails.  Return: true if granted. */
 static bool take_turn(struct lock_table *t, struct waiter *w)
 {
     bool is_pool = (w->flags & WAITER_F_ANY) != 0;
@@ -141,13 +141,12 @@ static bool take_turn(struct lock_table *t, struct waiter *w)
 
 void settle_waiter(struct lock_table *t, struct waiter *w)
 {
-    (void)take_turn(t, w); /* Either way it waits no more. */
+    (void)take_turn(t, w); /* Granted or refused, the waiter is gone. */
 }
 
-/* Grant what the change of a range of this lock made grantable.
- *
- * Return: false when a grant took something away (a POSIX lock replaces what its owner had), or a
- * waiter was refused, so that another one may go first now: the scan begins anew. */
+/* Grant the waiters of one queue that a change in start..end has unblocked.
+ * Return: false if the scan must restart, because a waiter was refused or a grant released a range
+ * (a POSIX lock replaces its owner's holds). */
 static bool
 scan_list(struct lock_table *t, struct crowd *c, bool front, uint64_t start, uint64_t end)
 {
@@ -161,7 +160,7 @@ scan_list(struct lock_table *t, struct crowd *c, bool front, uint64_t start, uin
         bool covers = w->exclusive && w->start <= start && w->end >= end && !waiter_yields(w);
         /* The other locks of a pool are scanned when they change. */
         if ((w->flags & WAITER_F_ANY) != 0 ? link_grantable(t, l) : waiter_grantable(t, w)) {
-            covers = covers && w->limit == 0; /* Behind a slot there may be more. */
+            covers = covers && w->limit == 0; /* A semaphore may have more free slots. */
             uint64_t n_changes = t->n_changes;
             if (!take_turn(t, w) || t->n_changes != n_changes)
                 return false;
@@ -178,16 +177,16 @@ static void scan(struct lock_table *t, struct path_node *n)
     assert(n->touched);
     while (c->dirty_start <= c->dirty_end) {
         uint64_t start = c->dirty_start, end = c->dirty_end;
-        c->dirty_start = 1; /* Nothing. */
+        c->dirty_start = 1; /* Empty range. */
         c->dirty_end = 0;
         if (c->delay_until_ns != 0 || c->n_links == 0)
             return; /* The end of the delay touches the lock again. */
         if (!scan_list(t, c, true, start, end) || !scan_list(t, c, false, start, end))
-            node_touch(t, n, start, end); /* Both ranges, from the head on. */
+            node_touch(t, n, start, end); /* Rescan the old and new ranges from the head. */
     }
 }
 
-/* Is there a waiter, not the one given, that this hold keeps out? */
+/* Does this hold block any waiter other than `except`? */
 bool hold_is_wanted(const struct hold *h, const struct waiter *except)
 {
     const struct crowd *c = h->node->crowd;

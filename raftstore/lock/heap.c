@@ -1,10 +1,10 @@
-/* The queue of deadlines: a heap of four children each, with back-indexes.
+/* The lock table's deadlines: a 4-ary min-heap in which each object knows its index.
  *
- * The deadlines stand in the heap itself: the objects of a large table lie all over the memory, and
- * looking at each on the way would cost more than all else that a command does.
+ * Deadlines are copied into the heap, because a cache miss for each object visited would dominate
+ * the cost of a command in a large table.
  *
- * Equal deadlines come up by type and then by what is unique in the state (token and start,
- * path, session id, queue number), so the order is the same after a restore. */
+ * Ties are broken by type and then by a unique replicated key (token and start, path, session id,
+ * queue number), so the order is the same after a restore. */
 #include "raftstore/lock/table.h"
 
 #include <assert.h>
@@ -143,7 +143,7 @@ void heap_add(struct lock_table *t, enum heap_type type, void *object)
         t->heap_alloc = t->heap_alloc == 0 ? 64 : t->heap_alloc + t->heap_alloc / 4;
         t->heap = xrealloc(t->heap, t->heap_alloc * sizeof *t->heap);
     }
-    assert(*index_of(item) == 0); /* It is not in it yet. */
+    assert(*index_of(item) == 0); /* Not yet in the heap. */
     t->heap[++t->n_heap] = (struct deadline){deadline_of(item), item};
     sift_up(t, t->n_heap);
 }

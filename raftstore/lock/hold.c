@@ -1,4 +1,4 @@
-/* Holds: their memory, and their places in all indexes. */
+/* Allocate holds (granted locks) and maintain them in the table's indexes. */
 #include "raftstore/lock/quota.h"
 #include "raftstore/lock/tree_lock.h"
 
@@ -34,7 +34,7 @@ struct bytes hold_note(const struct hold *h)
     return bytes_of(p + sizeof size, size);
 }
 
-/* Memory for a hold with these parts; everything else is zero. */
+/* Allocate a zeroed hold with the given optional parts, owner and note. */
 struct hold *hold_alloc(bool extra, bool file, struct bytes owner, struct bytes note)
 {
     size_t fixed = sizeof(struct hold) + (extra ? sizeof(struct hold_extra) : 0) +
@@ -57,7 +57,7 @@ struct hold *hold_alloc(bool extra, bool file, struct bytes owner, struct bytes 
     return h;
 }
 
-/* A new grant on a node, in every index. */
+/* Create a hold for a granted request and add it to every index. */
 struct hold *
 hold_new(struct lock_table *t, struct path_node *n, const struct acquisition *r, uint64_t token)
 {
@@ -97,8 +97,7 @@ hold_new(struct lock_table *t, struct path_node *n, const struct acquisition *r,
     return h;
 }
 
-/* A copy that is in no index yet; with room for extra and file if asked, and with the note given.
- */
+/* Copy a hold without indexing the copy.  The copy gets `note` and any requested optional parts. */
 struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes note)
 {
     extra = extra || h->has_extra;
@@ -131,8 +130,8 @@ struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes 
     return d;
 }
 
-/* Into the node's list by (token, start), searching from `hint` (NULL: from the last one, since
- * most holds come in order). */
+/* Insert a hold into its lock's list, ordered by (token, start).  The search starts at `hint`, or
+ * at the tail if that is NULL, since most holds arrive in order. */
 static void node_list_insert(struct path_node *n, struct hold *h, struct hold *hint)
 {
     struct hold *first = n->holds;
@@ -176,7 +175,8 @@ static void node_list_remove(struct path_node *n, struct hold *h)
         h->prev->next = h->next;
 }
 
-/* As above, for the session's list; `sorted` false: at the end, whatever the order. */
+/* Insert a hold into its session's list, searching from `hint` or the tail.  If `sorted` is false,
+ * append it. */
 static void session_list_insert(struct session *s, struct hold *h, struct hold *hint, bool sorted)
 {
     struct hold_extra *x = hold_extra(h);
@@ -245,14 +245,14 @@ static void charge(struct lock_table *t, const struct hold *h, bool add)
         account_charge(t, h->account, LOCK_RESOURCE_SESSION_HOLDS, 1, add);
 }
 
-/* Into every index.  The hints stand near the hold's place in its node's and its session's list,
- * or are NULL. */
+/* Add a hold to every index.  The hints are nearby holds in the lock's and the session's list, or
+ * NULL. */
 static void
 link_near(struct lock_table *t, struct hold *h, struct hold *on_node, struct hold *on_session)
 {
     struct path_node *n = h->node;
     assert(!n->is_directory && hold_start(h) <= hold_end(h));
-    assert((hold_session(h) == NULL) == (h->ttl_ms != 0)); /* A lease, or a session's. */
+    assert((hold_session(h) == NULL) == (h->ttl_ms != 0)); /* Either a lease or a session hold. */
     t->n_locks += !lock_is_used(n);
     t->n_holds++;
     charge(t, h, true);
@@ -276,13 +276,13 @@ void hold_link(struct lock_table *t, struct hold *h)
     link_near(t, h, NULL, NULL);
 }
 
-/* A piece that was split off `twin`, which is linked already. */
+/* Index a piece that was split off the already indexed hold `twin`. */
 void hold_link_piece(struct lock_table *t, struct hold *h, struct hold *twin)
 {
     link_near(t, h, twin, hold_session(h) != NULL ? twin : NULL);
 }
 
-/* Out of every index; its agent may be gone afterwards. */
+/* Remove a hold from every index.  This may free its agent. */
 void hold_unlink(struct lock_table *t, struct hold *h)
 {
     struct path_node *n = h->node;
@@ -306,7 +306,7 @@ void hold_unlink(struct lock_table *t, struct hold *h)
     }
 }
 
-/* Put `d`, made by hold_dup(), in the place of `h`, which is freed. */
+/* Replace `h` with its copy `d` from hold_dup(), and free `h`. */
 void hold_replace(struct lock_table *t, struct hold *h, struct hold *d)
 {
     struct agent *a = hold_agent(h);
@@ -314,7 +314,7 @@ void hold_replace(struct lock_table *t, struct hold *h, struct hold *d)
     struct hold *on_node = NULL, *on_session = NULL;
     assert(d != h && hold_session(d) == s && hold_agent(d) == a);
     if (a != NULL)
-        a->n_holds++; /* So that it lives on. */
+        a->n_holds++; /* Keep the agent alive during the swap. */
     if (d->token == h->token && d->node == h->node)
         on_node = h == h->node->holds ? h->next : h->prev;
     if (d->token == h->token && s != NULL)

@@ -1,4 +1,4 @@
-/* What is done to a hold: RELEASE, RENEW, CONVERT, NOTE, BREAK. */
+/* Commands on existing holds: RELEASE, RENEW, CONVERT, NOTE and BREAK. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/tree_lock.h"
@@ -10,15 +10,14 @@ static bool path_ok(const struct op *o)
     return o->c->n_paths >= 1 && path_valid(o->t, o->c->paths[0]);
 }
 
-/* The pieces of a split hold stand beside each other: the next one, or NULL. */
+/* Return the next piece of a split hold, or NULL.  Pieces are adjacent in the list. */
 static struct hold *next_piece(const struct hold *h)
 {
     return h->next != NULL && h->next->token == h->token ? h->next : NULL;
 }
 
-/* The lock that a command names, if anybody holds it. LOCK_F_ANYWHERE: where the hold stands.
- *
- * @ret_named: the hold there that has the command's token, or NULL. */
+/* Find the held lock that a command names.  With LOCK_F_ANYWHERE the token alone decides.
+ * @ret_named: the lock's hold with the command's token, or NULL. */
 static enum lock_code
 find_lock(const struct op *o, struct path_node **ret_node, struct hold **ret_named)
 {
@@ -100,7 +99,7 @@ enum lock_code op_renew(struct op *o)
     return LOCK_OK;
 }
 
-/* Collect in t->own what a RELEASE or a BREAK names. */
+/* Collect the holds that a RELEASE or BREAK affects in t->own. */
 static enum lock_code collect(struct op *o, bool posix_only)
 {
     struct lock_table *t = o->t;
@@ -128,7 +127,7 @@ static enum lock_code collect(struct op *o, bool posix_only)
     return n > 0 ? LOCK_OK : LOCK_NOT_OWNER;
 }
 
-/* May the holds be split where the range leaves something on both sides? */
+/* Do the quotas allow the additional holds that releasing the middle of a range creates? */
 static bool room_for_splits(const struct op *o)
 {
     struct lock_table *t = o->t;
@@ -142,7 +141,7 @@ static bool room_for_splits(const struct op *o)
     return true;
 }
 
-/* rmdir(2) takes a lock directory away only if nothing is in it. */
+/* Would the RELEASE remove a non-empty lock directory?  rmdir(2) must fail in that case. */
 static bool removes_full_directory(const struct op *o)
 {
     const struct lock_table *t = o->t;
@@ -174,13 +173,13 @@ enum lock_code op_release(struct op *o)
     bool posix = kind_is_posix(c->kind);
     enum lock_code code = collect(o, posix && c->token == 0);
     if ((code == LOCK_NOT_HELD || code == LOCK_NOT_OWNER) && posix && c->token == 0)
-        return LOCK_OK; /* POSIX: to unlock what is not locked is no error. */
+        return LOCK_OK; /* POSIX: unlocking an unlocked range succeeds. */
     if (code != LOCK_OK)
         return code;
     for (size_t i = 0; i < t->n_own; i++) {
         if ((hold_limit(t->own[i]) != 0 || node_is_subtree(t->own[i]->node)) &&
             (c->start != 0 || c->end != LOCK_RANGE_END))
-            return LOCK_INVALID; /* A slot has no parts, nor has a tree. */
+            return LOCK_INVALID; /* Semaphore slots and tree locks cannot be split. */
     }
     if (t->own[0]->node->name_size == 0 && removes_full_directory(o))
         return LOCK_NOT_EMPTY;
@@ -237,7 +236,7 @@ enum lock_code op_note(struct op *o)
     return LOCK_OK;
 }
 
-/* May a hold become exclusive at once? LOCK_OK, LOCK_CONFLICT, LOCK_DELAYED. */
+/* Can the hold be upgraded immediately?  Return: LOCK_OK, LOCK_CONFLICT or LOCK_DELAYED. */
 static enum lock_code judge_raise(const struct hold *h, const struct acquisition *r)
 {
     const struct path_node *n = h->node;
@@ -249,7 +248,7 @@ static enum lock_code judge_raise(const struct hold *h, const struct acquisition
                                                                                 : code;
 }
 
-/* CONVERT, and an ACQUIRE that comes to the same. */
+/* Change a hold's mode, for a CONVERT or an equivalent ACQUIRE. */
 enum lock_code convert_hold(struct op *o, struct hold *h, bool exclusive)
 {
     if (h->exclusive == exclusive) {
@@ -303,9 +302,9 @@ enum lock_code op_convert(struct op *o)
     for (;;) {
         const struct session *own = hold_session(h);
         if (own != NULL && own->lapsed)
-            return LOCK_NO_SESSION; /* Nobody keeps it alive; more power would be a trap. */
+            return LOCK_NO_SESSION; /* A lapsed session's hold can end at any time. */
         if (next_piece(h) != NULL || hold_limit(h) != 0)
-            return LOCK_INVALID; /* Nor can a slot, or as one what a range release split. */
+            return LOCK_INVALID; /* Split holds and semaphore slots cannot be converted. */
         struct claim c = hold_claim(h);
         c.exclusive = true;
         if (!exclusive || h->exclusive)

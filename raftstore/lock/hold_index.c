@@ -1,13 +1,14 @@
-/* Whose holds and waiters stand at a lock, and where: lists while they are few, else an index
- * of owners (open addressing: Knuth, volume 3, 6.4, algorithms L and R) and one of ranges.
+/* Find a lock's holds and waiters by owner and by range.
  *
- * The order in the indexes depends on history; where order matters, the callers sort. */
+ * Short lists are searched linearly.  A busy lock gets a hash table of owners (open addressing:
+ * Knuth, volume 3, 6.4, algorithms L and R) and an interval tree.  Their order depends on history,
+ * so callers that need a deterministic order must sort. */
 #include "raftstore/lock/table.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
-#define OWN_FEW 8 /* Holds of one owner that are looked through one by one. */
+#define OWN_FEW 8 /* An owner with at most this many holds is searched linearly. */
 
 static uint32_t owner_hash(struct bytes owner)
 {
@@ -77,7 +78,8 @@ static struct owner *need(struct index *x, struct bytes name)
     return o;
 }
 
-/* Free an owner that has nothing here any more, and close its gap: what probed past it moves up. */
+/* Free an owner that has no holds or waiters, and shift later entries back to close the probe gap.
+ */
 static void drop(struct index *x, struct owner *o)
 {
     if (o->n_holds > 0 || o->n_links > 0)
@@ -171,7 +173,7 @@ void members_free(struct crowd *c)
     c->index = NULL;
 }
 
-/* Build or drop the index as the crowd grows or shrinks. */
+/* Build or free a lock's hold index as its number of holds and waiters changes. */
 void members_review(struct path_node *n)
 {
     struct crowd *c = n->crowd;
@@ -196,7 +198,7 @@ static const struct index *index_of(const struct path_node *n)
     return n->crowd == NULL ? NULL : n->crowd->index;
 }
 
-/* A cursor over the holds of one owner, in no certain order. */
+/* Return a cursor over one owner's holds on a lock, in unspecified order. */
 struct owner_cursor owner_holds(const struct path_node *n, struct bytes owner)
 {
     const struct index *x = index_of(n);
@@ -240,7 +242,7 @@ bool owner_waits(const struct path_node *n, struct bytes owner)
     return false;
 }
 
-/* Visit the holds that meet a range, in no certain order without an index, else by start. */
+/* Visit the holds that overlap a range: by start if the lock has an index, else in list order. */
 bool holds_visit(const struct path_node *n,
                  uint64_t start,
                  uint64_t end,
@@ -271,7 +273,8 @@ static bool visit_if_own(void *arg, struct hold *h)
     return !bytes_equal(hold_owner(h), v->owner) || v->visit(v->arg, h);
 }
 
-/* As holds_visit(), of one owner only: by the owner when it has few, by the range else. */
+/* Visit one owner's holds that overlap a range.  Uses the owner's list if short, else the range
+ * index. */
 bool own_visit(const struct path_node *n,
                struct bytes owner,
                uint64_t start,
@@ -310,7 +313,7 @@ void own_sort(struct lock_table *t)
         qsort(t->own, t->n_own, sizeof t->own[0], own_order);
 }
 
-/* Collect in t->own, by (token, start), an owner's holds that meet a range. */
+/* Collect an owner's holds that overlap a range in t->own, sorted by (token, start). */
 void own_collect(struct lock_table *t,
                  const struct path_node *n,
                  struct bytes owner,
@@ -318,6 +321,6 @@ void own_collect(struct lock_table *t,
                  uint64_t end)
 {
     t->n_own = 0;
-    (void)own_visit(n, owner, start, end, own_add, t); /* The visitor never stops it. */
+    (void)own_visit(n, owner, start, end, own_add, t); /* Never stops early. */
     own_sort(t);
 }

@@ -57,7 +57,7 @@ static inline bool node_is_created_lease(const struct path_node *n)
 /* The file at a node if it has several names that share one lock, else NULL. */
 struct small_file *node_linked_file(const struct lock_table *t, const struct path_node *n);
 
-/* The node at which the lock of the file at `n` stands; `n` itself if the lock is idle. */
+/* Return the node that stores the lock of the file at `n`; `n` itself if the lock is idle. */
 struct path_node *node_home(const struct lock_table *t, const struct path_node *n);
 
 /* The id of the file whose lock is at a node; 0 if the lock is only a name. */
@@ -69,8 +69,8 @@ bool file_is_in_use(const struct lock_table *t, const struct path_node *n);
 /* Is the file at `n` held under another name, other than by a linked lease? */
 bool file_is_held_elsewhere(const struct lock_table *t, const struct path_node *n);
 
-/* Must the file at `n` keep this name?  A holder by name may have asked for any of a file's names,
- * so none of them may go while it holds or waits. */
+/* Must the file at `n` keep this name?  A holder by name may have used any of the file's names, so
+ * none can be removed while it holds or waits. */
 bool file_name_is_pinned(const struct lock_table *t, const struct path_node *n);
 
 /* Does anything stay at the node when the file's name is removed? */

@@ -1,4 +1,5 @@
-/* Rows back into a table.  They come from a file: nothing about them is taken for granted. */
+/* Rebuild a lock table from snapshot rows.  The rows come from a file, so every field is validated.
+ */
 #include "raftstore/lock/restore.h"
 
 #include "raftstore/lock/identity.h"
@@ -10,7 +11,7 @@
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/tree_lock.h"
 
-/* No table comes so near to the end of its numbers by itself; from there they would begin anew. */
+/* Reject a counter that is close to wrapping around; normal operation never gets there. */
 static bool number_valid(uint64_t next)
 {
     return next != 0 && next <= UINT64_MAX - (UINT64_C(1) << 40);
@@ -126,11 +127,11 @@ static int in_result(struct lock_table *t, const struct lock_row *row)
     return 0;
 }
 
-/* The lock at a path, made if need be; NULL if it can't stand there. */
+/* Find or create the lock at a path.  Return: NULL if the path cannot be a lock. */
 static struct path_node *lock_at(struct lock_table *t, struct bytes path)
 {
     struct place p;
-    /* The lock of a directory is told by a slash behind its path. */
+    /* A trailing slash denotes a directory's own lock. */
     bool inside = path.size > 1 && ((const char *)path.data)[path.size - 1] == '/';
     path.size -= inside;
     if (!path_valid(t, path) || place_find(t, path, false, &p) != LOCK_OK)
@@ -156,7 +157,7 @@ static bool hold_row_valid(const struct lock_table *t, const struct lock_row *ro
            row->hold.token != 0 && row->hold.token < t->next_token &&
            session_count(row->hold.session_id) < t->next_session_id &&
            deadline_ns == row->hold.deadline_ns && row->hold.start <= row->hold.end &&
-           row->hold.renewed_ns <= 2 * LOCK_STAMP_MAX && /* It can still grow. */
+           row->hold.renewed_ns <= 2 * LOCK_STAMP_MAX && /* Leaves room for renewals. */
            row->hold.lock_delay_ms <= LOCK_TTL_MS_MAX && mode_valid(row->hold.mode) &&
            (unsigned)row->hold.kind <= LOCK_KIND_DIRECTORY && row->hold.perm <= LOCK_PERM_MAX &&
            limit_valid(row->hold.limit, row->hold.mode, row->hold.kind, row->hold.start,
@@ -241,7 +242,7 @@ static bool waiter_row_valid(const struct lock_table *t, const struct lock_row *
                        row->waiter.end);
 }
 
-/* The hold that a queued CONVERT names must be there. */
+/* Check that the hold named by a queued CONVERT exists on this lock. */
 static bool
 convert_row_valid(const struct lock_table *t, const struct lock_row *row, const struct path_node *n)
 {
@@ -331,7 +332,7 @@ static int in_info(struct lock_table *t, const struct lock_row *row)
     return 0;
 }
 
-/* Is it the file that another name's row told of, with its text? */
+/* Does the row of an additional name match the file that an earlier row created? */
 static bool is_same_file(const struct small_file *f, const struct lock_row *row)
 {
     return row->file.text.size == 0 && f->mtime_ns == row->file.mtime_ns &&
@@ -399,7 +400,7 @@ static int holds_order(const void *a, const void *b)
     return hold_order(*(struct hold *const *)a, *(struct hold *const *)b);
 }
 
-/* Rows come by path: put a session's holds in the order of their tokens. */
+/* Sort a session's holds by token, because rows arrive in path order. */
 static void sort_session_holds(struct session *s)
 {
     size_t n = 0;

@@ -1,10 +1,10 @@
-/* The file that a lease is shown as, once it has a text or is to stay.  See small_file.h.
+/* The small file behind a lease, created when the lease is written to or its file must outlive it.
  *
- * Leases that are linked (file.c) are names of one file; each name ends with its own lease. */
+ * Linked leases (file.c) are names of one file.  Each name is removed when its own lease ends. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 
-/* The next of the leases that have one file; itself if there is no other. */
+/* Return the next lease in the ring of hard links; `h` itself if it is not linked. */
 static const struct hold *next_link(const struct lock_table *t, const struct hold *h)
 {
     return hold_twin(h) == 0 ? h : tokens_find(&t->tokens, hold_twin(h));
@@ -84,7 +84,7 @@ void file_hold_ended(struct lock_table *t, const struct path_node *n, uint64_t t
 {
     struct file_name *name = node_name_of_file(n);
     if (name != NULL && name->hold_token == token &&
-        tokens_find(&t->tokens, token) == NULL) /* Else a part of it is left. */
+        tokens_find(&t->tokens, token) == NULL) /* No piece of the hold remains. */
         file_name_drop(t, name);
 }
 
@@ -111,7 +111,7 @@ struct file_name *file_left_behind(struct lock_table *t, const struct hold *h)
     struct path_node *n = h->node;
     struct file_name *name = node_name_of_file(n);
     if (n->name_size == 0 || node_is_removed(n) || (name != NULL && name->hold_token != h->token))
-        return NULL; /* A directory stands there, or a file that does not end with it. */
+        return NULL; /* A directory, or a file that is not bound to this hold. */
     if (name == NULL && h->ttl_ms == 0) {
         struct file_attributes a = {h->uid, h->gid, h->perm, h->account};
         return room_for_files(t, h->account, 1, false)
@@ -121,7 +121,7 @@ struct file_name *file_left_behind(struct lock_table *t, const struct hold *h)
     if (name == NULL) {
         if (!lease_file_has_room(t, h))
             return NULL;
-        lease_file_make(t, h, hold_note(h)); /* What was written into a lease is its note. */
+        lease_file_make(t, h, hold_note(h)); /* A lease's contents are its note. */
         name = node_name_of_file(n);
     }
     file_name_bind(t, name, 0);

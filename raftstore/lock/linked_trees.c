@@ -1,12 +1,12 @@
-/* Conflicts across hard links.
+/* Lock conflicts across hard links.
  *
- * A file with several names has one lock, stored at one of them, but a tree lock above any
- * of the names covers it.  The per-directory counters of tree_lock.c see only the name at which the
- * lock stands; this file checks the other names.
+ * A file with several names has one lock, stored at one of them, but a tree lock above any of the
+ * names covers it.  The per-directory counters of tree_lock.c see only the name that stores the
+ * lock; this file checks the other names.
  *
- * Several names can have holds and waiters of their own: if the names were linked leases, or were
- * locked at an older level.  A request is therefore also checked against the holds at every other
- * name.  Only holds exclude across a link: a waiter is queued only under its own name. */
+ * Several names can have holds and waiters of their own if the names were linked leases or were
+ * locked at an older feature level.  A request is therefore also checked against the holds at every
+ * other name.  Only holds exclude across a link: a waiter is queued only under its own name. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/tree_lock.h"
 

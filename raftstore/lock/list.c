@@ -1,4 +1,4 @@
-/* Reads: directories and subtrees, in order, resumable. */
+/* Ordered, resumable listings of the lock table's directories and subtrees. */
 #include "raftstore/lock/view.h"
 
 #include "raftstore/lock/table.h"
@@ -7,9 +7,9 @@ static const struct bytes none = {NULL, 0};
 
 struct walk {
     bool (*visit)(void *arg, const struct lock_node_view *node);
-    bool (*enter)(void *arg, struct bytes path); /* NULL: always. */
+    bool (*enter)(void *arg, struct bytes path); /* NULL enters every directory. */
     void *arg;
-    char path[LOCK_PATH_BYTES_MAX + 1]; /* Of the directory at hand, with a slash behind. */
+    char path[LOCK_PATH_BYTES_MAX + 1]; /* The current directory, with a trailing slash. */
 };
 
 /* Visit one entry of the directory whose path is the first `size` bytes. */
@@ -63,10 +63,9 @@ static bool begins_with(struct bytes name, struct bytes prefix)
            (prefix.size == 0 || memcmp(name.data, prefix.data, prefix.size) == 0);
 }
 
-/* Visit what is below a directory, entries beginning with `prefix` only (below those, all).
- *
- * @after: path below the directory to start behind; empty: from the first.
- * Return: false when the visitor had enough. */
+/* Recursively visit the entries of a directory whose names begin with `prefix`.
+ * @after: relative path after which to resume; empty starts at the first entry.
+ * Return: false if the visitor stopped. */
 static bool walk_below(
     struct walk *w, const struct path_node *d, size_t size, struct bytes prefix, struct bytes after)
 {
@@ -101,7 +100,7 @@ void lock_list_prefix(const struct lock_table *t,
 {
     const struct path_node *d = t->root;
     struct walk w = {.visit = visit, .enter = enter, .arg = arg};
-    /* Down to the directory that the prefix names whole, `after` walking along. */
+    /* Descend through the complete components of the prefix, consuming `after` in step. */
     while (prefix.size > 0 && memchr(prefix.data, '/', prefix.size) != NULL) {
         struct bytes name, after_name = none;
         path_next(&prefix, &name);

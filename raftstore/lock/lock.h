@@ -1,36 +1,35 @@
-/* The lock state machine: the table of locks, sessions, waiters and directories.
+/* The replicated state machine: a table of locks, sessions, waiters and directories.
  *
- * Pure: no I/O, no clock, no threads, no randomness, no globals.  The same commands in the same
- * order give the same state, results and effects on every node and every build, and after a
- * snapshot and restore too.
+ * The module is deterministic: it uses no I/O, clock, threads, randomness or globals.  The same
+ * commands in the same order produce the same state, results and effects on every node and every
+ * build, also after a snapshot and restore.
  *
- * Calling order: lock_table_new(), then either commands from the first log entry on, or
- * lock_restore_*() (restore.h) and the commands after the snapshot.  lock_step() applies one
- * command: it first expires the deadlines up to the command's stamp, then changes the table,
- * and returns the result and the effects.  It performs nothing: the node that holds the client's
- * connection delivers them.  Reads are in view.h; they change nothing.
+ * Usage: call lock_table_new(), optionally import a snapshot (restore.h), then apply the log in
+ * order.  lock_step() applies one command: it expires the deadlines up to the command's timestamp,
+ * changes the table, and returns the result and the effects.  The node that has the client's
+ * connection delivers them.  view.h has the read-only queries.
  *
- * Time: `stamp_ns` is cluster time (the leader's stamp on the command).  It never runs back: a
- * stamp below the last one counts as the last one.  Deadlines are cluster time as well; a
- * deadline d is over at every stamp >= d.  From LOCK_LEVEL_FAIRNESS on, one log entry processes at
- * most LOCK_EXPIRIES_MAX deadlines, and those of the locks that it names; the rest follow with the
- * next entries.
+ * Time: `stamp_ns` is cluster time, the leader's timestamp on the command.  It is monotonic: a
+ * timestamp below the previous one counts as the previous one.  A deadline d, also in cluster time,
+ * has passed at every timestamp >= d.  From LOCK_LEVEL_FAIRNESS on, one log entry processes at most
+ * LOCK_EXPIRIES_MAX deadlines plus those of the locks that it names; later entries process the
+ * rest.
  *
- * Semaphores: an exclusive ACQUIRE with a limit K > 0 shares its path with others that have one, as
- * long as fewer hold it than the smallest K of them all, its own included: so no holder ever has
- * more beside it than it allowed.  It covers the whole range, excludes every hold without a limit,
- * and waits its turn like any other: nobody who comes later gets a slot before it.  It is released
- * whole and can't be converted; its owner changes K, or makes it plain, by acquiring again, which
- * waits and then replaces it (two holders who wait for that at a time are a deadlock to the table,
- * as two who raise a shared hold are: the second is refused).
+ * Semaphores: an exclusive ACQUIRE with a limit K > 0 shares its path with other such holds while
+ * the number of holders is below the smallest K among them, including its own.  No holder's limit
+ * is therefore ever exceeded.  A semaphore slot covers the whole range, conflicts with every hold
+ * without a limit, and is granted in queue order.  It cannot be split or converted.  To change K or
+ * get a plain lock, the owner acquires again; that request waits and then replaces the slot.  If
+ * two holders do this concurrently, the second gets LOCK_DEADLOCK, as with two upgrades of a shared
+ * lock.
  *
- * Tree locks, from LOCK_LEVEL_TREES on: the lock "a/b/.holdfast" excludes every lock below "a/b", and the
- * reverse, as two claims on one lock do; ".holdfast" excludes all.  docs/design.md has the rules.
- * Commands that acquire, and those about a hold, take such a path; it covers its whole range, has no
- * limit and gets no other name.
+ * Tree locks, from LOCK_LEVEL_TREES on: the lock "a/b/.holdfast" conflicts with every lock below
+ * "a/b" as two requests for one lock do; ".holdfast" covers the whole table.  docs/design.md has
+ * the rules.  ACQUIRE and the commands that act on a hold accept such a path.  A tree lock covers
+ * its whole range, has no limit, and cannot be linked or renamed.
  *
- * Memory: out of memory ends the process (an out-of-memory answer from one replica would be a
- * divergence).  Every bound below answers LOCK_LIMIT before that. */
+ * Memory: allocation failure terminates the process, because an out-of-memory result on one replica
+ * would make the replicas diverge.  The limits below return LOCK_LIMIT before that happens. */
 #ifndef HOLDFAST_LOCK_LOCK_H
 #define HOLDFAST_LOCK_LOCK_H
 
@@ -49,15 +48,15 @@
 #define LOCK_NOTE_BYTES_MAX     256             /* Bytes of a note. */
 #define LOCK_HOST_BYTES_MAX     64              /* Bytes of a session's host name. */
 #define LOCK_SEMAPHORE_MAX      65535           /* Largest limit of a semaphore. */
-#define LOCK_LINKS_MAX          8               /* Names of one hold's file. */
-#define LOCK_LEVEL_FILES        2u              /* Of the table, from which there are files. */
-#define LOCK_LEVEL_TREES        3u              /* Likewise tree locks. */
-#define LOCK_LEVEL_IDENTITY     4u              /* Likewise ids in commands. */
-#define LOCK_LEVEL_FAIRNESS     5u              /* Likewise quotas, pools and overtaking. */
+#define LOCK_LINKS_MAX          8               /* Hard links of one lease. */
+#define LOCK_LEVEL_FILES        2u              /* Feature level that adds small files. */
+#define LOCK_LEVEL_TREES        3u              /* Feature level that adds tree locks. */
+#define LOCK_LEVEL_IDENTITY     4u              /* Level that adds file and directory ids. */
+#define LOCK_LEVEL_FAIRNESS     5u              /* Level that adds quotas, pools, overtaking. */
 #define LOCK_FILE_LINKS_MAX     256u            /* Names of one small file. */
 #define LOCK_ALIASES_MAX        64u             /* Reissued tokens of one hold that stay valid. */
 #define LOCK_REMOVED_FILES_KEPT 256u            /* Removed files that a node can still read. */
-#define LOCK_MOVED_MAX          1024u           /* Holds that a RENAME takes along. */
+#define LOCK_MOVED_MAX          1024u           /* Holds that one RENAME can move. */
 #define LOCK_FILES_MAX          UINT64_C(65536) /* Default of lock_limits.files_max. */
 #define LOCK_FILE_BYTES_MAX     16384u          /* Bytes of a small file. */
 #define LOCK_FILES_BYTES_MAX    (UINT64_C(64) << 20) /* Default of lock_limits.file_bytes_max. */
@@ -69,14 +68,15 @@
 #define LOCK_WAIT_FOREVER       UINT64_MAX           /* wait_ms: no limit. */
 #define LOCK_RANGE_END          UINT64_MAX           /* end: to the end of the range. */
 #define LOCK_DEADLINE_NEVER     UINT64_MAX           /* No deadline is pending. */
-#define LOCK_STAMP_MAX          (UINT64_C(1) << 62)  /* Cluster time ends there: after 146 years. */
-#define LOCK_TOKEN_EPOCH_LIMIT  (UINT64_C(1) << 53)  /* Highest epoch: in JSON exact; year 2255. */
+#define LOCK_STAMP_MAX          (UINT64_C(1) << 62)  /* Maximum cluster time: 146 years. */
+/* Highest epoch that is exact in JSON (year 2255). */
+#define LOCK_TOKEN_EPOCH_LIMIT (UINT64_C(1) << 53)
 
 /* The id of a directory that was made by a mkdir lease is this bit and the lease's token, so the id
  * is known before the first entry turns the lease into a directory. */
 #define LOCK_LEASE_DIRECTORY (UINT64_C(1) << 59)
 
-/* What a command asks for.  The numbers are those of the wire's Op, and never change. */
+/* The operation of a command.  The numbers are part of the wire protocol and never change. */
 enum lock_op {
     LOCK_OP_SESSION_OPEN = 1,
     LOCK_OP_SESSION_KEEPALIVE = 2,
@@ -96,16 +96,16 @@ enum lock_op {
     LOCK_OP_TICK = 16,
     LOCK_OP_TERM_START = 17,
     LOCK_OP_NODE_INFO = 18,
-    LOCK_OP_EPOCH = 19,  /* Another cluster begins with this table (restore, forced recovery). */
-    LOCK_OP_LEVEL = 20,  /* All nodes know a newer level: its commands may be used from now on. */
-    LOCK_OP_WRITE = 21,  /* Make or change the small file at a path. */
-    LOCK_OP_REMOVE = 22, /* Take a small file's name away. */
+    LOCK_OP_EPOCH = 19,  /* Start a new cluster from this table (restore, forced recovery). */
+    LOCK_OP_LEVEL = 20,  /* Raise the feature level, once all nodes support it. */
+    LOCK_OP_WRITE = 21,  /* Create or modify the small file at a path. */
+    LOCK_OP_REMOVE = 22, /* Unlink a small file. */
 };
 
 enum lock_mode { LOCK_SHARED = 1, LOCK_EXCLUSIVE = 2 };
 
-/* By what habit a hold was made; the file system shows it accordingly.  It has no part in
- * deciding who gets a lock. */
+/* The interface through which a hold was acquired.  It determines how the file system shows the
+ * hold, not which request wins a lock. */
 enum lock_kind {
     LOCK_KIND_API = 0,     /* Native protocol, HTTP, CLI. */
     LOCK_KIND_EXCL = 1,    /* open(O_CREAT|O_EXCL). */
@@ -114,67 +114,67 @@ enum lock_kind {
     LOCK_KIND_FLOCK = 4,
     LOCK_KIND_POSIX = 5,     /* fcntl, owned by the process. */
     LOCK_KIND_OFD = 6,       /* fcntl, owned by the open file description. */
-    LOCK_KIND_DIRECTORY = 7, /* mkdir of another name: a lock until something is made in it. */
+    LOCK_KIND_DIRECTORY = 7, /* mkdir of another name: a lock while the directory is empty. */
 };
 
-/* The answers of the state machine: results of lock_step(), never errors of it. */
+/* Result codes of commands.  lock_step() itself never fails. */
 enum lock_code {
     LOCK_OK = 0,
-    LOCK_QUEUED = 1,         /* Acquire or convert: waits in line; an effect tells the outcome. */
-    LOCK_CONFLICT = 2,       /* Held (or waited for earlier) by others, and wait_ms is 0. */
-    LOCK_TIMEOUT = 3,        /* The wait limit ran out (final result of a queued request). */
-    LOCK_CANCELED = 4,       /* Canceled by LOCK_OP_CANCEL (final result of a queued request). */
-    LOCK_DEADLOCK = 5,       /* Waiting would close a cycle of waits. */
-    LOCK_NO_SESSION = 6,     /* The session does not exist or has ended. */
-    LOCK_NOT_HELD = 7,       /* Renew, release, convert, note, break, ...: no such hold. */
-    LOCK_NOT_OWNER = 8,      /* There is a hold, but not of this owner or token. */
-    LOCK_LIMIT = 9,          /* A bound is reached; nothing was changed. */
-    LOCK_INVALID = 10,       /* The command is malformed (bad path, range, ttl, mode, ...). */
-    LOCK_EXISTS = 11,        /* Mkdir, link, rename: the target exists or is held; NO_LESS.  Acquire
-                                by making something (open, mkdir, symlink): a file stands there. */
-    LOCK_NOT_FOUND = 12,     /* Rmdir, setattr, cancel: nothing there. */
-    LOCK_NOT_DIR = 13,       /* A component of the path is a lock. */
-    LOCK_IS_DIR = 14,        /* The path is a directory. */
-    LOCK_NOT_EMPTY = 15,     /* Rmdir of a directory in which something is; release of a lease that
-                                stands for one. */
-    LOCK_NO_PARENT = 16,     /* The parent directory does not exist (and LOCK_F_PARENTS unset). */
-    LOCK_DELAYED = 17,       /* Free, but inside the lock-delay of a hold that expired. */
-    LOCK_STALE_SEQ = 18,     /* The sequence number was acknowledged before: a client's mistake. */
-    LOCK_SESSION_ENDED = 19, /* Final result of a request queued by a session that ended.  Of a
-                                repeated ACQUIRE also: it was granted, and has ended since. */
-    LOCK_BROKEN = 20,        /* (Reason of an ended hold:) removed by an operator's break. */
-    LOCK_EXPIRED = 21,       /* (Reason of an ended hold:) its deadline passed. */
-    LOCK_RELEASED = 22,      /* (Reason of an ended hold:) released by its owner. */
-    LOCK_TOO_BIG = 23,       /* Write: the file would exceed LOCK_FILE_BYTES_MAX. */
+    LOCK_QUEUED = 1,     /* Acquire, convert: queued; an effect reports the outcome. */
+    LOCK_CONFLICT = 2,   /* Another owner holds or awaits the lock, and wait_ms is 0. */
+    LOCK_TIMEOUT = 3,    /* The wait timed out (final result of a queued request). */
+    LOCK_CANCELED = 4,   /* Canceled by LOCK_OP_CANCEL (final result of a queued request). */
+    LOCK_DEADLOCK = 5,   /* Waiting would close a cycle of waits. */
+    LOCK_NO_SESSION = 6, /* The session does not exist or has ended. */
+    LOCK_NOT_HELD = 7,   /* Renew, release, convert, note, break, ...: no such hold. */
+    LOCK_NOT_OWNER = 8,  /* The lock is held, but not by this owner or token. */
+    LOCK_LIMIT = 9,      /* A limit was reached; nothing changed. */
+    LOCK_INVALID = 10,   /* The command is malformed (bad path, range, ttl, mode, ...). */
+    /* Mkdir, link, rename: the target exists or is held.  Acquire by open, mkdir or symlink: a file
+     * exists at the path.  See also LOCK_F_NO_LESS. */
+    LOCK_EXISTS = 11,
+    LOCK_NOT_FOUND = 12, /* Rmdir, setattr, cancel: the target does not exist. */
+    LOCK_NOT_DIR = 13,   /* A component of the path is a lock. */
+    LOCK_IS_DIR = 14,    /* The path is a directory. */
+    LOCK_NOT_EMPTY = 15, /* Rmdir, or release of a mkdir lease: the directory is not empty. */
+    LOCK_NO_PARENT = 16, /* The parent directory does not exist (and LOCK_F_PARENTS unset). */
+    LOCK_DELAYED = 17,   /* Free, but inside the lock-delay of a hold that expired. */
+    LOCK_STALE_SEQ = 18, /* Client error: the sequence number was already acknowledged. */
+    /* The session of a queued request ended.  For a retried ACQUIRE also: the lock was granted, but
+     * the hold has ended since. */
+    LOCK_SESSION_ENDED = 19,
+    LOCK_BROKEN = 20,   /* End reason: an operator broke the hold. */
+    LOCK_EXPIRED = 21,  /* End reason: the hold's deadline passed. */
+    LOCK_RELEASED = 22, /* End reason: the owner released the hold. */
+    LOCK_TOO_BIG = 23,  /* Write: the file would exceed LOCK_FILE_BYTES_MAX. */
 };
 
 /* lock_command.flags */
-#define LOCK_F_PARENTS UINT32_C(1) /* Make missing parents as implicit directories. */
-/* RENEW, RELEASE, CONVERT, NOTE, BREAK, LINK, RENAME with a token: of that hold, wherever it stands
- * now; the path is where it was last seen.  (An access rule must look at where it stands.) */
+#define LOCK_F_PARENTS UINT32_C(1) /* Create missing parents as implicit directories. */
+/* RENEW, RELEASE, CONVERT, NOTE, BREAK, LINK, RENAME with a token: act on that hold at its current
+ * path, which may differ from the path in the command.  Access checks must use the current path. */
 #define LOCK_F_ANYWHERE UINT32_C(2)
-/* Where a hold is named by its token, conditions on it (LOCK_NOT_OWNER if they are not met).
- * UNTOUCHED, of leases: not acquired again, converted or renewed since it was granted (undoes a
- * grant of which nobody was told).  OWNER: it is of `owner`, too. */
+/* Preconditions on a hold that is named by its token; LOCK_NOT_OWNER if they fail.  UNTOUCHED: the
+ * lease was not reacquired, converted or renewed since its grant (used to undo a grant that was
+ * never delivered).  OWNER: the hold belongs to `owner`. */
 #define LOCK_F_UNTOUCHED UINT32_C(4)
 #define LOCK_F_OWNER     UINT32_C(8)
-/* RENEW, ACQUIRE of a lease that the owner has: takes nothing away that it was promised before. The
- * lease ends no earlier than it would have; an exclusive one stays exclusive though a shared one
- * was asked for; where the limit would change, LOCK_EXISTS.  For owners that ask over several
- * connections, on which a request may be late.  (Leases granted from the queue are so in any case.)
- */
+/* RENEW, or ACQUIRE of a lease that the owner already has: never weaken the lease.  Its deadline
+ * does not move earlier, an exclusive lease is not downgraded, and a change of the semaphore limit
+ * fails with LOCK_EXISTS.  This protects owners whose requests can arrive out of order over several
+ * connections.  Grants from the queue always behave this way. */
 #define LOCK_F_NO_LESS UINT32_C(16)
-/* RELEASE, WRITE, RENAME of a file, ACQUIRE for a session: the lease with the command's token
- * (RELEASE: what is released) ends by this, and the file or directory that it stood for stays, as
- * one that nobody holds. */
+/* RELEASE, WRITE, RENAME of a file, ACQUIRE of a session hold: end the lease with the command's
+ * token (RELEASE: the released hold), but keep its file or directory as an ordinary, unlocked one.
+ */
 #define LOCK_F_LEAVE UINT32_C(32)
-/* WRITE: the text goes behind what is there; nothing stays behind the text. */
+/* WRITE: APPEND writes at the end of the file; CUT truncates the file after the written data. */
 #define LOCK_F_APPEND UINT32_C(64)
 #define LOCK_F_CUT    UINT32_C(128)
-/* LINK, RENAME: of the small file at the path (RENAME: or directory), and not of a hold. */
+/* LINK, RENAME: act on the small file at the path (RENAME: or directory) instead of a hold. */
 #define LOCK_F_FILE UINT32_C(256)
-/* WRITE, LINK and RENAME of a file: make it if there is none.  RENAME: over another file, or an
- * empty directory. */
+/* MAKE (WRITE, LINK, RENAME of a file): create the file if it is missing.  REPLACE (RENAME):
+ * replace an existing file or empty directory. */
 #define LOCK_F_MAKE    UINT32_C(512)
 #define LOCK_F_REPLACE UINT32_C(1024)
 /* With file_id: the lock belongs to the name.  It stays there when the file is removed, and the
@@ -186,12 +186,12 @@ enum lock_code {
 #define LOCK_F_CREATE UINT32_C(8192)
 /* RENEW: leave the modification time as it is. */
 #define LOCK_F_SAME_TIME UINT32_C(16384)
-/* ACQUIRE: any one of up to LOCK_POOL_MAX paths; lock_result.path_index tells which (pool.c). */
+/* ACQUIRE: grant any one of up to LOCK_POOL_MAX paths, reported in lock_result.path_index. */
 #define LOCK_F_ANY UINT32_C(32768)
 
-/* What a user can run out of.  The numbers are those of the wire, and never change. */
+/* Resources with a per-user quota.  The numbers are part of the wire protocol and never change. */
 enum lock_resource {
-    LOCK_RESOURCE_HOLDS = 0,         /* All holds, and those that waiters may become. */
+    LOCK_RESOURCE_HOLDS = 0,         /* All holds, including those reserved for waiters. */
     LOCK_RESOURCE_SESSION_HOLDS = 1, /* Holds that are bound to one session, and its waiters. */
     LOCK_RESOURCE_FILES = 2,
     LOCK_RESOURCE_FILE_BYTES = 3,
@@ -203,32 +203,34 @@ enum lock_resource {
  * lock_resource are quotas of each user, and the cluster admits a multiple of them (quota.c). */
 struct lock_limits {
     uint64_t holds_max;             /* Holds of the cluster. */
-    uint64_t holds_per_session_max; /* Holds on a session and waiters by it. */
+    uint64_t holds_per_session_max; /* Holds and waiters of one session. */
     uint64_t waiters_max;           /* Waiters of the cluster. */
     uint64_t sessions_max;          /* Sessions, lapsed ones included. */
     uint64_t directories_max;       /* Directories, implicit ones included. */
     uint64_t files_max;             /* Names of small files.  Fixed below LOCK_LEVEL_FAIRNESS. */
-    uint64_t file_bytes_max;        /* Bytes of their contents.  Likewise fixed. */
+    uint64_t file_bytes_max;        /* Bytes in small files.  Fixed below LOCK_LEVEL_FAIRNESS. */
 };
 
-/* 4 194 304 holds, 131 072 a session, 1 048 576 waiters, 65 536 sessions, 65 536 directories.
+/* Return the default limits: 4194304 holds, 131072 holds per session, 1048576 waiters, 65536
+ * sessions and 65536 directories.
  *
- * A session ends in one step with all that hangs on it, at 0.8 us a hold (2 us an expired lease):
- * the limit of a session, twice the quota, keeps that step below an election timeout. */
+ * Ending a session releases all its holds in one step, at 0.8 us per hold (2 us per expired lease).
+ * The per-session limit, twice the quota, keeps that step below an election timeout. */
 struct lock_limits lock_limits_default(void);
 
-/* One command.  A field that an op does not use is ignored.  All bytes are borrowed for the call.
+/* A command for the lock table.  Fields that an op does not use are ignored.  All byte strings are
+ * borrowed for the call.
  *
- * Every op but SESSION_OPEN, TICK, TERM_START, NODE_INFO, EPOCH and LEVEL carries a session and a
- * sequence number: the session keeps the result until a later command acknowledges it (ack_seq),
- * and a repetition of (session, seq) returns the kept result and changes nothing; but where the
- * hold of that result has ended since, it says so (SESSION_ENDED, NOT_HELD).  For a queued acquire
- * the kept result follows the outcome: a repetition after the grant returns the grant, so repeating
- * a request is also the way to resume waiting after a reconnect. */
+ * Every op except SESSION_OPEN, TICK, TERM_START, NODE_INFO, EPOCH and LEVEL carries a session and
+ * a sequence number.  The session caches the result until a later command acknowledges it
+ * (ack_seq).  A retry of (session, seq) changes nothing and returns the cached result, or
+ * SESSION_ENDED or NOT_HELD if the hold in that result has since ended.  The cached result of a
+ * queued acquire is updated with the outcome, so a client resumes waiting after a reconnect by
+ * retrying the request. */
 struct lock_command {
     enum lock_op op;
     uint32_t flags;    /* LOCK_F_... */
-    uint64_t stamp_ns; /* Cluster time of the command; above LOCK_STAMP_MAX: that. */
+    uint64_t stamp_ns; /* Cluster time of the command; capped at LOCK_STAMP_MAX. */
 
     uint64_t session_id; /* From SESSION_OPEN's result; 0 only where none is needed. */
     uint64_t seq;        /* > 0; unique within the session. */
@@ -237,53 +239,61 @@ struct lock_command {
     /* ACQUIRE: 1..16, distinct, or a pool; LINK, RENAME: from and to; else 1. */
     struct bytes paths[LOCK_POOL_MAX];
     unsigned n_paths;
-    struct bytes owner;  /* Whose hold: cluster-wide name space, so it must be made unique by its
-                            maker (the mount puts its session in). Empty where token != 0; of a
-                            BREAK: who asks for it, for the nodes' audit, or empty. */
-    uint64_t token;      /* ACQUIRE: a hold that whoever asks has by another owner's name (0: none).
-                            A request that cannot wait overtakes the waiters for a tree that
-                            contains this hold; below LOCK_LEVEL_FAIRNESS every request does.
-                            RENEW, RELEASE, CONVERT, NOTE, LINK, RENAME: act on exactly this hold,
-                            whoever asks (0: on the owner's); BREAK: required.  SETATTR: id of
-                            the directory, or token of the lease that stands for it (0: whichever
-                            stands there).  WRITE, REMOVE, and LINK and RENAME with LOCK_F_FILE:
-                            the small file with this id, or that of the hold with this token (0:
-                            whatever stands there). */
+    /* The lock owner.  The namespace is cluster-wide, so the client must make the name unique (a
+     * mount includes its session).  Empty if token != 0.  BREAK: the requester, for the audit log;
+     * may be empty. */
+    struct bytes owner;
+    /* ACQUIRE: a hold that the caller has under another owner name, or 0.  A request that cannot
+     * wait overtakes the waiters for a tree that contains this hold; below LOCK_LEVEL_FAIRNESS
+     * every request does.
+     *
+     * RENEW, RELEASE, CONVERT, NOTE, LINK, RENAME: the hold to act on, regardless of the caller; 0
+     * selects the owner's hold.  BREAK: required.
+     *
+     * SETATTR: the id of the directory or the token of its lease.  WRITE, REMOVE, and LINK and
+     * RENAME with LOCK_F_FILE: the id of the small file or the token of its hold.  For these, 0
+     * selects whatever is at the path. */
+    uint64_t token;
     enum lock_mode mode; /* ACQUIRE, CONVERT. */
-    uint32_t limit; /* ACQUIRE: 0, or a semaphore's: at most so many hold each path. Then mode is
-                       exclusive, the range whole, and kind neither POSIX nor OFD. */
-    enum lock_kind kind; /* ACQUIRE, LINK; RELEASE: POSIX and OFD unlock what their like locked. */
+    /* ACQUIRE: maximum holders of each path for a semaphore, else 0.  A semaphore needs exclusive
+     * mode, the whole range, and a kind other than POSIX or OFD. */
+    uint32_t limit;
+    enum lock_kind kind; /* ACQUIRE, LINK.  RELEASE: POSIX and OFD release only fcntl locks. */
     uint64_t start;      /* First byte of the range; whole: 0. */
     uint64_t end;        /* Last byte of the range, inclusive; whole: LOCK_RANGE_END. */
-    uint64_t ttl_ms;     /* ACQUIRE: 0 = a session hold, else a lease; SESSION_OPEN: the session's;
-                            RENEW: the new ttl, 0 = as before (may be used on leases only). */
-    uint64_t wait_ms;    /* ACQUIRE, CONVERT: 0 = answer at once; LOCK_WAIT_FOREVER = no limit. */
-    uint64_t lock_delay_ms; /* ACQUIRE of a lease: ungrantable for so long if it ends by expiry. */
-    uint64_t agent; /* Deadlock detection: who would sit waiting (within the session); 0 = takes no
-                       part. SESSION_OPEN: a random number, 23 bits of which go into the session's
-                       id, so that it is not taken for one of a cluster that was made anew. */
+    /* ACQUIRE: the lease's TTL, or 0 for a session hold.  SESSION_OPEN: the session's TTL.  RENEW
+     * (leases only): the new TTL, or 0 to keep it. */
+    uint64_t ttl_ms;
+    uint64_t wait_ms;       /* ACQUIRE, CONVERT: 0 = do not wait; LOCK_WAIT_FOREVER = no timeout. */
+    uint64_t lock_delay_ms; /* ACQUIRE of a lease: how long the lock is blocked after expiry. */
+    /* The thread that blocks on the request, numbered within the session, for deadlock detection; 0
+     * opts out.  SESSION_OPEN: a random number, 23 bits of which go into the session id so that ids
+     * of a recreated cluster differ. */
+    uint64_t agent;
     uint64_t cancel_seq; /* CANCEL: the seq of the queued request of the same session. */
-    struct bytes note;   /* NOTE, ACQUIRE, LINK: up to LOCK_NOTE_BYTES_MAX (LINK: empty = that of
-                            the hold that is linked from).  WRITE: text, up to LOCK_FILE_BYTES_MAX,
-                            which begins at `start`.  BREAK: why, for the audit alone. */
-    uint64_t mtime_ns;   /* RENEW, ACQUIRE of a lease that need not wait: what stat(2) is to show as
-                            the time of the last change, by the caller's wall clock; 0 = the instant
-                            of the grant or the last renewal.  WRITE: likewise of the file; 0 = the
-                            instant of the last change of its text. */
-    struct bytes host;   /* SESSION_OPEN, NODE_INFO: for people. */
+    /* NOTE, ACQUIRE, LINK: up to LOCK_NOTE_BYTES_MAX (LINK: empty copies the source hold's note).
+     * WRITE: the data to write at `start`, up to LOCK_FILE_BYTES_MAX.  BREAK: the reason, only for
+     * the audit log. */
+    struct bytes note;
+    /* The modification time for stat(2), by the caller's wall clock.  RENEW, and ACQUIRE of a lease
+     * without waiting: 0 = time of the grant or last renewal.  WRITE: 0 = time of the last write.
+     */
+    uint64_t mtime_ns;
+    struct bytes host; /* SESSION_OPEN, NODE_INFO: host name, for display. */
 
-    uint32_t pid;  /* ACQUIRE: for people (0 = unknown). */
-    uint32_t uid;  /* ACQUIRE, MKDIR: shown as the file's owner; SETATTR, WRITE: new (UINT32_MAX =
-                     keep); LINK and RENAME of a file: of one that is made. */
-    uint32_t gid;  /* Likewise. */
-    uint32_t perm; /* Likewise: permission bits (07777). */
+    uint32_t pid; /* ACQUIRE: process id, for display; 0 = unknown. */
+    /* The file's owner.  ACQUIRE, MKDIR: as shown; SETATTR, WRITE: the new value (UINT32_MAX =
+     * keep); LINK, RENAME of a file: used if the file is created. */
+    uint32_t uid;
+    uint32_t gid;  /* The file's group; used like `uid`. */
+    uint32_t perm; /* Permission bits (07777); used like `uid`. */
 
     uint64_t term;             /* TERM_START: the leader's term. */
-    uint64_t node_id;          /* TERM_START, NODE_INFO: which node speaks. */
+    uint64_t node_id;          /* TERM_START, NODE_INFO: the sending node. */
     struct lock_limits limits; /* TERM_START, LEVEL: the limits from now on (all zero = keep). */
-    uint64_t epoch;            /* TERM_START: no token below this one from now on (above
-                                  LOCK_TOKEN_EPOCH_LIMIT it counts for nothing). */
-    uint32_t level;            /* LEVEL: the cluster's from now on; never lower than before. */
+    /* TERM_START: lower bound for new tokens; ignored above LOCK_TOKEN_EPOCH_LIMIT. */
+    uint64_t epoch;
+    uint32_t level; /* LEVEL: the new feature level; the level never decreases. */
     /* Identities (resolve.h); 0 means that the path alone counts. */
     uint64_t parent_id;      /* The directory of paths[0]; with an empty path, the target itself. */
     uint64_t parent2_id;     /* LINK, RENAME: the directory of paths[1]. */
@@ -299,7 +309,7 @@ struct lock_exceeded {
     struct bytes user; /* Empty if the limit is a total.  Valid until the next step. */
 };
 
-/* The result of one command, to be sent to the client and kept for repetition. */
+/* The result of a command, sent to the client and cached for retries. */
 struct lock_result {
     enum lock_code code;
     uint64_t stamp_ns;   /* Cluster time at which the command took effect first. */
@@ -307,57 +317,59 @@ struct lock_result {
     uint64_t token;      /* Grants, renew, note: the (first) hold's token; an acquire of n paths has
                             token .. token + n - 1 in the order given.  WRITE: the file's id. */
     uint64_t
-        deadline_ns;  /* Cluster time at which lease or session ends; 0 = hangs on the session. */
-    uint64_t ttl_ms;  /* Its length. */
+        deadline_ns; /* Cluster time at which the lease or session expires; 0 for a session hold. */
+    uint64_t ttl_ms; /* TTL of the lease or session. */
     uint64_t file_id; /* If the command had a parent_id: the file that it acted on, or 0. */
-    struct bytes holder; /* LOCK_CONFLICT: owner of one conflicting hold ("" when only waiters or a
-                            delay are in the way); until the next step. Not kept: a repetition shows
-                            the present one. */
+    /* LOCK_CONFLICT: owner of a conflicting hold; empty if only waiters or a lock-delay block the
+     * request.  Valid until the next step.  Not cached: a retry reports the current holder. */
+    struct bytes holder;
     struct bytes
-        holder_path; /* Where that hold stands, if not at a path of the command: the lock of a
-                                    tree that is above, or a lock in the tree that is wanted.  Until the
-                                    next step. */
-    uint64_t holder_deadline_ns; /* LOCK_CONFLICT: when it ends by itself; 0 = unknown. */
-    bool repeated;               /* This is a kept result; the command changed nothing now. */
+        /* Path of the conflicting hold if the command does not name it: a tree lock above, or a
+         * lock in the requested tree.  Valid until the next step. */
+        holder_path;
+    /* LOCK_CONFLICT: when the conflicting hold expires; 0 = unknown. */
+    uint64_t holder_deadline_ns;
+    bool repeated;       /* The result is from the cache; the retry changed nothing. */
     uint32_t path_index; /* LOCK_F_ANY: the path that was granted, or that the refusal is about. */
     struct lock_exceeded exceeded; /* LOCK_LIMIT.  Not kept for a retry. */
 };
 
 enum lock_effect_type {
     LOCK_EFFECT_GRANTED =
-        1, /* A hold was made: at once, or for a waiter (seq tells which request). */
+        1, /* A hold was granted, immediately or to a waiter; seq names the request. */
     LOCK_EFFECT_QUEUED = 2,  /* A request began to wait. */
-    LOCK_EFFECT_REFUSED = 3, /* A waiter gave up: code says why (TIMEOUT, CANCELED, ...). */
+    LOCK_EFFECT_REFUSED = 3, /* A waiter failed with `code` (TIMEOUT, CANCELED, ...). */
     LOCK_EFFECT_RENEWED = 4,
     LOCK_EFFECT_CONVERTED = 5, /* Mode (and perhaps token) of a hold changed. */
     LOCK_EFFECT_ENDED =
-        6, /* A hold ended: code says why (RELEASED, EXPIRED, BROKEN, SESSION_ENDED). */
+        6, /* A hold ended with `code` (RELEASED, EXPIRED, BROKEN, SESSION_ENDED). */
     LOCK_EFFECT_NOTED = 7,
     LOCK_EFFECT_RENAMED = 8, /* path is the old name, path2 the new one. */
-    LOCK_EFFECT_WANTED = 9,  /* Somebody waits now for this hold (to its holder's session). */
+    LOCK_EFFECT_WANTED = 9,  /* A request now waits for this hold; sent to the holder's session. */
     LOCK_EFFECT_MKDIR = 10,
     LOCK_EFFECT_RMDIR = 11,
     LOCK_EFFECT_SETATTR = 12,
-    LOCK_EFFECT_SESSION_LAPSED = 13, /* Ran out, but resumable: has holds that nobody wants. */
+    LOCK_EFFECT_SESSION_LAPSED = 13, /* Expired but resumable: no request needs its holds. */
     LOCK_EFFECT_SESSION_ENDED = 14,
     LOCK_EFFECT_SESSION_RESUMED = 15,
     LOCK_EFFECT_DELAY_OVER = 16, /* A lock-delay ended: the path is grantable again. */
-    LOCK_EFFECT_FILE = 17,       /* A small file was made or changed; token: its id. */
-    LOCK_EFFECT_REMOVED = 18,    /* A name of one was taken away. */
+    LOCK_EFFECT_FILE = 17,       /* A small file was created or changed; token is its id. */
+    LOCK_EFFECT_REMOVED = 18,    /* A small file was unlinked. */
 };
 
-/* One thing that happened.  Borrowed bytes live until the next lock_step() on the table. */
+/* An event that a step produced.  Byte strings are valid until the next lock_step() on the table.
+ */
 struct lock_effect {
     enum lock_effect_type type;
     enum lock_code code; /* ENDED, REFUSED: the reason. GRANTED to a waiter: LOCK_OK. */
     bool waited;         /* GRANTED, REFUSED: the outcome of a request that was queued before. */
     enum lock_mode mode;
-    uint32_t limit; /* Of a semaphore; 0 = none. */
+    uint32_t limit; /* Semaphore limit; 0 = not a semaphore. */
     enum lock_kind kind;
-    uint64_t session_id; /* Session of the request or the hold (leases: the one that asked). */
-    uint64_t seq;        /* GRANTED, REFUSED, QUEUED: of the request. Else 0. */
+    uint64_t session_id; /* Session of the request or hold; for a lease, the acquiring one. */
+    uint64_t seq;        /* GRANTED, REFUSED, QUEUED: the request's seq; else 0. */
     uint64_t token;
-    uint64_t deadline_ns; /* 0 = hangs on the session. */
+    uint64_t deadline_ns; /* Expiry of a lease; 0 for a session hold. */
     uint64_t ttl_ms;
     uint64_t start;
     uint64_t end;
@@ -371,7 +383,7 @@ struct lock_effect {
     uint32_t uid;
 };
 
-/* What a step did.  The array is owned by the table and lives until its next step. */
+/* The result and effects of a step.  The table owns the array until its next step. */
 struct lock_effects {
     struct lock_result result;
     const struct lock_effect *list;
@@ -383,32 +395,27 @@ struct lock_table;
 /* An empty table: no locks, the root directory (uid 0, gid 0, 01777), default limits. */
 struct lock_table *lock_table_new(void);
 
-/* Free it; NULL is accepted. */
+/* Free a table.  NULL is accepted. */
 void lock_table_free(struct lock_table *t);
 
-/* Apply one command.
- *
- * @index: log index of the command's entry; never below the last one given.
- * @ret_effects: always filled; result.code is the answer (a malformed command is LOCK_INVALID).
- *
- * Cost: O(log n) plus the size of what is returned.  Never blocks, never fails. */
+/* Apply one command.  Never blocks and never fails; takes O(log n) plus the size of the output.
+ * @index: log index of the command's entry; must not decrease.
+ * @ret_effects: always filled; a malformed command gets result.code LOCK_INVALID. */
 void lock_step(struct lock_table *t,
                uint64_t index,
                const struct lock_command *command,
                struct lock_effects *ret_effects);
 
-/* Only change the state from now on, or do all again: a mute table tells no effects and no holder
- * that is in the way, and must not be asked for its digest.  For a copy that follows another table
- * and is seldom looked at.
- *
- * Cost: O(1); to end it O(n), since the digest is summed up anew. */
+/* Mute or unmute a table.  A muted table updates its state but reports no effects or conflicting
+ * holders, and lock_digest() must not be called on it.  This suits a rarely read copy of another
+ * table.  Muting is O(1); unmuting is O(n) because it recomputes the digest. */
 void lock_table_mute(struct lock_table *t, bool mute);
 
 /* The earliest pending deadline (lease, session, wait limit, lock-delay, review of waiters) in
  * cluster time, or LOCK_DEADLINE_NEVER: the leader proposes a tick when it has passed. O(1). */
 uint64_t lock_next_deadline_ns(const struct lock_table *t);
 
-/* The cluster's level (wire/level.h): the newest of which every node knows all commands. */
+/* Return the cluster's feature level (wire/level.h): the newest that every node supports. */
 uint32_t lock_level(const struct lock_table *t);
 
 /* 128 bits over the whole replicated state, kept up to date with every change: equal on all
@@ -419,13 +426,11 @@ struct lock_digest {
 };
 struct lock_digest lock_digest(const struct lock_table *t);
 
-/* Verify every invariant of the table, and the digest against a full recomputation.
- * For tests and the simulator: O(n).
- *
- * Return: NULL if all hold, else a sentence naming the broken one (static storage). */
+/* Verify every invariant of the table and recompute the digest.  O(n); for tests and the simulator.
+ * Return: NULL on success, else a static message that names the violated invariant. */
 const char *lock_check(const struct lock_table *t);
 
-/* Is this a path of a lock or a directory (raftstore/base/lock_name.h)?  Tree locks have others. */
+/* Is this a valid path for a lock or directory (base/lock_name.h)?  False for tree locks. */
 bool lock_path_valid(struct bytes path);
 
 /* The code's name in lower case ("conflict"), for logs and the CLI; "?" for an unknown one. */

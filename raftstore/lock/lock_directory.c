@@ -1,13 +1,13 @@
-/* Lock directories: leases that were made by mkdir(2), and what is made in them.
+/* Lock directories: leases created by mkdir(2), and the entries created inside them.
  *
- * Such a lease looks like an empty directory.  When something is made in it, it becomes one: a
- * directory takes its place in the tree, and the lock's node moves into that, under the empty name,
- * which no path has.  So the lease keeps its token, its deadline and those who wait for it, and its
- * path is told as before.  When it ends, the files in the directory go, and the directory with the
- * last thing in it; if the lock is still held or waited for then, its node takes the place again.
+ * Such a lease is shown as an empty directory.  When it gets its first entry, a real directory
+ * replaces it in the tree, and the lock's node moves into that directory under the empty name.  The
+ * lease keeps its token, deadline, waiters and reported path.  When the lease ends, the directory's
+ * files are removed, and the directory is removed once it is empty.  If the lock still has holds or
+ * waiters then, its node moves back.
  *
- * What mkdir(2) made under any other name (LOCK_KIND_DIRECTORY) is a lock only as long as it is
- * empty. */
+ * A directory whose name is not a lock name (LOCK_KIND_DIRECTORY) is a lock only while it is empty.
+ */
 #include "raftstore/lock/small_file.h"
 
 #include "raftstore/lock/identity.h"
@@ -25,7 +25,7 @@ struct path_node *directory_lock_need(struct path_node *directory)
     struct path_node *lock = directory_lock(directory);
     if (lock != NULL)
         return lock;
-    lock = node_alloc(node_name(directory)); /* For when it takes the directory's place. */
+    lock = node_alloc(node_name(directory)); /* Keep the name for when the lock moves back. */
     lock->name_size = 0;
     lock->parent = directory;
     tree_insert(directory, lock);
@@ -53,9 +53,9 @@ bool lock_stands_for_directory(const struct path_node *lock)
     return h != NULL;
 }
 
-/* ---- A lock's node comes to another place ------------------------------------------------- */
+/* ---- Moving a lock's node ---- */
 
-/* All that has the lock's place in its digest. */
+/* Update the digest of every object whose hash includes the lock's position. */
 static void digest_place(struct lock_table *t, const struct path_node *n, bool add)
 {
     const struct link *l;
@@ -63,7 +63,7 @@ static void digest_place(struct lock_table *t, const struct path_node *n, bool a
         digest_hold(t, h, add);
     if (n->crowd == NULL)
         return;
-    assert(n->crowd->name == NULL); /* No file stands where a directory does. */
+    assert(n->crowd->name == NULL); /* A directory's path has no file. */
     TAILQ_FOREACH(l, &n->crowd->front, entry)
     digest_waiter(t, l->waiter, add);
     TAILQ_FOREACH(l, &n->crowd->line, entry)
@@ -76,7 +76,7 @@ static void unhook(struct lock_table *t, struct path_node *lock)
 {
     digest_place(t, lock, false);
     if (lock->crowd != NULL && lock->crowd->delay_until_ns != 0)
-        heap_remove(t, HEAP_DELAY, lock); /* Its order is by place, too. */
+        heap_remove(t, HEAP_DELAY, lock); /* The heap breaks ties by position. */
     tree_remove(lock->parent, lock);
     lock->parent->directory->n_entries--;
 }
@@ -93,7 +93,8 @@ hook(struct lock_table *t, struct path_node *lock, struct path_node *parent, uin
     digest_place(t, lock, true);
 }
 
-/* Put a directory in the place of a lock, which moves into it; whose it is a hold tells. */
+/* Replace a lock with a directory that contains it.  The directory takes its attributes from `h`.
+ */
 static struct path_node *open_up(struct lock_table *t, struct path_node *lock, const struct hold *h)
 {
     struct path_node *parent = lock->parent;
@@ -117,7 +118,7 @@ static struct path_node *open_up(struct lock_table *t, struct path_node *lock, c
     return d;
 }
 
-/* The directory goes, in which nothing (else) is, and the lock takes its place. */
+/* Remove an otherwise empty directory and put the lock in its place. */
 static void take_place(struct lock_table *t, struct path_node *lock, struct path_node *directory)
 {
     struct path_node *parent = directory->parent;
@@ -132,7 +133,7 @@ static void take_place(struct lock_table *t, struct path_node *lock, struct path
 struct path_node *lock_directory_open(struct lock_table *t, struct path_node *lock)
 {
     if (lock->name_size == 0)
-        return lock->parent; /* An earlier path of the command did it. */
+        return lock->parent; /* Already opened for an earlier path of the command. */
     struct hold *h = lock->holds;
     struct path_node *d = open_up(t, lock, h);
     if (h->kind == LOCK_KIND_DIRECTORY)
@@ -150,12 +151,13 @@ void lock_directory_part(struct lock_table *t, struct path_node *moved, struct p
 {
     struct path_node *lock = directory_lock(moved);
     take_place(t, lock, left);
-    node_touch(t, lock, 1, 0); /* Perhaps nobody needs it. */
+    node_touch(t, lock, 1, 0); /* Frees the lock if it is unused. */
 }
 
-/* ---- The lease ends ----------------------------------------------------------------------- */
+/* ---- End of the lease ---- */
 
-/* What is in a directory belonged to a lease: the files go, and it will when nothing is in it. */
+/* Remove the files of a directory whose lease has ended, and mark it for removal once it is empty.
+ */
 static void abandon(struct lock_table *t, struct path_node *directory)
 {
     struct path_node *next;
@@ -209,14 +211,14 @@ void lock_directory_left_behind(struct lock_table *t, struct hold *h)
     }
     digest_hold(t, h, false);
     covered_hold(t, h, false);
-    h->kind = LOCK_KIND_DIRECTORY; /* Such a one leaves it as it is. */
+    h->kind = LOCK_KIND_DIRECTORY; /* Ending this kind keeps the directory. */
     covered_hold(t, h, true);
     digest_hold(t, h, true);
 }
 
-/* ---- Whoever makes something there -------------------------------------------------------- */
+/* ---- Existence checks for locking by creation ---- */
 
-/* Will it be there when this step is over? */
+/* Will the node still exist after settle()? */
 static bool is_kept(const struct path_node *n)
 {
     const struct crowd *c = n->is_directory ? NULL : n->crowd;

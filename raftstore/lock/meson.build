@@ -1,4 +1,4 @@
-# Pure: no dependency but the C library and the container headers.
+# The lock table depends only on the C library and the container headers.
 lock_lib = static_library(
   'lock',
   files(

@@ -1,4 +1,4 @@
-/* What the nodes tell the table: terms, bounds, their names, that a cluster begins anew. */
+/* Commands that nodes send to the lock table: TERM_START, NODE_INFO, EPOCH and LEVEL. */
 #include "raftstore/lock/table.h"
 
 #include <assert.h>
@@ -37,7 +37,7 @@ enum lock_code op_term_start(struct op *o)
     return LOCK_OK;
 }
 
-/* The place of a node in the list, or where it would be. */
+/* Return the index of a cluster node in t->infos, or its insertion point. */
 size_t info_position(const struct lock_table *t, uint64_t node_id)
 {
     size_t i = 0;
@@ -76,15 +76,15 @@ static void renew(void *arg, struct hold *h)
         (void)hold_renew(arg, h, h->ttl_ms, hold_mtime(h), h->session_id, false);
 }
 
-/* The table is a copy, from a backup or a node that is left, and another cluster goes on with it.
- * What happened after the copy is not known: so nobody may believe that a session goes on with all
- * that it had, and a lease may have been renewed at the last moment. */
+/* Start a new cluster from a backup or a surviving node's table.  Later changes are unknown, so all
+ * sessions end, and every lease is renewed because its holder may have renewed it at the last
+ * moment. */
 enum lock_code op_epoch(struct op *o)
 {
     struct lock_table *t = o->t;
     struct waiter *w;
     struct session *s;
-    while ((w = TAILQ_FIRST(&t->waiters)) != NULL) /* Before anybody is granted what ends now. */
+    while ((w = TAILQ_FIRST(&t->waiters)) != NULL) /* First, so that no waiter gets a freed lock. */
         waiter_refuse(t, w, LOCK_SESSION_ENDED);
     while ((s = RB_MIN(session_tree, &t->sessions)) != NULL)
         session_end(t, s);

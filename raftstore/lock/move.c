@@ -1,4 +1,4 @@
-/* LINK and RENAME: a hold gets a second name, or another one. */
+/* The LINK and RENAME commands for holds: add a path to a hold, or move it to another path. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/tree_lock.h"
@@ -11,22 +11,21 @@ static bool names_valid(const struct lock_command *c)
     return c->n_paths == 2 && lock_path_valid(c->paths[0]) && lock_path_valid(c->paths[1]);
 }
 
-/* Nothing gets a name in itself, as a lease could that looks like a directory. */
+/* Is the place inside the hold's own path?  This is possible for a mkdir lease. */
 static bool is_in_itself(const struct place *p, const struct hold *h)
 {
     return place_is_inside(p, h->node->name_size == 0 ? h->node->parent : h->node);
 }
 
-/* The place for what a command names, at its second path, free also of others' tree locks.
- *
- * @io_hold: what is named; it may have another address afterwards. */
+/* Find the destination of a LINK or RENAME, which must be free of holds and conflicting tree locks.
+ * @io_hold: the source hold; its address may change. */
 static enum lock_code find_new_place(struct op *o, struct hold **io_hold, struct place *ret_place)
 {
     for (;;) {
         struct session *lapsed = NULL;
         enum lock_code code = place_free(o, o->c->paths[1], 0, ret_place);
         if (code == LOCK_OK)
-            code = find_own(o, io_hold); /* Its session may have been among those evicted. */
+            code = find_own(o, io_hold); /* Its session may have been evicted. */
         if (code != LOCK_OK)
             return code;
         if (file_is_held_elsewhere(o->t, (*io_hold)->node))
@@ -43,7 +42,7 @@ static enum lock_code find_new_place(struct op *o, struct hold **io_hold, struct
     }
 }
 
-/* The same owner's lease on one more path; both are shown as one file. */
+/* Give a lease's owner a lease on a second path.  Both are shown as one file. */
 enum lock_code op_link(struct op *o)
 {
     struct lock_table *t = o->t;
@@ -76,7 +75,7 @@ enum lock_code op_link(struct op *o)
         h = d;
     }
     struct path_node *n = place_make(t, &p, false);
-    assert(n->holds == NULL && n->crowd == NULL); /* place_free() said so. */
+    assert(n->holds == NULL && n->crowd == NULL); /* Checked by place_free(). */
     struct acquisition r = {
         .session = o->s,
         .account = h->account,
@@ -115,7 +114,7 @@ static void carry(struct op *o, struct hold *h, struct path_node *to)
     result_of_hold(d, o->r);
 }
 
-/* A lease stands for a directory in which something is. */
+/* Rename a mkdir lease whose directory has entries. */
 static enum lock_code rename_lock_directory(struct op *o, struct hold *h)
 {
     struct place p;

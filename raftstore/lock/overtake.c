@@ -93,7 +93,8 @@ static bool hold_blocks(const struct hold *h, const struct waiter *w)
     return false;
 }
 
-/* The hold may also have been shortened, downgraded or renamed. */
+/* Does the recorded hold still block the waiter?  It may have ended, shrunk, been downgraded or
+ * moved. */
 static bool blocker_persists(const struct lock_table *t, const struct waiter *w)
 {
     if (w->blocker == BLOCKER_UNKNOWN)

@@ -1,4 +1,4 @@
-/* Paths, instants, and the names of the codes. */
+/* Helpers of the lock table: path parsing, deadline arithmetic and result code names. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/table.h"
 

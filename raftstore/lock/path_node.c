@@ -1,4 +1,4 @@
-/* Locks and directories as nodes of one tree. */
+/* The lock table's namespace: a tree whose nodes are locks and directories. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/tree_lock.h"
@@ -8,7 +8,7 @@
 
 struct path_node *node_alloc(struct bytes name)
 {
-    /* The name begins in what would be padding; a million of these count. */
+    /* The name starts in the struct's padding, which saves memory with millions of locks. */
     size_t size = offsetof(struct path_node, name) + name.size;
     struct path_node *n = xmalloc(size > sizeof *n ? size : sizeof *n);
     memset(n, 0, sizeof *n);
@@ -42,7 +42,7 @@ void directory_changed(struct lock_table *t, struct path_node *directory)
     digest_changed(t, directory, true);
 }
 
-/* A new entry.  A directory takes its parent's attributes and is implicit at first. */
+/* Create a directory entry.  A new directory is implicit and inherits its parent's attributes. */
 struct path_node *
 node_new(struct lock_table *t, struct path_node *parent, struct bytes name, bool directory)
 {
@@ -78,14 +78,14 @@ node_new(struct lock_table *t, struct path_node *parent, struct bytes name, bool
     return n;
 }
 
-/* Free the memory of a node that hangs nowhere any more. */
+/* Free a node that is no longer in the tree. */
 void node_free(struct path_node *n)
 {
     if (n->is_directory) {
         free(n->directory);
     } else if (n->crowd != NULL) {
         members_free(n->crowd);
-        free(n->crowd->name); /* Only where the whole table goes. */
+        free(n->crowd->name); /* Non-NULL only when the whole table is freed. */
         free(n->crowd);
     }
     free(n);
@@ -100,7 +100,7 @@ static unsigned count_names(struct bytes rest)
     return n;
 }
 
-/* The way leads through a lease that looks like an empty directory, which has to become one. */
+/* Handle a path that leads through a mkdir lease, which must become a real directory. */
 static enum lock_code pass_lock(struct path_node *lock, bool parents, struct place *ret)
 {
     ret->parent = lock;
@@ -120,9 +120,8 @@ find_entry(const struct lock_table *t, const struct path_node *directory, struct
     return tree_find(directory, name);
 }
 
-/* Walk to a valid path.
- *
- * Return: LOCK_OK, also when nothing stands there; LOCK_NOT_DIR; LOCK_NO_PARENT. */
+/* Look up a valid path.
+ * Return: LOCK_OK, even if the last component does not exist; LOCK_NOT_DIR; LOCK_NO_PARENT. */
 enum lock_code
 place_find(const struct lock_table *t, struct bytes path, bool parents, struct place *ret)
 {
@@ -154,7 +153,7 @@ place_find(const struct lock_table *t, struct bytes path, bool parents, struct p
     return LOCK_OK;
 }
 
-/* Make what place_find() found missing, and the node itself. */
+/* Create the node at a place from place_find(), with any missing parents. */
 struct path_node *place_make(struct lock_table *t, const struct place *p, bool directory)
 {
     struct bytes rest = p->rest, name;
@@ -163,7 +162,7 @@ struct path_node *place_make(struct lock_table *t, const struct place *p, bool d
         at = lock_directory_open(t, at);
     while (path_next(&rest, &name)) {
         struct path_node *n =
-            find_entry(t, at, name); /* An earlier path of the command may have made it. */
+            find_entry(t, at, name); /* An earlier path of the command may have created it. */
         if (n == NULL) {
             n = node_new(t, at, name, rest.size > 0 || directory);
             if (rest.size > 0) {
@@ -177,14 +176,14 @@ struct path_node *place_make(struct lock_table *t, const struct place *p, bool d
     return at;
 }
 
-/* What stands at a valid path. */
+/* Return the node at a valid path, or NULL. */
 struct path_node *node_at(const struct lock_table *t, struct bytes path)
 {
     struct place p;
     return place_find(t, path, false, &p) == LOCK_OK ? p.node : NULL;
 }
 
-/* What stands at a path; the empty one is the root. */
+/* Return the node at a path, or NULL if it is missing or invalid.  The empty path is the root. */
 struct path_node *node_find(const struct lock_table *t, struct bytes path)
 {
     if (path.size == 0)
@@ -192,8 +191,8 @@ struct path_node *node_find(const struct lock_table *t, struct bytes path)
     return path_valid(t, path) ? node_at(t, path) : NULL;
 }
 
-/* Something on a lock changed within a range: settle() looks after it.  Start > end: nothing that
- * could let a waiter in, but the lock may need less, or nothing, now. */
+/* Mark a range of a lock as changed, for settle().  Pass start > end if no waiter can be unblocked
+ * but the lock may have unused state to free. */
 void node_touch(struct lock_table *t, struct path_node *n, uint64_t start, uint64_t end)
 {
     assert(!n->is_directory);
@@ -236,12 +235,12 @@ void node_remove(struct lock_table *t, struct path_node *n)
     }
     tree_remove(parent, n);
     parent->directory->n_entries--;
-    if (n->name_size > 0) /* A directory's own lock is nothing that is in it. */
+    if (n->name_size > 0) /* A directory's own lock does not count as its contents. */
         directory_changed(t, parent);
     node_free(n);
 }
 
-/* Is it an implicit directory without any entry but perhaps its own lock? */
+/* Is this an implicit directory with no entries other than its own lock? */
 static bool is_done(const struct path_node *directory)
 {
     const struct directory *d = directory->directory;
@@ -249,8 +248,8 @@ static bool is_done(const struct path_node *directory)
            (d->n_entries == 0 || (d->n_entries == 1 && directory->entries->name_size == 0));
 }
 
-/* Free a lock that nothing keeps, or a directory that is to go, and then the implicit
- * directories above that became empty. */
+/* Remove an unused lock or an empty directory, and then any implicit ancestors that become empty.
+ */
 void node_prune(struct lock_table *t, struct path_node *n)
 {
     struct path_node *parent = n->parent;
@@ -275,7 +274,7 @@ void node_prune(struct lock_table *t, struct path_node *n)
     }
 }
 
-/* A directory's own lock has its path. */
+/* A directory's own lock has the path of that directory. */
 static const struct path_node *named_node(const struct path_node *n)
 {
     return n->name_size == 0 && n->parent != NULL ? n->parent : n;
@@ -302,7 +301,7 @@ size_t node_path_size(const struct path_node *n)
     return size;
 }
 
-/* Write the path, node_path_size() bytes, from its end on. */
+/* Write a node's path: node_path_size() bytes, without a terminator. */
 void node_path_write(const struct path_node *n, char *to)
 {
     char *p = to + node_path_size(n);
@@ -314,7 +313,7 @@ void node_path_write(const struct path_node *n, char *to)
     }
 }
 
-/* Has it this path? From its end on: that needs no search. */
+/* Does the node have this path?  Comparing from the last component avoids a lookup. */
 bool node_has_path(const struct path_node *n, struct bytes path)
 {
     const char *begin = path.data, *p = begin + path.size;

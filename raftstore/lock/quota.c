@@ -79,7 +79,8 @@ struct account *account_of_command(const struct op *o)
     if (c->subject.size > 0) {
         p = prepend(prepend(p, c->subject), bytes_str(SUBJECT_PREFIX));
     } else {
-        uint32_t uid = c->uid == UINT32_MAX ? 0 : c->uid; /* As for the owner of a new file. */
+        /* The default owner of a new file is also 0. */
+        uint32_t uid = c->uid == UINT32_MAX ? 0 : c->uid;
         do {
             *--p = (char)('0' + uid % 10);
             uid /= 10;

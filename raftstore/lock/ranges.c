@@ -1,5 +1,5 @@
-/* The holds of a crowd by range: an AVL tree by (start, token) in which each subtree knows how
- * far its holds reach (an interval tree: Cormen et al., Introduction to Algorithms, 14.3). */
+/* Interval tree of a lock's holds: an AVL tree by (start, token) in which each node stores the
+ * highest range end of its subtree (Cormen et al., Introduction to Algorithms, 14.3). */
 #include "raftstore/lock/table.h"
 
 #include <assert.h>
@@ -37,7 +37,7 @@ static void update(struct member *m)
     }
 }
 
-/* Turn the subtree so that child[side] comes up. */
+/* Rotate the subtree so that child[side] becomes its root. */
 static struct member *rotate(struct member *m, int side)
 {
     struct member *up = m->child[side];
@@ -63,7 +63,7 @@ static struct member *balance(struct member *m)
     return rotate(m, side);
 }
 
-/* Return: the subtree with one more. */
+/* Insert an entry.  Return: the new root. */
 struct member *ranges_add(struct member *m, struct member *made)
 {
     if (m == NULL) {
@@ -86,7 +86,7 @@ static struct member *take_first(struct member *m, struct member **ret_first)
     return balance(m);
 }
 
-/* Return: the subtree without the hold; *ret_member is what stood for it. */
+/* Remove a hold's entry and store it in *ret_member.  Return: the new root. */
 struct member *ranges_remove(struct member *m, const struct hold *h, struct member **ret_member)
 {
     assert(m != NULL);
@@ -105,9 +105,8 @@ struct member *ranges_remove(struct member *m, const struct hold *h, struct memb
     return balance(next);
 }
 
-/* Visit, by (start, token), the holds that meet a range.
- *
- * Return: false when the visitor said so. */
+/* Visit the holds that overlap a range, by (start, token).  Return: false if the visitor stopped.
+ */
 bool ranges_visit(const struct member *m,
                   uint64_t start,
                   uint64_t end,

@@ -77,7 +77,8 @@ static enum lock_code locate(const struct lock_table *t,
     const struct path_node *named = code == LOCK_OK ? node_find(t, *ret_path) : NULL;
     if (named != NULL && !named->is_directory && node_file_id(named) == target->file_id)
         return LOCK_OK;
-    /* Holds that belong to the name stay there when the file goes, and their owner with them. */
+    /* Holds that belong to the name stay there when the file is removed, so their owner's requests
+     * do too. */
     if (owner_is_at(named, target->owner)) {
         *ret_location = AT_FORMER_NAME;
         return LOCK_OK;

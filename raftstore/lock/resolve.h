@@ -1,9 +1,9 @@
-/* Turn the identities in a request into the paths at which their objects stand now.
+/* Resolve the file and directory ids in a request to current paths.
  *
- * A mount names a directory entry by the id of its parent and its last component, and an open
- * file by the file's id.  The rest of the path is only what the mount saw last.  lock_step()
- * resolves each command in the step that applies it; a node also resolves requests to check access
- * rules and to answer queries.  Nothing here changes the table. */
+ * A mount names a directory entry by the id of its parent and its last component, and an open file
+ * by the file's id.  The rest of the path may be stale.  lock_step() resolves each command in the
+ * step that applies it; a node also resolves requests to check access rules and to serve queries.
+ * Nothing here changes the table. */
 #ifndef HOLDFAST_LOCK_RESOLVE_H
 #define HOLDFAST_LOCK_RESOLVE_H
 
@@ -27,7 +27,7 @@ enum lock_code lock_resolve(const struct lock_table *t,
                             struct lock_resolved *storage,
                             const struct lock_command **ret_command);
 
-/* What a query asks about; the members mean the same as in struct lock_command. */
+/* The target of a query.  The members mean the same as in struct lock_command. */
 struct lock_target {
     struct bytes path;
     uint64_t parent_id;

@@ -1,9 +1,9 @@
-/* Export and import of the whole table, row by row: what a snapshot is made of.
+/* Export and import the lock table as a sequence of rows, for snapshots.
  *
- * The table neither knows nor cares how rows are stored (the node writes them to SQLite).  Export
- * followed by import gives a table with the same digest, the same answers and the same effects
- * from then on.  Rows come, and must be given back, in this order: meta, directories (parents
- * first), sessions, results, locks' holds, waiters, delays, nodes, names of small files, reissued tokens. */
+ * The caller stores the rows (the node uses SQLite).  An imported table has the same digest and
+ * produces the same results and effects as the exported one.  Rows are exported, and must be
+ * imported, in this order: meta, directories (parents first), sessions, results, holds, waiters,
+ * delays, nodes, names of small files, reissued tokens. */
 #ifndef HOLDFAST_LOCK_RESTORE_H
 #define HOLDFAST_LOCK_RESTORE_H
 
@@ -31,11 +31,11 @@ struct lock_row {
             uint64_t next_token, next_session_id, next_directory_id, next_queue_number;
             struct lock_limits limits;
             uint64_t level, review_ns;
-            struct lock_digest digest; /* Of the whole table: import verifies it at the end. */
+            struct lock_digest digest; /* Digest of the whole table, verified after import. */
         } meta;
         struct {
             struct bytes path; /* "" = the root. */
-            struct bytes user; /* Here and below: the account that is charged; empty: none. */
+            struct bytes user; /* In every row type: the quota account; empty = none. */
             uint64_t directory_id;
             bool implicit, abandoned;
             uint32_t uid, gid, perm;
@@ -54,7 +54,7 @@ struct lock_row {
             struct bytes path, owner, note, user;
             uint64_t token, session_id, deadline_ns, ttl_ms, since_ns, renewed_ns;
             uint64_t start, end, lock_delay_ms, agent;
-            uint64_t mtime_ns, file_token, twin; /* 0 = by renewed_ns, by token, not linked. */
+            uint64_t mtime_ns, file_token, twin; /* If 0: use renewed_ns; use token; not linked. */
             enum lock_mode mode;
             enum lock_kind kind;
             bool session_bound, follows;
@@ -82,7 +82,7 @@ struct lock_row {
             struct bytes host;
         } node;
         struct {
-            struct bytes path, text; /* Of a file's names the first row has its text. */
+            struct bytes path, text; /* Only the row of a file's first name has the text. */
             struct bytes user;
             uint64_t file_id, hold_token, mtime_ns, written_ns, changed_ns;
             uint32_t uid, gid, perm;
@@ -95,25 +95,22 @@ struct lock_row {
 };
 
 /* Visit every row of the table in import order.
- *
- * @visit: returns 0 to go on; anything else stops and is passed on.
- * Return: 0, or what the visitor returned. */
+ * @visit: returns 0 to continue; any other value stops the export.
+ * Return: 0, or the visitor's nonzero value. */
 int lock_export(const struct lock_table *t,
                 int (*visit)(void *arg, const struct lock_row *row),
                 void *arg);
 
-/* Add one row to a table fresh from lock_table_new().
- *
- * Return: 0; -EINVAL when the row contradicts itself or what came before (the table is then fit
- *         only for lock_table_free()). */
+/* Import one row into a new table from lock_table_new().
+ * Return: 0, or -EINVAL if the row is invalid or inconsistent with earlier rows.  After an error
+ * the table can only be freed. */
 int lock_import_row(struct lock_table *t, const struct lock_row *row);
 
 /* Optional: prepare for this many holds, which makes importing them faster. */
 void lock_import_reserve(struct lock_table *t, size_t n_holds);
 
-/* End the import: checks the digest and the invariants that a damaged image could break.
- *
- * Return: 0; -EINVAL when they do not hold (fit only for lock_table_free()). */
+/* Finish an import: verify the digest and the invariants that a corrupt snapshot could violate.
+ * Return: 0, or -EINVAL, after which the table can only be freed. */
 int lock_import_finish(struct lock_table *t);
 
 #endif

@@ -1,16 +1,16 @@
-/* Exactly once: the results that a session's client has not acknowledged. */
+/* Exactly-once execution: cache each result until the session's client acknowledges it. */
 #include "raftstore/lock/table.h"
 
 #include <assert.h>
 
-/* The first kept result at or above a number. */
+/* Return the index of the first cached result whose sequence number is at least `seq`. */
 static uint32_t position(const struct session *s, uint64_t seq)
 {
     uint32_t from = 0, to = s->n_kept;
     if (to == 0)
         return 0;
     const struct kept *k = s->kept + s->kept_begin;
-    if (k[to - 1].seq < seq) /* The usual case: a new one. */
+    if (k[to - 1].seq < seq) /* Fast path: a new command. */
         return to;
     while (from < to) {
         uint32_t middle = from + (to - from) / 2;
@@ -31,7 +31,7 @@ struct kept *result_find(const struct session *s, uint64_t seq)
     return k->seq == seq ? k : NULL;
 }
 
-/* Room for one more behind the last. */
+/* Make room to append one result. */
 static void make_room(struct session *s)
 {
     if (s->kept_begin + s->n_kept < s->kept_alloc)
@@ -50,14 +50,15 @@ void result_keep(struct lock_table *t, struct session *s, uint64_t seq, const st
     make_room(s);
     uint32_t i = position(s, seq);
     struct kept *k = s->kept + s->kept_begin + i;
-    assert(seq > s->ack_seq && (i == s->n_kept || k->seq > seq)); /* It is kept once. */
+    assert(seq > s->ack_seq && (i == s->n_kept || k->seq > seq)); /* No duplicates. */
     memmove(k + 1, k, (s->n_kept - i) * sizeof *k);
     *k = (struct kept){seq, r->stamp_ns, r->token, r->deadline_ns, r->ttl_ms, r->code, r->file_id};
     s->n_kept++;
     digest_kept(t, s, k, true);
 }
 
-/* A queued request came to its end: a repetition shall tell so. */
+/* Replace a queued request's cached result with its outcome, so that a retry returns the outcome.
+ */
 void result_update(struct lock_table *t,
                    struct session *s,
                    uint64_t seq,
@@ -65,7 +66,7 @@ void result_update(struct lock_table *t,
 {
     struct kept *k = result_find(s, seq);
     if (k == NULL)
-        return; /* Acknowledged while it waited. */
+        return; /* The client acknowledged the request while it was queued. */
     digest_kept(t, s, k, false);
     *k = (struct kept){seq, r->stamp_ns, r->token, r->deadline_ns, r->ttl_ms, r->code, r->file_id};
     digest_kept(t, s, k, true);

@@ -1,9 +1,10 @@
-/* Sessions: open, alive, lapsed, ended.
+/* The life cycle of client sessions in the lock table.
  *
- *     OPEN --> alive --deadline, holds that nobody wants--> lapsed --KEEPALIVE--> alive
- *                |                                             |
- *                |--CLOSE; deadline, no holds or wanted ones   |--CLOSE; wanted; evicted; no holds
- * left v                                             v ended ended */
+ *     alive  -> lapsed  the deadline passes, and the session has holds that no waiter needs
+ *     alive  -> ended   CLOSE, or the deadline passes with no holds or with a needed hold
+ *     lapsed -> alive   KEEPALIVE
+ *     lapsed -> ended   CLOSE, a request needs a hold, the last hold ends, or the session limit
+ *                       forces an eviction */
 #include "raftstore/lock/tree_lock.h"
 
 #include "raftstore/lock/identity.h"
@@ -28,7 +29,8 @@ RB_GENERATE(lapsed_tree, session, lapsed_entry, lapsed_order)
 
 struct session *session_find(const struct lock_table *t, uint64_t id)
 {
-    struct session *s = RB_ROOT(&t->sessions); /* RB_FIND() would have to be given a whole one. */
+    /* RB_FIND() would need a whole session as its key. */
+    struct session *s = RB_ROOT(&t->sessions);
     while (s != NULL && s->id != id)
         s = id < s->id ? RB_LEFT(s, id_entry) : RB_RIGHT(s, id_entry);
     return s;
@@ -42,7 +44,7 @@ struct session *session_after(const struct lock_table *t, uint64_t id)
     return RB_NFIND(session_tree, (struct session_tree *)(uintptr_t)&t->sessions, &key);
 }
 
-/* Add a session as `like` says (without lists), alive or lapsed. */
+/* Add an alive or lapsed session with the scalar fields of `like`. */
 struct session *session_add(struct lock_table *t, const struct session *like, struct bytes host)
 {
     struct session *s = xcalloc(1, sizeof *s + host.size);
@@ -103,7 +105,7 @@ static void refuse_waiters(struct lock_table *t, struct session *s)
         waiter_refuse(t, w, LOCK_SESSION_ENDED);
 }
 
-/* End it with all that hangs on it. */
+/* End a session: refuse its waiters, release its holds and free it. */
 void session_end(struct lock_table *t, struct session *s)
 {
     refuse_waiters(t, s);
@@ -125,14 +127,14 @@ static bool list_wants(const struct link_list *list, const struct hold *h)
     return false;
 }
 
-/* Does somebody wait for what it holds? */
+/* Does a waiter need this hold to end? */
 bool hold_is_awaited(const struct hold *h)
 {
     const struct crowd *c = h->node->crowd;
     return (c != NULL && (list_wants(&c->front, h) || list_wants(&c->line, h))) || around_awaits(h);
 }
 
-/* Its deadline is over. */
+/* Handle a session's deadline: end the session, or let it lapse if no waiter needs its holds. */
 void session_expire(struct lock_table *t, struct session *s)
 {
     assert(!s->lapsed && s->deadline_ns <= t->stamp_ns);
@@ -154,9 +156,8 @@ void session_expire(struct lock_table *t, struct session *s)
     effect_add(t, LOCK_EFFECT_SESSION_LAPSED)->session_id = s->id;
 }
 
-/* End the lapsed sessions whose holds on a node somebody wants now.
- *
- * Return: true when there were any; the caller settles and looks the node up again. */
+/* End the lapsed sessions whose holds on this lock the claim needs.
+ * Return: true if there were any; the caller must then call settle() and look the node up again. */
 bool evict_lapsed(struct lock_table *t, struct path_node *n, const struct claim *c)
 {
     bool any = false;
@@ -168,7 +169,7 @@ bool evict_lapsed(struct lock_table *t, struct path_node *n, const struct claim 
         }
         session_end(t, s);
         any = true;
-        h = n->holds; /* Several of the list may have gone. */
+        h = n->holds; /* Restart: several holds may have been freed. */
     }
     return any;
 }
@@ -185,7 +186,7 @@ enum lock_code op_session_open(struct op *o)
         if (oldest == NULL)
             return LOCK_LIMIT;
         session_end(t, oldest);
-        if (t->n_sessions >= t->limits.sessions_max) /* The bound was lowered since. */
+        if (t->n_sessions >= t->limits.sessions_max) /* The limit has been lowered. */
             return LOCK_LIMIT;
     }
     if (t->next_session_id >> SESSION_COUNT_BITS != 0)

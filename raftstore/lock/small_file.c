@@ -1,4 +1,4 @@
-/* The files themselves: their memory, names and texts.  See small_file.h. */
+/* Storage of small files: allocation, names and contents.  See small_file.h. */
 #include "raftstore/lock/small_file.h"
 
 #include "raftstore/lock/identity.h"
@@ -53,7 +53,7 @@ void small_file_free(struct small_file *f)
     free(f);
 }
 
-/* Into its node and its file. */
+/* Attach a name to a node and to its file. */
 static void put_on(struct lock_table *t, struct file_name *name, struct path_node *n)
 {
     struct crowd *c = crowd_need(n);
@@ -69,7 +69,7 @@ static void put_on(struct lock_table *t, struct file_name *name, struct path_nod
     digest_file_name(t, name, true);
 }
 
-/* Out of them; the file may have no name then. */
+/* Detach a name from its node and its file, which may leave the file without names. */
 static void take_off(struct lock_table *t, struct file_name *name)
 {
     linked_stir(t, name->node);
@@ -80,7 +80,7 @@ static void take_off(struct lock_table *t, struct file_name *name)
     t->n_file_names--;
     account_charge(t, name->file->account, LOCK_RESOURCE_FILES, 1, false);
     name->node->crowd->name = NULL;
-    node_touch(t, name->node, 1, 0); /* It may need less now. */
+    node_touch(t, name->node, 1, 0); /* Let settle() free unused state. */
 }
 
 struct file_name *
@@ -133,12 +133,12 @@ void file_tell(struct lock_table *t, enum lock_effect_type type, const struct fi
     e->uid = name->file->uid;
 }
 
-/* Its size afterwards; above LOCK_FILE_BYTES_MAX: too much. */
+/* Return the file's size after a write.  The caller must check it against LOCK_FILE_BYTES_MAX. */
 static uint64_t size_after(const struct small_file *f, struct file_text x)
 {
     uint64_t size = f != NULL ? f->size : 0;
     if (x.text.size == 0 && !x.cut)
-        return size; /* Writing nothing makes nothing longer. */
+        return size; /* An empty write does not extend the file. */
     if (x.at > LOCK_FILE_BYTES_MAX || x.text.size > LOCK_FILE_BYTES_MAX)
         return UINT64_MAX;
     uint64_t end = x.at + x.text.size;

@@ -1,4 +1,4 @@
-/* The table as a whole, and the step: one command in, its result and effects out. */
+/* Create and free the lock table, and apply one command to it (lock_step()). */
 #include "raftstore/lock/resolve.h"
 
 #include "raftstore/lock/identity.h"
@@ -106,7 +106,7 @@ static enum lock_code run_meta(struct op *o)
     case LOCK_OP_SESSION_OPEN:
         return op_session_open(o);
     case LOCK_OP_TICK:
-        return LOCK_OK; /* What is due has expired already. */
+        return LOCK_OK; /* lock_step() has already processed the deadlines. */
     case LOCK_OP_TERM_START:
         return op_term_start(o);
     case LOCK_OP_NODE_INFO:
@@ -166,19 +166,19 @@ static bool stop(void *arg, struct hold *h)
     return false;
 }
 
-/* Has the hold ended that was granted, renewed or moved then: by its deadline, a break, or whoever
- * knew its token?  Who asks again was told neither, and must not be told the first alone: he would
- * believe in a hold that may be somebody else's by now. */
+/* Has the hold in a cached result ended since (expired, broken or released by token)?  A retry must
+ * not report success then, because another owner may hold the lock by now. */
 static bool has_ended(const struct op *o, const struct kept *k)
 {
     const struct lock_command *c = o->c;
     unsigned n = c->op == LOCK_OP_ACQUIRE ? c->n_paths : 1;
-    if (k->code != LOCK_OK || k->token == 0 || c->op == LOCK_OP_WRITE) /* A file is no hold. */
+    /* A WRITE returns a file id. */
+    if (k->code != LOCK_OK || k->token == 0 || c->op == LOCK_OP_WRITE)
         return false;
     for (unsigned i = 0; i < n; i++) {
         if (tokens_find(&o->t->tokens, k->token + i) != NULL)
             continue;
-        /* Its owner may have another one there, which has replaced it or taken it up. */
+        /* A later hold of the same owner may have replaced or merged it. */
         const struct path_node *at =
             c->op == LOCK_OP_ACQUIRE ? node_lock(node_find(o->t, c->paths[i])) : NULL;
         if (at == NULL || own_visit(at, c->owner, c->start, c->end, stop, NULL))
@@ -215,8 +215,7 @@ static void repeat(struct op *o, const struct kept *k)
         conflict_show(o);
 }
 
-/* A command of a session: at most once, and its result is kept.
- *
+/* Execute a session's command at most once and cache its result.
  * @resolved: the result of lock_resolve(). */
 static void run_once(struct op *o, enum lock_code resolved)
 {

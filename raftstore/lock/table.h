@@ -1,25 +1,23 @@
-/* Inside the lock table: its objects and what the files of this folder tell each other.
+/* Internal data structures and functions of the lock table.
  *
- * Nobody outside raftstore/lock includes this (tests of the parts may).
- *
- * How it hangs together:
+ * Only raftstore/lock and its unit tests include this header.
  *
  *     lock_table --- root node --- AVL tree of child nodes, by name --- ...
  *         |              a node is a directory, or a lock: list of holds, by (token, start)
- *         |                                                 `- crowd: what only a busy lock has:
- *         |                                                    queues, counters, owner index
- *         |--- sessions by id --- kept results, waiters, session holds
- *         |--- waiters by queue number; each stands in the queue of each of its paths
+ *         |                                                 `- contention (busy locks only):
+ *         |                                                    queues, counters, hold index
+ *         |--- sessions by id --- cached results, waiters, session holds
+ *         |--- waiters by queue number; each is queued on each of its paths
  *         |--- agents (deadlock detection) --- their waiters
- *         |--- heap of deadlines: leases, delays, sessions, wait limits
+ *         |--- heap of deadlines: leases, lock-delays, sessions, wait timeouts
  *         `--- index of holds by token
  *
- * A change marks the nodes it touched (node_touch); settle() then grants what became grantable
- * there and frees nodes that nothing keeps.  Until settle() node pointers stay valid.
+ * A change marks the affected nodes with node_touch().  settle() then grants the waiters that
+ * became grantable and frees unused nodes.  Node pointers stay valid until settle().
  *
- * Replicated state is what export.c writes; the rest (indexes, counters, trees' shapes) follows
- * from it and never decides an answer.  Every object that is replicated state is taken out of
- * the digest before a change and put back after it. */
+ * The replicated state is what export.c writes.  Everything else (indexes, counters, tree shapes)
+ * is derived and must never affect a result.  Each replicated object is subtracted from the digest
+ * before a change and added back afterwards. */
 #ifndef HOLDFAST_LOCK_TABLE_H
 #define HOLDFAST_LOCK_TABLE_H
 
@@ -32,13 +30,13 @@
 #include "raftstore/base/buf.h"
 
 #define LOCK_NS_PER_MS  UINT64_C(1000000)
-#define LOCK_NODES_MAX  64    /* Nodes that NODE_INFO may tell of. */
+#define LOCK_NODES_MAX  64    /* Cluster nodes that NODE_INFO can record. */
 #define LOCK_EDGES_MAX  10000 /* Holds and waiters that one deadlock search looks at. */
-#define LOCK_CROWD_MANY 16    /* Holds and waiters of a node from which its owners are indexed. */
+#define LOCK_CROWD_MANY 16    /* A lock with more holds and waiters gets a hold index. */
 #define LOCK_PERM_MAX   07777u
 #define LOCK_ROOT_ID    UINT64_C(1)
 
-/* A session's id: a count, and above it a salt of its client's. Positive as a signed number. */
+/* A session id is a counter with a client-supplied salt above it.  It is positive as an int64_t. */
 #define SESSION_COUNT_BITS 40
 #define SESSION_SALT_MAX   UINT64_C(0x7fffff)
 static inline uint64_t session_count(uint64_t session_id)
@@ -46,20 +44,20 @@ static inline uint64_t session_count(uint64_t session_id)
     return session_id & ((UINT64_C(1) << SESSION_COUNT_BITS) - 1);
 }
 
-/* Private bits of a waiter's flags, beside LOCK_F_...; all are settled on its arrival. */
-#define WAITER_F_FRONT  UINT32_C(0x80000000) /* Stands before those that hold nothing here. */
+/* Internal flags of a waiter.  Most are decided when the request arrives. */
+#define WAITER_F_FRONT  UINT32_C(0x80000000) /* Queued ahead of owners with no hold here. */
 #define WAITER_F_KNOWN  UINT32_C(0x40000000) /* Its owner held or waited on one of its paths. */
-#define WAITER_F_INSIDE UINT32_C(0x20000000) /* Goes before those that wait for a tree above. */
+#define WAITER_F_INSIDE UINT32_C(0x20000000) /* Overtakes waiters for a tree lock above. */
 
 #define WAITER_F_IDENTITY UINT32_C(0x10000000) /* Moves with its file when that is renamed. */
-#define WAITER_F_FOLLOWS  UINT32_C(0x08000000) /* Also when the file's name is removed. */
+#define WAITER_F_FOLLOWS  UINT32_C(0x08000000) /* Also moves when the file's name is removed. */
 #define WAITER_F_REMOVED  UINT32_C(0x04000000) /* LOCK_F_REMOVED. */
 #define WAITER_F_OF_FILE  (WAITER_F_IDENTITY | WAITER_F_FOLLOWS | WAITER_F_REMOVED)
 
-#define WAITER_F_ANY    UINT32_C(0x02000000) /* Needs only one of its paths.  pool.c */
-#define WAITER_F_YIELDS UINT32_C(0x01000000) /* Set later: see waiter_yields(). */
+#define WAITER_F_ANY    UINT32_C(0x02000000) /* Needs only one of its paths (pool.c). */
+#define WAITER_F_YIELDS UINT32_C(0x01000000) /* Set while waiting; see waiter_yields(). */
 
-#define LOCK_REMOVED_DIRECTORY_ID UINT64_C(0) /* removed.c */
+#define LOCK_REMOVED_DIRECTORY_ID UINT64_C(0) /* Parent of the locks of removed files. */
 
 struct account;
 struct agent;
@@ -73,19 +71,19 @@ struct path_node;
 struct session;
 struct waiter;
 
-/* One grant.  Followed by: hold_extra (if has_extra), hold_file (if has_file), the owner, the note
- * (if has_note: its size in two bytes, then its bytes). A lease's deadline is renewed_ns + ttl_ms.
- */
+/* A granted lock.  The allocation continues with hold_extra (if has_extra), hold_file (if
+ * has_file), the owner, and the note (if has_note: a two-byte size, then the bytes).  A lease
+ * expires at renewed_ns + ttl_ms. */
 struct hold {
     uint64_t token;
     uint64_t since_ns;       /* Cluster time of the grant. */
-    uint64_t renewed_ns;     /* Of the last renewal. */
-    uint64_t session_id;     /* Session that asked. */
+    uint64_t renewed_ns;     /* Cluster time of the last renewal. */
+    uint64_t session_id;     /* Session that acquired the hold. */
     struct path_node *node;  /* The lock. */
-    struct hold *next;       /* On the node; NULL = last. */
-    struct hold *prev;       /* On the node; the first one's is the last. */
+    struct hold *next;       /* Next hold of the lock; NULL = last. */
+    struct hold *prev;       /* Previous hold; the first points to the last. */
     struct hold *token_next; /* Chain of the token index. */
-    struct account *account; /* Or NULL.  quota.h */
+    struct account *account; /* Quota account (quota.h), or NULL. */
     uint32_t ttl_ms;         /* 0 = session hold. */
     uint32_t heap_index;     /* 0 = no deadline of its own. */
     uint32_t pid;
@@ -97,59 +95,59 @@ struct hold {
     uint8_t has_file : 1;
     uint8_t has_extra : 1;
     uint8_t has_note : 1;
-    uint8_t follows : 1; /* It belongs to the file, and leaves when the name is removed. */
+    uint8_t follows : 1; /* The hold belongs to the file and moves when the name is removed. */
     uint8_t owner_size;
     unsigned char tail[];
 };
 
-/* What a plain whole-range lease does not need. */
+/* Optional part of a hold, omitted for a plain whole-range lease. */
 struct hold_extra {
     uint64_t start;
     uint64_t end;
-    struct agent *agent;     /* Or NULL. */
-    struct session *session; /* Session hold: where it hangs; lease: NULL. */
+    struct agent *agent;     /* For deadlock detection; may be NULL. */
+    struct session *session; /* Session of a session hold; NULL for a lease. */
     struct hold *session_next;
-    struct hold *session_prev; /* The first one's is the last. */
+    struct hold *session_prev; /* The session's first hold points to its last. */
     uint32_t lock_delay_ms;
-    uint32_t limit; /* Semaphore: holders that it allows; 0 = none. */
+    uint32_t limit; /* Maximum holders of a semaphore; 0 = not a semaphore. */
 };
 
 /* A directory entry: a lock, or a directory. */
 struct path_node {
     struct path_node *child[2]; /* AVL tree of the parent's entries. */
-    struct path_node *parent;   /* NULL: the root. */
+    struct path_node *parent;   /* NULL for the root. */
     union {
         struct hold *holds;        /* Lock: by (token, start). */
-        struct path_node *entries; /* Directory: top of the tree of its entries. */
+        struct path_node *entries; /* Directory: root of the tree of its entries. */
     };
     union {
-        struct crowd *crowd;         /* Lock: or NULL. */
-        struct directory *directory; /* Directory. */
+        struct crowd *crowd;         /* Lock: NULL unless the lock is busy or has a file. */
+        struct directory *directory; /* Directory: its attributes. */
     };
-    uint8_t height; /* AVL. */
+    uint8_t height; /* Height in the AVL tree. */
     uint8_t is_directory : 1;
-    uint8_t touched : 1;       /* Waits for settle(). */
-    uint8_t stirred : 1;       /* Likewise: something changed above or below.  tree_lock.h */
-    uint8_t stirred_below : 1; /* Likewise, of a tree lock: for all below it. */
+    uint8_t touched : 1;       /* Changed since the last settle(). */
+    uint8_t stirred : 1;       /* settle() must recheck this lock's waiters. */
+    uint8_t stirred_below : 1; /* Tree lock: settle() must recheck all waiters below. */
     uint8_t name_size;
     char name[];
 };
 
-/* What the tree lock of a directory covers; follows from the rest.  tree_lock.h */
+/* Derived counters of the locks that a directory's tree lock covers (tree_lock.h). */
 struct covered {
     size_t n_holds;
-    size_t n_exclusive;   /* Of the holds; semaphores count. */
-    size_t n_lapsed;      /* Of the holds: of absent sessions. */
-    size_t n_provisional; /* Of the holds: see hold_is_provisional(). */
+    size_t n_exclusive;   /* Exclusive holds, including semaphore slots. */
+    size_t n_lapsed;      /* Holds of lapsed sessions. */
+    size_t n_provisional; /* Holds for which hold_is_provisional() is true. */
     size_t n_provisional_exclusive;
     size_t n_delays;
 };
 
-/* A lock on which somebody waits, or a directory in which there is one; among those of the directory
- * that is the next above whose tree lock covers it. */
+/* List entry for a lock with waiters, or for a directory that contains one.  The list belongs to
+ * the nearest directory whose tree lock covers the node. */
 struct awaited {
     LIST_ENTRY(awaited) entry;
-    struct path_node *node; /* NULL: it is in no list. */
+    struct path_node *node; /* NULL while not in a list. */
 };
 
 LIST_HEAD(awaited_list, awaited);
@@ -161,17 +159,17 @@ struct directory {
     uint64_t id;
     uint64_t changed_ns;
     size_t n_entries;
-    struct path_node *subtree; /* Its tree lock, among the entries; NULL: none. */
+    struct path_node *subtree; /* The entry that is this directory's tree lock, or NULL. */
     struct covered covered;
     struct awaited awaited;
     struct awaited_list awaited_in;
-    const struct lock_table *table; /* The root's only. */
-    struct account *account;        /* Or NULL. */
+    const struct lock_table *table; /* Set only in a root directory. */
+    struct account *account;        /* Quota account, or NULL. */
     uint32_t uid;
     uint32_t gid;
     uint32_t perm;
     bool implicit;
-    bool abandoned; /* Its mkdir lease has ended: it takes no new files, and idle ones go. */
+    bool abandoned; /* The mkdir lease ended: new files are rejected and idle ones removed. */
 };
 
 /* A waiter's place in the queue of one of its paths. */
@@ -183,21 +181,21 @@ struct link {
 
 TAILQ_HEAD(link_list, link);
 
-/* A hold in a crowd's index. */
+/* An entry of a lock's hold index: one node of the interval tree. */
 struct member {
     struct member *child[2]; /* AVL tree by (start, token). */
     struct hold *hold;
     struct owner *owner;
-    struct member *own_next; /* Holds of the same owner, in no certain order. */
+    struct member *own_next; /* Holds of the same owner, unordered. */
     struct member *own_prev;
-    uint64_t reach;           /* Last byte of all holds of the subtree. */
-    uint64_t reach_exclusive; /* Of its exclusive ones, if has_exclusive. */
-    uint32_t limit_min;       /* Of its semaphores; UINT32_MAX = there are none. */
+    uint64_t reach;           /* Highest range end in this subtree. */
+    uint64_t reach_exclusive; /* Highest end of an exclusive hold, if has_exclusive. */
+    uint32_t limit_min;       /* Smallest semaphore limit; UINT32_MAX = none. */
     uint8_t height;
     bool has_exclusive;
 };
 
-/* Somebody who holds or waits in a crowd. */
+/* A lock owner's holds and waiter count in a hold index. */
 struct owner {
     struct member *members;
     size_t n_holds;
@@ -207,7 +205,8 @@ struct owner {
     char name[];
 };
 
-/* A crowd by owner and by range; exists while there are many. */
+/* Index of a lock's holds by owner and by range.  It exists only while the lock has many holds and
+ * waiters. */
 struct index {
     struct owner **slots; /* Open addressing. */
     size_t mask;
@@ -215,31 +214,31 @@ struct index {
     struct member *ranges;
 };
 
-/* What a lock has that is more than held once: several holds, waiters, a delay or a file. */
+/* Extra state of a lock that has several holds, waiters, a lock-delay or a small file. */
 struct crowd {
     size_t n_holds;
-    size_t n_exclusive;      /* Of the holds; semaphores count. */
-    size_t n_semaphores;     /* Of the holds. */
+    size_t n_exclusive;      /* Exclusive holds, including semaphore slots. */
+    size_t n_semaphores;     /* Holds that are semaphore slots. */
     size_t n_ranged;         /* Holds that don't cover the whole range. */
-    size_t n_leases;         /* Of the holds. */
-    size_t n_links;          /* Waiters that stand here. */
-    size_t n_known;          /* Of those in line, with WAITER_F_KNOWN. */
-    struct link_list front;  /* WAITER_F_FRONT, by queue number. */
-    struct link_list line;   /* The others, by queue number. */
-    uint64_t delay_until_ns; /* 0 = no delay runs. */
+    size_t n_leases;         /* Holds that are leases. */
+    size_t n_links;          /* Waiters in both queues. */
+    size_t n_known;          /* Waiters in `line` with WAITER_F_KNOWN. */
+    struct link_list front;  /* Waiters with WAITER_F_FRONT, by queue number. */
+    struct link_list line;   /* All other waiters, by queue number. */
+    uint64_t delay_until_ns; /* End of the lock-delay; 0 = none. */
     uint32_t delay_heap_index;
-    uint64_t dirty_start; /* Hull of what changed since the last scan; start > end: nothing. */
+    uint64_t dirty_start; /* Range that changed since the last scan; empty if start > end. */
     uint64_t dirty_end;
-    struct index *index;    /* NULL while few. */
-    struct file_name *name; /* Of the small file that stands here; NULL: none. */
+    struct index *index;    /* NULL while there are few holds and waiters. */
+    struct file_name *name; /* The small file at this path, or NULL. */
     struct awaited awaited;
 };
 
-/* How its file is shown, where that does not follow from the rest. */
+/* Optional part of a hold: file attributes that cannot be derived from the other fields. */
 struct hold_file {
     uint64_t mtime_ns;   /* lock_command.mtime_ns. */
-    uint64_t file_token; /* 0 = its own token. */
-    uint64_t twin;       /* Ring of the holds with one file: the token of the next; 0 = alone. */
+    uint64_t file_token; /* Token that identifies the file; 0 = the hold's own. */
+    uint64_t twin;       /* Token of the next hard-linked hold in the ring; 0 = not linked. */
 };
 
 struct waiter {
@@ -249,21 +248,21 @@ struct waiter {
     uint64_t deadline_ns; /* LOCK_DEADLINE_NEVER = no limit. */
     uint64_t start;
     uint64_t end;
-    uint64_t convert_token; /* Not 0: a CONVERT of this hold. */
-    uint64_t mark;          /* Without an agent: of the last search that came by. */
+    uint64_t convert_token; /* Token of the hold to convert; 0 for an ACQUIRE. */
+    uint64_t mark;          /* Last deadlock search that visited it; unused with an agent. */
     uint64_t blocker;       /* The token of the hold that its patience is measured against, or 0. */
     uint64_t yield_ns;      /* When that patience, or else the minimum yield, ends. */
-    struct account *account; /* Or NULL. */
+    struct account *account; /* Quota account, or NULL. */
     struct session *session;
-    struct agent *agent;               /* Or NULL. */
+    struct agent *agent;               /* For deadlock detection; may be NULL. */
     TAILQ_ENTRY(waiter) all_entry;     /* By queue number. */
     TAILQ_ENTRY(waiter) session_entry; /* By queue number. */
     TAILQ_ENTRY(waiter) agent_entry;   /* By queue number. */
     RB_ENTRY(waiter) seq_entry;        /* In the session, by seq. */
-    RB_ENTRY(waiter) hopeful_entry;    /* Of the table, by queue number. */
+    RB_ENTRY(waiter) hopeful_entry;    /* In the table's grant candidates. */
     uint32_t ttl_ms;
     uint32_t lock_delay_ms;
-    uint32_t limit; /* Semaphore; 0 = none. */
+    uint32_t limit; /* Semaphore limit; 0 = not a semaphore. */
     uint32_t heap_index;
     uint32_t flags;
     uint32_t pid;
@@ -275,7 +274,7 @@ struct waiter {
     uint16_t note_size;
     uint8_t owner_size;
     bool exclusive;
-    bool is_hopeful; /* It is in hopeful_tree. */
+    bool is_hopeful; /* The waiter is among the table's grant candidates. */
     enum lock_kind kind;
     struct link links[]; /* n_paths; then owner and note. */
 };
@@ -284,7 +283,7 @@ TAILQ_HEAD(waiter_list, waiter);
 RB_HEAD(waiter_tree, waiter);
 RB_HEAD(hopeful_tree, waiter);
 
-/* A result kept for repetition. */
+/* A command's result, cached for retries until the client acknowledges it. */
 struct kept {
     uint64_t seq;
     uint64_t stamp_ns;
@@ -308,7 +307,7 @@ struct session {
     struct waiter_tree waiters_by_seq;
     size_t n_holds;
     size_t n_waiters;
-    uint64_t n_reserved; /* Holds that its waiters may become. */
+    uint64_t n_reserved; /* Holds reserved for the session's waiters. */
     struct kept *kept;   /* By seq: kept[kept_begin .. kept_begin + n_kept - 1]. */
     uint32_t kept_begin;
     uint32_t n_kept;
@@ -322,7 +321,7 @@ struct session {
 RB_HEAD(session_tree, session);
 RB_HEAD(lapsed_tree, session);
 
-/* Who sits waiting, as deadlock detection sees it; exists while it holds or waits. */
+/* A thread of a client, as a vertex of the wait-for graph.  It exists while it holds or waits. */
 struct agent {
     RB_ENTRY(agent) entry;
     uint64_t session_id;
@@ -330,7 +329,7 @@ struct agent {
     size_t n_holds;
     size_t n_waiters;
     struct waiter_list waiters;
-    uint64_t mark; /* Of the last search that came by. */
+    uint64_t mark; /* Last deadlock search that visited the agent. */
 };
 
 RB_HEAD(account_tree, account);
@@ -356,10 +355,10 @@ struct token_index {
 
 struct deadline {
     uint64_t at_ns;
-    uintptr_t item; /* Tagged pointer to what ends then. */
+    uintptr_t item; /* Tagged pointer to the object that expires. */
 };
 
-/* Bytes that live until the next step; never moved. */
+/* Arena memory that is valid until the next step and never moves. */
 struct arena_chunk {
     struct arena_chunk *next;
     size_t size;
@@ -378,12 +377,12 @@ struct lock_table {
     struct small_file_tree files;
     LIST_HEAD(, small_file) linked;    /* Files with several names, in no defined order. */
     struct directory_tree directories; /* Without the root. */
-    struct alias_tree aliases;         /* fencing.c */
+    struct alias_tree aliases;         /* Reissued tokens (fencing.c). */
     struct hold_alias_tree hold_aliases;
     struct path_node *removed; /* removed.c: the directory of the locks of removed files. */
     struct removed_file **removed_files; /* A ring; NULL until the first file is removed. */
     uint64_t n_removed_files;
-    struct deadline *heap; /* From 1. */
+    struct deadline *heap; /* Indexed from 1. */
     size_t n_heap;
     size_t heap_alloc;
     struct node_info *infos; /* By node id. */
@@ -405,23 +404,23 @@ struct lock_table {
     uint64_t n_locks; /* Nodes with a hold or a waiter. */
     uint64_t n_holds;
     uint64_t n_waiters;
-    uint64_t n_reserved; /* Holds that the waiters may become. */
+    uint64_t n_reserved; /* Holds reserved for waiters. */
     uint64_t n_sessions;
     uint64_t n_lapsed;
     uint64_t n_directories; /* Without the root. */
     uint64_t n_delays;
     uint64_t n_file_names;
     uint64_t n_file_bytes;
-    uint64_t n_subtrees; /* Tree locks that stand somewhere. */
+    uint64_t n_subtrees; /* Tree lock nodes in the table. */
     bool importing;
-    unsigned import_type;             /* Of the last row. */
-    struct lock_digest import_digest; /* As the rows say. */
+    unsigned import_type;             /* Type of the last imported row. */
+    struct lock_digest import_digest; /* Expected digest, from the snapshot. */
     char *scratch;                    /* Path of the last lock_find_token(). */
     uint64_t search;                  /* Mark of the last deadlock search. */
 
     unsigned n_expiries; /* Deadlines processed for the log entry `index`. */
 
-    /* Of the step that runs. */
+    /* State of the current step. */
     struct account *payer; /* The account of the command, or of the row that is imported. */
     SLIST_HEAD(, account) idle_accounts;
     struct lock_exceeded exceeded;
@@ -429,15 +428,15 @@ struct lock_table {
     size_t n_effects;
     size_t effects_alloc;
     struct arena_chunk *arena;
-    uint64_t n_changes;         /* Counts what could let a waiter in. */
+    uint64_t n_changes;         /* Counts changes that could unblock a waiter. */
     struct path_node **touched; /* In order of the first touch. */
     size_t n_touched;
     size_t touched_alloc;
-    struct path_node **stirred; /* By path_node.stirred and stirred_below. */
+    struct path_node **stirred; /* Nodes whose waiters need a recheck for tree locks. */
     size_t n_stirred;
     size_t stirred_alloc;
-    struct hopeful_tree hopeful; /* Waiters that may have become grantable by that. */
-    uint64_t *fresh;             /* Tokens granted in view of a queue: are they wanted? */
+    struct hopeful_tree hopeful; /* Waiters that may have become grantable. */
+    uint64_t *fresh; /* New holds on locks with waiters, to check for LOCK_EFFECT_WANTED. */
     size_t n_fresh;
     size_t fresh_alloc;
     struct hold **own; /* Result of own_collect(). */
@@ -448,16 +447,16 @@ struct lock_table {
     size_t found_alloc;
 };
 
-/* What decides about a conflict. */
+/* The fields of a hold or request that determine conflicts. */
 struct claim {
     struct bytes owner;
     uint64_t start;
     uint64_t end;
     bool exclusive;
-    uint32_t limit; /* Semaphore (exclusive then); 0 = none. */
+    uint32_t limit; /* Semaphore limit (implies exclusive); 0 = not a semaphore. */
 };
 
-/* An acquire, as asked now or taken up from the queue. */
+/* An acquire request, either newly arrived or taken from the queue. */
 struct acquisition {
     struct session *session;
     struct account *account;
@@ -474,7 +473,7 @@ struct acquisition {
     uint32_t perm;
     uint32_t flags;
     unsigned n_paths;
-    bool has_file; /* Room for a hold_file is wanted. */
+    bool has_file; /* Allocate the hold with a hold_file. */
     bool no_less;  /* LOCK_F_NO_LESS. */
     enum lock_kind kind;
 };
@@ -499,9 +498,9 @@ static inline bool command_is_pool(const struct lock_command *c)
     } while (0)
 
 /* path.c */
-bool path_next(struct bytes *rest, struct bytes *ret_name); /* Take the first component off. */
+bool path_next(struct bytes *rest, struct bytes *ret_name); /* Remove the first component. */
 bool path_is_below(struct bytes path, struct bytes ancestor);
-bool path_valid(const struct lock_table *t, struct bytes path); /* Of a lock, a tree lock, too. */
+bool path_valid(const struct lock_table *t, struct bytes path); /* Also accepts tree locks. */
 uint64_t time_after_ms(uint64_t from_ns, uint64_t ms); /* Saturates below LOCK_DEADLINE_NEVER. */
 
 /* entry_tree.c: the entries of one directory. */
@@ -513,11 +512,11 @@ const char *tree_check(const struct path_node *directory);
 
 /* path_node.c: locks and directories. */
 struct place {
-    struct path_node *parent; /* Deepest directory that exists on the way. */
-    struct path_node *node;   /* What stands there, or NULL. */
+    struct path_node *parent; /* Deepest existing directory on the path. */
+    struct path_node *node;   /* The node at the path, or NULL. */
     struct bytes name;        /* Last component. */
     struct bytes rest;        /* Path below `parent`. */
-    unsigned n_missing;       /* Directories to be made first. */
+    unsigned n_missing;       /* Missing parent directories. */
 };
 struct path_node *node_alloc(struct bytes name);
 struct path_node *node_root_new(const struct lock_table *t);
@@ -532,7 +531,7 @@ struct path_node *node_at(const struct lock_table *t, struct bytes path);
 bool node_has_path(const struct path_node *n, struct bytes path);
 void node_touch(struct lock_table *t, struct path_node *n, uint64_t start, uint64_t end);
 void node_prune(struct lock_table *t, struct path_node *n);
-void node_remove(struct lock_table *t, struct path_node *n); /* That alone. */
+void node_remove(struct lock_table *t, struct path_node *n); /* Does not prune parents. */
 void directory_changed(struct lock_table *t, struct path_node *directory);
 const struct lock_table *node_table(const struct path_node *n);
 size_t node_path_size(const struct path_node *n);
@@ -544,7 +543,7 @@ static inline struct bytes node_name(const struct path_node *n)
 
 /* contention.c */
 struct crowd *crowd_need(struct path_node *n);
-void crowd_drop(struct path_node *n); /* Free it if nothing needs it. */
+void crowd_drop(struct path_node *n); /* Free the contention state if unused. */
 void crowd_add_hold(struct path_node *n, struct hold *h);
 void crowd_remove_hold(struct path_node *n, struct hold *h);
 void crowd_add_link(struct path_node *n, struct link *l);
@@ -561,7 +560,7 @@ bool ranges_visit(const struct member *m,
                   void *arg);
 const char *ranges_check(const struct member *m, size_t *count);
 
-/* hold_index.c: whose holds and waiters stand at a node, and where. */
+/* hold_index.c: find a lock's holds and waiters by owner and range. */
 struct owner_cursor {
     struct bytes owner;
     struct hold *at;
@@ -677,35 +676,35 @@ static inline bool node_is_leased(const struct path_node *lock)
     return lock->crowd != NULL ? lock->crowd->n_leases > 0
                                : lock->holds != NULL && lock->holds->ttl_ms != 0;
 }
-/* The lease that has a lock for itself: whole, exclusive, and nobody's hold beside it; or NULL. */
+/* Return the lock's only hold if it is an exclusive whole-range lease, else NULL. */
 struct hold *node_only_lease(const struct path_node *lock);
 int hold_order(const struct hold *a, const struct hold *b); /* By (token, start). */
 
-/* lock_directory.c: leases made by mkdir(2).  A directory may have a lock of its own, among its
- * entries, under the empty name. */
+/* lock_directory.c: leases created by mkdir(2).  The lock on a directory's own path is stored among
+ * its entries, under the empty name. */
 
-/* It; NULL: none. */
+/* Return the lock on the directory's own path, or NULL. */
 struct path_node *directory_lock(const struct path_node *directory);
-/* Made if need be. */
+/* Return the lock on the directory's own path, creating it if necessary. */
 struct path_node *directory_lock_need(struct path_node *directory);
-/* The lock of what stands at a path; NULL: none. */
+/* Return the node if it is a lock, or else the directory's own lock; NULL if there is none. */
 static inline struct path_node *node_lock(struct path_node *n)
 {
     return n != NULL && n->is_directory ? directory_lock(n) : n;
 }
-/* Is nothing in it but its own lock? */
+/* Does the directory have no entries other than its own lock? */
 bool lock_directory_is_empty(const struct path_node *directory);
-/* Is it a lease that looks like an empty directory? */
+/* Is the lock a lease that is shown as an empty directory? */
 bool lock_is_directory(const struct lock_table *t, const struct path_node *lock);
-/* Has it a lease made by mkdir(2)?  NULL: no. */
+/* Does the lock have a lease created by mkdir(2)?  False for NULL. */
 bool lock_stands_for_directory(const struct path_node *lock);
-/* Something is made in it.  Return: the directory that it is from now on. */
+/* Turn a mkdir lease into a real directory so that it can get entries.  Return: the directory. */
 struct path_node *lock_directory_open(struct lock_table *t, struct path_node *lock);
-/* Only its own lock is left: that takes its place. */
+/* Replace an empty directory with its own lock. */
 void lock_directory_close(struct lock_table *t, struct path_node *directory);
-/* A directory has moved; its own lock stays where it was, in the place of `left`. */
+/* After a directory has moved, return its own lock to the old path, replacing `left`. */
 void lock_directory_part(struct lock_table *t, struct path_node *moved, struct path_node *left);
-/* Such a lease has ended on a directory's own lock. */
+/* Clean up a directory after a mkdir lease on its own lock has ended. */
 void lock_directory_ended(struct lock_table *t, const struct path_node *lock);
 /* A lock may have become idle: remove its file from abandoned directories. */
 void lock_directory_sweep(struct lock_table *t, const struct path_node *lock);
@@ -715,10 +714,10 @@ static inline bool place_is_abandoned(const struct place *p)
     return p->parent->is_directory && p->parent->directory->abandoned;
 }
 
-/* The hold is going to end, and its directory is to stay. */
+/* Keep the directory of a mkdir lease that is about to end. */
 void lock_directory_left_behind(struct lock_table *t, struct hold *h);
-/* Whoever locks by making something (open(2) with O_EXCL, mkdir(2), symlink(2)) is refused where
- * something stands, held or not, that does not end with a lease. */
+/* Does the lock's path have a file or directory that is not bound to a lease?  If so, locking by
+ * creation (open(2) with O_EXCL, mkdir(2), symlink(2)) fails. */
 bool something_stands_there(const struct path_node *lock);
 static inline bool kind_makes(enum lock_kind kind)
 {
@@ -727,21 +726,22 @@ static inline bool kind_makes(enum lock_kind kind)
 
 /* directory_move.c */
 
-/* Is it at or below this node? */
+/* Is the place inside the directory `node`, at any depth? */
 bool place_is_inside(const struct place *p, const struct path_node *node);
-/* May a directory, or what looks like one, be moved to a command's second path?
- *
- * @ret_lapsed: LOCK_OK: an absent session that holds something in it, and has to end first. */
 struct op;
+
+/* Check that a directory or mkdir lease can move to the command's second path.
+ *
+ * @ret_lapsed: on LOCK_OK, a lapsed session that the caller must end first, or NULL. */
 enum lock_code directory_judge_move(const struct op *o,
                                     const struct path_node *from,
                                     struct place *ret_place,
                                     struct session **ret_lapsed);
-/* Return: where it is now. */
+/* Move a directory with its contents.  Return: the directory's new node. */
 struct path_node *
 directory_move(struct lock_table *t, struct path_node *from, const struct place *to);
 
-/* file.c: the ring of the holds that have one file. */
+/* file.c: rings of hard-linked leases. */
 uint64_t file_token(const struct hold *h);
 unsigned file_links(const struct lock_table *t, const struct hold *h);
 void file_join(struct lock_table *t, struct hold *h, struct hold *made);
@@ -756,22 +756,22 @@ void tokens_reserve(struct token_index *x, size_t n_holds);
 void tokens_add(struct token_index *x, struct hold *h);
 void tokens_remove(struct token_index *x, struct hold *h);
 struct hold *tokens_find(const struct token_index *x, uint64_t token);
-/* All holds, in no order; the visitor neither adds nor removes any. */
+/* Visit all holds in unspecified order.  The visitor must not add or remove holds. */
 void tokens_visit(const struct token_index *x, void (*visit)(void *arg, struct hold *h), void *arg);
 
-/* heap.c.  The types are in the order in which equal deadlines come up. */
+/* heap.c.  Equal deadlines expire in the order of these types. */
 enum heap_type { HEAP_HOLD = 0, HEAP_DELAY = 1, HEAP_SESSION = 2, HEAP_WAITER = 3 };
 void heap_add(struct lock_table *t, enum heap_type type, void *object);
 void heap_remove(struct lock_table *t, enum heap_type type, void *object);
 void heap_moved(struct lock_table *t,
                 enum heap_type type,
-                void *object); /* Its deadline changed. */
+                void *object); /* Call after the object's deadline changed. */
 const char *heap_check(const struct lock_table *t);
 
 /* check.c */
 
-/* lock_check() of what rows from a file could have broken, in linear time; the digest is not looked
- * at. */
+/* Check, in linear time, the invariants that a corrupt snapshot could violate, except the digest.
+ */
 const char *check_imported(const struct lock_table *t);
 
 /* digest.c */
@@ -787,10 +787,10 @@ void digest_alias(struct lock_table *t, uint64_t token, uint64_t hold_token, boo
 void digest_info(struct lock_table *t, const struct node_info *i, bool add);
 void digest_file(struct lock_table *t, const struct small_file *f, bool add);
 void digest_file_name(struct lock_table *t, const struct file_name *name, bool add);
-/* The sum as it should be: goes through everything. */
+/* Recompute the digest from all objects. */
 unsigned __int128 digest_sum(const struct lock_table *t);
-/* The mixing step, also of the hash tables.  Taking and releasing a lock needs some 70: in place, each
- * costs half as much. */
+/* The mixing step of the digest and the hash tables.  An acquire and release call it about 70
+ * times, and inlining halves the cost. */
 static inline uint64_t digest_fold(uint64_t a, uint64_t b)
 {
     unsigned __int128 p = (unsigned __int128)a * b;
@@ -799,8 +799,8 @@ static inline uint64_t digest_fold(uint64_t a, uint64_t b)
 
 /* conflict.c */
 
-/* Two semaphores conflict by this, and stand in line like that; whether their holds go together
- * is a matter of counting: node_holds_conflict(). */
+/* Do two claims conflict?  Two semaphore claims do, which determines their queue order;
+ * node_holds_conflict() counts slots to decide whether both can be held. */
 static inline bool claims_conflict(const struct claim *a, const struct claim *b)
 {
     return (a->exclusive || b->exclusive) && a->start <= b->end && b->start <= a->end &&
@@ -847,7 +847,7 @@ void waiter_step_out(struct lock_table *t, struct waiter *w, unsigned i);
 void waiter_enqueue(struct lock_table *t, struct waiter *w, struct path_node *const *nodes);
 void waiter_dequeue(struct lock_table *t, struct waiter *w);
 void waiter_refuse(struct lock_table *t, struct waiter *w, enum lock_code code);
-void waiter_touch(struct lock_table *t, const struct waiter *w); /* Reconsider all behind it. */
+void waiter_touch(struct lock_table *t, const struct waiter *w); /* Recheck later waiters. */
 struct waiter *waiter_find(const struct session *s, uint64_t seq);
 struct bytes waiter_owner(const struct waiter *w);
 struct bytes waiter_note(const struct waiter *w);
@@ -877,12 +877,12 @@ void grant_convert(struct lock_table *t,
                    struct hold *h,
                    struct lock_result *ret);
 bool own_all_exact(const struct acquisition *r, struct path_node *const *nodes);
-/* What a lease that the owner has on a lock is to a request for a lease of the same. */
+/* How an owner's existing lease relates to its new lease request for the same lock. */
 enum own_lease {
-    OWN_LEASE_NONE,   /* There is none, or it has nothing to do with the request. */
-    OWN_LEASE_COVERS, /* It gives all that is asked for. */
-    OWN_LEASE_RAISE,  /* Shared; exclusive is asked for. */
-    OWN_LEASE_OTHER,  /* A semaphore's limit differs: neither gives all that the other does. */
+    OWN_LEASE_NONE,   /* The owner has no matching lease. */
+    OWN_LEASE_COVERS, /* The lease already satisfies the request. */
+    OWN_LEASE_RAISE,  /* The lease is shared and the request is exclusive. */
+    OWN_LEASE_OTHER,  /* The semaphore limits are incompatible. */
 };
 enum own_lease
 own_lease(const struct path_node *n, const struct acquisition *r, struct hold **ret_hold);
@@ -904,7 +904,7 @@ void result_of_hold(const struct hold *h, struct lock_result *ret);
 
 /* grant_waiting.c */
 void settle(struct lock_table *t);
-void settle_waiter(struct lock_table *t, struct waiter *w); /* It is grantable. */
+void settle_waiter(struct lock_table *t, struct waiter *w); /* The waiter must be grantable. */
 bool link_grantable(const struct lock_table *t, const struct link *l);
 bool waiter_grantable(const struct lock_table *t, const struct waiter *w);
 bool hold_is_wanted(const struct hold *h, const struct waiter *except);
@@ -950,14 +950,14 @@ struct lock_effect *effect_waiter(struct lock_table *t,
                                   const struct waiter *w,
                                   const struct path_node *n);
 
-/* The commands' bodies: acquire.c, hold_commands.c, directory.c, move.c, file_commands.c,
- * file_rename.c, meta.c, session.c.  Each returns the result's code and fills the rest of it. */
+/* Context of a command handler.  Each op_*() handler returns the result code and fills the other
+ * fields of `r`. */
 struct op {
     struct lock_table *t;
     const struct lock_command *c;
-    struct session *s; /* Of the command, or NULL. */
+    struct session *s; /* The command's session, or NULL. */
     struct lock_result *r;
-    const struct lock_command *unresolved; /* As the client sent it. */
+    const struct lock_command *unresolved; /* The command as the client sent it. */
 };
 enum lock_code op_session_open(struct op *o);
 enum lock_code op_session_keepalive(struct op *o);
@@ -983,7 +983,7 @@ enum lock_code op_write(struct op *o);
 enum lock_code op_remove(struct op *o);
 enum lock_code link_file(struct op *o);
 enum lock_code rename_file(struct op *o);
-bool file_names_valid(const struct lock_command *c);       /* Of LINK and RENAME. */
+bool file_names_valid(const struct lock_command *c);       /* For LINK and RENAME. */
 uint32_t request_file_flags(const struct lock_command *c); /* WAITER_F_OF_FILE */
 bool owner_valid(struct bytes owner);
 bool mode_valid(enum lock_mode mode);

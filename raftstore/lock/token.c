@@ -6,11 +6,11 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#define SEGMENT        512 /* Buckets of one allocation. */
-#define TOGETHER_SHIFT 3   /* Tokens that follow each other have as many buckets side by side. */
+#define SEGMENT        512 /* Buckets per allocation. */
+#define TOGETHER_SHIFT 3   /* Runs of 2^3 consecutive tokens use adjacent buckets. */
 
-/* Tokens are counted up, so the next grant's bucket is in the cache line of the last one's.  Only a
- * few stay together: whoever keeps one in so many of its locks must not get long chains by it. */
+/* Tokens are sequential, so adjacent buckets save cache misses.  The runs are short so that a
+ * client that keeps every n-th lock does not cause long chains. */
 static size_t bucket_of(const struct token_index *x, uint64_t token)
 {
     uint64_t hash = digest_fold(token >> TOGETHER_SHIFT, UINT64_C(0x9e3779b97f4a7c15));
@@ -90,8 +90,8 @@ void tokens_remove(struct token_index *x, struct hold *h)
     x->n--;
 }
 
-/* Of the pieces of a split hold, the first.  What is whole is alone: the rest of its chain, which no
- * processor's cache has in a large table, is not looked at. */
+/* Find a hold by token; for a split hold, the first piece.  A whole-range hold is unique, so the
+ * search stops there and avoids cache misses on the rest of the chain. */
 struct hold *tokens_find(const struct token_index *x, uint64_t token)
 {
     struct hold *best = NULL;

@@ -1,4 +1,4 @@
-/* Tree locks: what is held above and below a lock.  See tree_lock.h. */
+/* Conflicts between tree locks and the holds above and below them.  See tree_lock.h. */
 #include "raftstore/lock/tree_lock.h"
 
 #include "raftstore/lock/identity.h"
@@ -19,14 +19,14 @@ struct around place_around(const struct place *p)
 {
     if (p->node != NULL)
         return node_around(p->node);
-    if (!p->parent->is_directory) /* A lease that looks like one: it will be, and is empty. */
+    if (!p->parent->is_directory) /* A mkdir lease: a future, empty directory. */
         return (struct around){.above = p->parent->parent};
     if (p->n_missing == 0 && lock_name_is_tree(p->rest))
         return (struct around){.above = p->parent->parent, .below = p->parent};
     return (struct around){.above = p->parent};
 }
 
-/* Would a directory's tree lock cover this lock?  NULL: it is none. */
+/* Would the directory's tree lock cover this lock?  False if `n` is NULL. */
 static bool covers(const struct path_node *directory, const struct path_node *n)
 {
     const struct path_node *d = n == NULL ? NULL : node_covering(n);
@@ -101,7 +101,7 @@ void covered_move(struct lock_table *t,
         d->directory->covered.n_provisional -= m->n_provisional;
         d->directory->covered.n_provisional_exclusive -= m->n_provisional_exclusive;
     }
-    subtree_stir_above(t, from); /* Some have left it. */
+    subtree_stir_above(t, from); /* Holds have left the old tree. */
 }
 
 /* ---- Conflicts ---- */
@@ -199,7 +199,7 @@ bool covered_visit(const struct path_node *directory,
     return visit_entries(directory, true, visit, arg);
 }
 
-/* ---- Absent sessions ---- */
+/* ---- Lapsed sessions ---- */
 
 static bool holds_below(const struct session *s, const struct path_node *directory)
 {
@@ -229,9 +229,9 @@ bool around_evict(struct lock_table *t, const struct around *x, const struct cla
     return true;
 }
 
-/* ---- Holds that come from elsewhere ---- */
+/* ---- Holds that arrive by link or rename ---- */
 
-/* Nobody comes between those who wait: they were there first. */
+/* Does a tree lock admit an arriving hold?  Not if it has waiters, because they came first. */
 static bool admits(const struct path_node *lock, const struct claim *c, struct session **ret_lapsed)
 {
     if (lock->crowd != NULL && (lock->crowd->n_links > 0 || lock->crowd->delay_until_ns != 0))
@@ -262,12 +262,12 @@ enum lock_code place_admits(const struct place *p,
     return LOCK_OK;
 }
 
-/* ---- Are the counters right? ---- */
+/* ---- Consistency checks ---- */
 
 struct sums {
-    struct covered inside; /* Of the directory's tree lock. */
-    struct covered beside; /* The directory's own locks: for those above. */
-    size_t n_awaited;      /* Nodes in the lists below it. */
+    struct covered inside; /* Covered by the directory's tree lock. */
+    struct covered beside; /* The directory's own lock and tree lock, covered from above. */
+    size_t n_awaited;      /* How many of those two locks have waiters. */
     size_t n_subtrees;
     const char *why;
 };

@@ -1,16 +1,15 @@
-/* Tree locks: who waits above and below a lock, who of them goes first, and who may go now.  See
- * tree_lock.h.
+/* Queue order and grants between tree locks and the locks that they cover.  See tree_lock.h.
  *
- * What changes at a lock may let in those who wait there, which settle() looks after, and those who
- * wait above and below it.  These it finds here: it collects them as they are stirred, and takes them
- * by their numbers. */
+ * A change to a lock can unblock its own waiters, which grant_waiting.c handles, and the waiters
+ * above and below it.  This file collects the latter as grant candidates and tries them by queue
+ * number. */
 #include "raftstore/lock/tree_lock.h"
 
 #include "raftstore/lock/identity.h"
 
 #include <assert.h>
 
-#define INSIDE_HOLDS_MAX 1000 /* Of a session, the last ones, among which it looks for others. */
+#define INSIDE_HOLDS_MAX 1000 /* How many of a session's newest holds is_inside() examines. */
 
 static int numbers_order(const struct waiter *a, const struct waiter *b)
 {
@@ -19,7 +18,7 @@ static int numbers_order(const struct waiter *a, const struct waiter *b)
 
 RB_GENERATE(hopeful_tree, waiter, hopeful_entry, numbers_order)
 
-/* ---- Where somebody waits ---- */
+/* ---- Lists of locks with waiters ---- */
 
 void awaited_enter(struct path_node *lock)
 {
@@ -58,7 +57,7 @@ bool around_is_awaited(const struct around *x)
     return d != NULL;
 }
 
-/* ---- Who goes first ---- */
+/* ---- Queue order ---- */
 
 bool above_is_ahead(const struct link *l, const struct claim *c, uint32_t flags, uint64_t number)
 {
@@ -70,7 +69,8 @@ bool above_is_ahead(const struct link *l, const struct claim *c, uint32_t flags,
            !owner_blocks(l->node, c->owner, &ahead);
 }
 
-/* Does one of these go ahead?  They stand by their numbers, and none does from this one on. */
+/* Does a waiter of this lock precede the request?  Queues are sorted, so the scan stops at
+ * `number`. */
 static bool
 any_ahead(const struct path_node *lock,
           const struct claim *c,
@@ -148,7 +148,7 @@ around_judge(const struct around *x, const struct claim *c, uint32_t flags, uint
     return delayed ? LOCK_DELAYED : LOCK_OK;
 }
 
-/* ---- All who are in the way ---- */
+/* ---- Blockers, for deadlock detection ---- */
 
 struct way {
     const struct obstacles *o;
@@ -216,10 +216,10 @@ bool obstacles_visit(const struct obstacles *o, const struct waiter *w, const st
     return x->below == NULL || covered_visit(x->below, visit_below, &way);
 }
 
-/* ---- On arrival ---- */
+/* ---- Priority of a new request ---- */
 
-/* Does the one who asks hold something else in this tree?  He may go by another owner's name there, as
- * the descriptors of one process do. */
+/* Does the requester hold another lock in this tree?  A matching pid also counts, because the
+ * descriptors of one process have different owner names. */
 static bool is_inside(const struct path_node *directory, const struct acquisition *r)
 {
     const struct hold *first = r->session->holds;
@@ -237,7 +237,7 @@ static bool is_inside(const struct path_node *directory, const struct acquisitio
     return false;
 }
 
-/* Is it a tree's lock, or in the tree? */
+/* Is the hold on the directory's tree lock or inside its tree? */
 static bool is_of_tree(const struct path_node *directory, const struct hold *h)
 {
     const struct path_node *d = node_is_subtree(h->node) ? h->node->parent : node_covering(h->node);
@@ -270,7 +270,7 @@ bool around_is_inside(const struct place *p, const struct acquisition *r, const 
     return top != NULL && (is_inside(top, r) || (own != NULL && is_of_tree(top, own)));
 }
 
-/* ---- Absent sessions ---- */
+/* ---- Lapsed sessions ---- */
 
 static bool any_wants(const struct path_node *directory, const struct hold *h)
 {
@@ -301,7 +301,7 @@ bool around_awaits(const struct hold *h)
     return around_is_awaited(&x) || (x.below != NULL && any_wants(x.below, h));
 }
 
-/* ---- Who may go now ---- */
+/* ---- Grant candidates ---- */
 
 static void mark(struct lock_table *t, struct path_node *n, bool below)
 {
@@ -335,7 +335,7 @@ void subtree_stir(struct lock_table *t, struct path_node *lock)
         return;
     mark(t, lock, true);
     if (lock->crowd != NULL && lock->crowd->n_links > 0)
-        mark(t, lock, false); /* Who has got it need not yield to those below any more. */
+        mark(t, lock, false); /* A new holder no longer queues behind the waiters below. */
 }
 
 static void hope(struct lock_table *t, struct waiter *w)
@@ -368,7 +368,7 @@ static void hope_at(struct lock_table *t, const struct path_node *lock)
         hope(t, l->waiter);
         if (c->n_known == 0 && w->exclusive && w->limit == 0 && w->start == 0 &&
             w->end == LOCK_RANGE_END && !waiter_yields(w))
-            return; /* Nobody behind it can go, as in settle(). */
+            return; /* This waiter blocks all later ones. */
     }
 }
 
@@ -403,7 +403,7 @@ bool subtree_settle(struct lock_table *t)
         const struct path_node *slots = w->limit != 0 ? w->links[0].node : NULL;
         settle_waiter(t, w);
         if (slots != NULL)
-            hope_at(t, slots); /* There may be one left for whom this one kept waiting. */
+            hope_at(t, slots); /* The semaphore may have a slot for the next waiter. */
         return true;
     }
     return false;

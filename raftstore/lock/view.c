@@ -1,4 +1,4 @@
-/* Reads: lookups, holds, waiters, sessions, totals. */
+/* Read-only queries of the lock table: lookups, holds, waiters, sessions and totals. */
 #include "raftstore/lock/view.h"
 
 #include "raftstore/base/lock_name.h"
@@ -115,7 +115,7 @@ struct lock_node_view lock_lookup(const struct lock_table *t, struct bytes path)
     return n == NULL ? (struct lock_node_view){.path = path} : view_node(n, path);
 }
 
-/* The lock that a view is about: a directory may stand for one. */
+/* Return the lock of a view; for a directory, its own lock. */
 static const struct path_node *lock_of(const struct lock_node_view *node)
 {
     return shown_lock(node_lock((struct path_node *)(uintptr_t)node->opaque));
@@ -216,7 +216,8 @@ void lock_holds_around(const struct lock_table *t,
         if (d->directory->subtree != NULL && !visit_holds_at(&o, d->directory->subtree))
             return;
     }
-    if (x.below != NULL && x.below->directory->covered.n_holds > 0) /* Else many may wait there. */
+    /* Skip trees with only waiters. */
+    if (x.below != NULL && x.below->directory->covered.n_holds > 0)
         (void)covered_visit(x.below, visit_holds_at, &o);
 }
 
@@ -245,7 +246,7 @@ void lock_node_waiters(const struct lock_table *t,
                        bool (*visit)(void *arg, const struct lock_waiter_view *w),
                        void *arg)
 {
-    (void)t; /* The node knows its waiters. */
+    (void)t;
     const struct path_node *n = lock_of(node);
     if (n == NULL || n->crowd == NULL)
         return;
@@ -279,7 +280,7 @@ bool lock_find_file(const struct lock_table *t, uint64_t file_id, struct bytes *
     struct small_file *f = small_file_find(t, file_id);
     if (f == NULL)
         return false;
-    const struct hold *h = tokens_find(&t->tokens, file_id); /* The lease that it was made for. */
+    const struct hold *h = tokens_find(&t->tokens, file_id); /* The lease that created the file. */
     const struct path_node *n = h != NULL ? h->node : RB_MIN(file_name_tree, &f->names)->node;
     node_path_write(n, t->scratch);
     *ret_path = bytes_of(t->scratch, node_path_size(n));

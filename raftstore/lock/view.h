@@ -1,21 +1,20 @@
-/* Reads of the lock table: what a status query, `ls`, `stat` and the notifications need.
+/* Read-only queries of the lock table, for status queries, `ls`, `stat` and notifications.
  *
- * Nothing here changes the table.  Every view borrows from it and lives until its next step;
- * but a path that a visitor is given lives during the visit, and that of lock_find_token() until
- * the next call of it. */
+ * A view borrows from the table and is valid until the next step.  A path passed to a visitor is
+ * valid only during the call, and the path from lock_find_token() only until its next call. */
 #ifndef HOLDFAST_LOCK_VIEW_H
 #define HOLDFAST_LOCK_VIEW_H
 
 #include "raftstore/lock/lock.h"
 
-/* A grant. */
+/* A granted lock. */
 struct lock_hold_view {
     uint64_t token;
     uint64_t fencing_token; /* The newest token if the hold was renamed, else 0. */
-    bool follows;           /* It belongs to the file, and not to the name. */
-    uint64_t session_id;    /* Session that it hangs on; for a lease the one that asked for it. */
-    uint64_t deadline_ns;   /* Lease: its own; session hold: its session's. */
-    uint64_t ttl_ms;        /* Lease: its own; 0 = session hold. */
+    bool follows;           /* The hold belongs to the file instead of the name. */
+    uint64_t session_id;    /* Session of a session hold, or the one that acquired a lease. */
+    uint64_t deadline_ns;   /* Expiry of the lease, or of a session hold's session. */
+    uint64_t ttl_ms;        /* TTL of a lease; 0 for a session hold. */
     uint64_t since_ns;      /* Cluster time of the grant. */
     uint64_t renewed_ns;    /* Cluster time of the last renewal (the grant counts). */
     uint64_t start;
@@ -23,19 +22,20 @@ struct lock_hold_view {
     uint64_t lock_delay_ms;
     enum lock_mode mode;
     enum lock_kind kind;
-    uint64_t mtime_ns;   /* As lock_command.mtime_ns; 0 = renewed_ns. */
-    uint64_t file_token; /* Names its file: by LINK several holds have one in common, which each
-                            keeps when the others end; else its own token. */
-    unsigned n_links;    /* Holds that have that file, itself included. */
-    bool lapsed;         /* Its session ran out; it stays until somebody wants it. */
-    uint32_t limit;      /* Semaphore: holders that it allows; 0 = none. */
+    uint64_t mtime_ns; /* As lock_command.mtime_ns; 0 = renewed_ns. */
+    /* Identifies the file.  Linked holds share it and keep it when the others end; otherwise it
+     * equals `token`. */
+    uint64_t file_token;
+    unsigned n_links; /* Holds that share the file, including this one. */
+    bool lapsed;      /* The session expired; the hold stays until a request needs it. */
+    uint32_t limit;   /* Maximum holders of a semaphore; 0 = not a semaphore. */
     uint32_t pid;
     uint32_t uid;
     uint32_t gid;
     uint32_t perm;
     struct bytes owner;
     struct bytes note;
-    struct bytes host; /* Of the session that asked ("" when that has ended). */
+    struct bytes host; /* Host of the acquiring session; empty after that session ended. */
 };
 
 /* A queued request. */
@@ -43,7 +43,7 @@ struct lock_waiter_view {
     uint64_t session_id;
     uint64_t seq;
     uint64_t since_ns;    /* Cluster time at which it began to wait. */
-    uint64_t deadline_ns; /* End of its wait limit; LOCK_DEADLINE_NEVER = no limit. */
+    uint64_t deadline_ns; /* When the wait times out; LOCK_DEADLINE_NEVER = never. */
     uint64_t ttl_ms;
     uint64_t start;
     uint64_t end;
@@ -56,13 +56,13 @@ struct lock_waiter_view {
     struct bytes host;
 };
 
-/* A small file, as it stands at one path. */
+/* A small file, seen through one of its names. */
 struct lock_file_view {
-    uint64_t id;         /* 0: there is none. */
-    uint64_t hold_token; /* The lease that this name ends with; 0: it stays until it is removed. */
-    uint64_t mtime_ns;   /* By the wall clock, as its writer named it; 0: written_ns. */
-    uint64_t written_ns; /* Cluster time. */
-    uint64_t changed_ns; /* Likewise. */
+    uint64_t id;         /* 0 if there is no file. */
+    uint64_t hold_token; /* The lease whose end removes this name; 0 = none. */
+    uint64_t mtime_ns;   /* Wall clock time set by the writer; 0 = use written_ns. */
+    uint64_t written_ns; /* Cluster time of the last write. */
+    uint64_t changed_ns; /* Cluster time of the last change of contents or attributes. */
     uint32_t uid, gid, perm;
     uint32_t n_links;
     bool is_symlink;
@@ -71,20 +71,20 @@ struct lock_file_view {
 
 enum lock_node_type { LOCK_NODE_NONE = 0, LOCK_NODE_LOCK = 1, LOCK_NODE_DIRECTORY = 2 };
 
-/* What stands at a path. */
+/* The lock or directory at a path. */
 struct lock_node_view {
     enum lock_node_type type; /* NONE: nothing (delay_until_ns may still be set). */
     struct bytes path;        /* Whole path. */
     struct bytes name;        /* Last component. */
     uint64_t directory_id;    /* DIRECTORY: stable, never reused; the root has 1. */
-    bool implicit;            /* DIRECTORY: made by LOCK_F_PARENTS, goes with its last child. */
+    bool implicit;            /* DIRECTORY: from LOCK_F_PARENTS; removed with its last entry. */
     uint32_t uid, gid, perm;  /* DIRECTORY. */
     uint64_t changed_ns; /* DIRECTORY: cluster time of its last change of entries or attributes. */
     uint64_t mtime_ns;   /* DIRECTORY: wall clock, as set by utimes(2); 0: changed_ns counts. */
     size_t n_children;   /* DIRECTORY. */
-    size_t n_holds;      /* LOCK; DIRECTORY: of the lock that it stands for. */
-    size_t n_waiters;    /* Likewise. */
-    struct lock_file_view file; /* LOCK: what stands there; it may be all that does. */
+    size_t n_holds;      /* Holds of the lock, or of a directory's own lock. */
+    size_t n_waiters;    /* Waiters of the lock, or of a directory's own lock. */
+    struct lock_file_view file; /* LOCK: the small file, which may exist without holds. */
     uint64_t delay_until_ns;    /* End of a lock-delay, or 0. */
     const void *opaque;         /* For lock_node_hold() and lock_node_waiter(). */
 };
@@ -92,9 +92,9 @@ struct lock_node_view {
 /* Look a path up; the empty path is the root directory.  An invalid path is NONE. */
 struct lock_node_view lock_lookup(const struct lock_table *t, struct bytes path);
 
-/* The i-th hold or waiter of a lock node, in grant or queue order.
- * Return: false when there is none of that number. Walking them all in order is O(n) in total for
- * the usual few; use the callbacks below for long lists. */
+/* Get a lock's hold by index, in grant order.  This takes O(index); use lock_node_holds() to
+ * iterate.
+ * Return: false if the index is out of range. */
 bool lock_node_hold(const struct lock_node_view *node,
                     size_t index,
                     struct lock_hold_view *ret_hold);
@@ -125,9 +125,8 @@ bool lock_find_token(const struct lock_table *t,
                      struct lock_hold_view *ret_hold,
                      struct bytes *ret_path);
 
-/* Visit the holds of tree locks that cover this lock, and of locks that it covers as one: what may be in
- * the way of who asks for it, beside what is held on the lock itself.  Ends early where there are very
- * many. */
+/* Visit the holds on other paths that can block a request for `path`: those of tree locks above it
+ * and, for a tree lock, those below it.  Stops early in very large trees. */
 void lock_holds_around(const struct lock_table *t,
                        struct bytes path,
                        bool (*visit)(void *arg,
@@ -135,8 +134,8 @@ void lock_holds_around(const struct lock_table *t,
                                      const struct lock_hold_view *h), /* false: stop. */
                        void *arg);
 
-/* Where a command with LOCK_F_ANYWHERE finds the small file with this id, if that does not stand at
- * the command's own path.  Return: false: there is none. */
+/* Find the path that a command with LOCK_F_ANYWHERE uses for a small file that is not at the
+ * command's own path.  Return: false if no file has this id. */
 bool lock_find_file(const struct lock_table *t, uint64_t file_id, struct bytes *ret_path);
 
 /* Is this the path that lock_locate() gives for a removed file? */
@@ -149,10 +148,9 @@ bool lock_find_removed(const struct lock_table *t,
                        struct lock_file_view *ret_file,
                        struct bytes *ret_path);
 
-/* Visit the entries of a directory by name, in byte order.
- *
- * @after: start behind this name ("" = from the first).
- * Return: LOCK_OK; LOCK_NOT_FOUND or LOCK_NOT_DIR when it is no directory. */
+/* Visit the entries of a directory in byte order of their names.
+ * @after: start after this name; empty starts at the first entry.
+ * Return: LOCK_OK, LOCK_NOT_FOUND or LOCK_NOT_DIR. */
 enum lock_code lock_list(const struct lock_table *t,
                          struct bytes directory,
                          struct bytes after,
@@ -160,11 +158,10 @@ enum lock_code lock_list(const struct lock_table *t,
                          void *arg);
 
 /* Visit all locks and explicit directories whose path begins with `prefix`, in tree order (byte
- * order of the components), starting behind the path `after` ("" = from the first).
- *
- * @visit: false: stop.
- * @enter: asked before what is below a directory is visited (explicit or not, but for those that
- * the prefix names whole); false: it is left out.  NULL: none is. */
+ * order of the components), starting after the path `after` (empty = from the first).
+ * @visit: returns false to stop.
+ * @enter: called before descending into any directory that the prefix does not name in full;
+ * returns false to skip its contents.  NULL skips nothing. */
 void lock_list_prefix(const struct lock_table *t,
                       struct bytes prefix,
                       struct bytes after,
@@ -180,7 +177,7 @@ struct lock_session_view {
     bool lapsed;
     size_t n_holds; /* Session holds. */
     size_t n_waiters;
-    size_t n_results; /* Kept results. */
+    size_t n_results; /* Cached results. */
     struct bytes host;
 };
 
@@ -189,11 +186,11 @@ bool lock_find_session(const struct lock_table *t,
                        uint64_t session_id,
                        struct lock_session_view *ret);
 
-/* Is a command with this number the repetition of one whose result is kept, and will just be told
- * again?  False for LOCK_CONFLICT: whoever repeats that is shown who holds the paths he names. */
+/* Would this command be a retry that only returns a cached result?  False for LOCK_CONFLICT,
+ * because such a retry reveals the current holders of the paths that it names. */
 bool lock_is_repeated(const struct lock_table *t, uint64_t session_id, uint64_t seq);
 
-/* Visit sessions by id, starting behind `after` (0 = from the first). */
+/* Visit sessions in id order, starting after `after` (0 = from the first). */
 void lock_sessions(const struct lock_table *t,
                    uint64_t after,
                    bool (*visit)(void *arg, const struct lock_session_view *s),
@@ -211,15 +208,15 @@ struct lock_counts {
     uint64_t holds;
     uint64_t waiters;
     uint64_t sessions;         /* Lapsed ones included. */
-    uint64_t lapsed;           /* Sessions that ran out and are resumable. */
+    uint64_t lapsed;           /* Sessions that expired but can be resumed. */
     uint64_t directories;      /* Without the root. */
     uint64_t delays;           /* Running lock-delays. */
     uint64_t files;            /* Names of small files. */
-    uint64_t file_bytes;       /* Of their texts. */
-    uint64_t last_token;       /* The one below the next: given out, unless a term began since. */
+    uint64_t file_bytes;       /* Bytes in small files. */
+    uint64_t last_token;       /* Last token issued, unless a new term has skipped ahead. */
     uint64_t stamp_ns;         /* Cluster time of the last step. */
     uint64_t index;            /* Log index of the last step. */
-    uint64_t term;             /* Of the last TERM_START. */
+    uint64_t term;             /* Term of the last TERM_START. */
     struct lock_limits limits; /* The totals; lock_quota() has the quotas of a user. */
 };
 struct lock_counts lock_counts(const struct lock_table *t);
@@ -230,8 +227,8 @@ struct lock_limits lock_configured_limits(const struct lock_table *t);
 #define LOCK_TOP_USERS 3u
 
 struct lock_quota_view {
-    uint64_t quota; /* Of each user. */
-    uint64_t total; /* Of the cluster; for LOCK_RESOURCE_SESSION_HOLDS, of a session. */
+    uint64_t quota; /* Limit per user. */
+    uint64_t total; /* Limit per cluster; per session for LOCK_RESOURCE_SESSION_HOLDS. */
     unsigned n_users;
     struct {
         struct bytes name;
@@ -239,7 +236,7 @@ struct lock_quota_view {
     } users[LOCK_TOP_USERS]; /* The largest consumers, largest first. */
 };
 
-/* Cost: linear in the number of users. */
+/* Report a resource's limits and largest consumers.  Linear in the number of users. */
 struct lock_quota_view lock_quota(const struct lock_table *t, enum lock_resource resource);
 
 #endif

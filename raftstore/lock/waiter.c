@@ -1,4 +1,4 @@
-/* Queued requests: their memory, their places in all indexes, and how they give up. */
+/* Waiters (queued requests): allocation, indexing and refusal. */
 #include "raftstore/lock/quota.h"
 #include "raftstore/lock/tree_lock.h"
 
@@ -27,7 +27,8 @@ struct bytes waiter_note(const struct waiter *w)
     return bytes_of(owner_at(w) + w->owner_size, w->note_size);
 }
 
-/* Holds that a request may add to the table: a POSIX lock may split one of its owner's. */
+/* Return how many holds a request can add.  A POSIX lock can also split one of its owner's holds.
+ */
 uint64_t request_need(enum lock_kind kind, unsigned n_paths)
 {
     return kind_is_posix(kind) ? 2u * n_paths : n_paths;
@@ -55,7 +56,7 @@ struct acquisition waiter_request(const struct waiter *w)
         .perm = w->perm,
         .flags = w->flags,
         .n_paths = w->n_paths,
-        .no_less = true, /* Its owner may have got more on another way meanwhile. */
+        .no_less = true, /* The owner may have acquired a stronger lease meanwhile. */
         .kind = w->kind,
     };
 }
@@ -93,7 +94,7 @@ struct waiter *waiter_new(const struct acquisition *r, uint64_t convert_token, u
     return w;
 }
 
-/* Take a place in the queue of one of its paths. */
+/* Add a waiter to the queue of its i-th path. */
 void waiter_stand(struct lock_table *t, struct waiter *w, unsigned i, struct path_node *n)
 {
     bool used = n->holds != NULL || (n->crowd != NULL && n->crowd->n_links > 0);
@@ -110,8 +111,8 @@ static void charge(struct lock_table *t, const struct waiter *w, bool add)
     account_charge(t, w->account, LOCK_RESOURCE_SESSION_HOLDS, waiter_need(w), add);
 }
 
-/* Into every index, at the end of all queues, as number t->next_queue_number (which the caller
- * raises).  Nodes that are NULL come later, by waiter_stand(). */
+/* Add a waiter to every index and queue.  The caller sets its queue number, which must be the
+ * highest.  For NULL nodes the caller must call waiter_stand() later. */
 void waiter_enqueue(struct lock_table *t, struct waiter *w, struct path_node *const *nodes)
 {
     const struct waiter *last = TAILQ_LAST(&t->waiters, waiter_list);
@@ -137,7 +138,7 @@ void waiter_enqueue(struct lock_table *t, struct waiter *w, struct path_node *co
     }
 }
 
-/* Leave the queue of one of its paths. */
+/* Remove a waiter from the queue of its i-th path. */
 void waiter_step_out(struct lock_table *t, struct waiter *w, unsigned i)
 {
     struct path_node *n = w->links[i].node;
@@ -147,7 +148,7 @@ void waiter_step_out(struct lock_table *t, struct waiter *w, unsigned i)
     t->n_locks -= n->holds == NULL && n->crowd->n_links == 0;
 }
 
-/* Out of every index but the digest; still to be freed. */
+/* Remove a waiter from every index.  The caller updates the digest and frees the waiter. */
 void waiter_dequeue(struct lock_table *t, struct waiter *w)
 {
     for (unsigned i = 0; i < w->n_paths; i++) {
@@ -182,7 +183,7 @@ void waiter_touch(struct lock_table *t, const struct waiter *w)
     }
 }
 
-/* It gives up: tell it, and look after those behind it. */
+/* Fail a waiter with `code`: report the result, free it, and recheck the waiters behind it. */
 void waiter_refuse(struct lock_table *t, struct waiter *w, enum lock_code code)
 {
     assert(code != LOCK_OK && code != LOCK_QUEUED);
@@ -208,7 +209,7 @@ struct waiter *waiter_find(const struct session *s, uint64_t seq)
     return RB_FIND(waiter_tree, (struct waiter_tree *)(uintptr_t)&s->waiters_by_seq, &key);
 }
 
-/* A hold ended, or is no longer what it was: there is nothing to convert any more. */
+/* Refuse the queued CONVERTs of a hold that has ended, moved or been split. */
 void waiters_refuse_converts(struct lock_table *t,
                              struct path_node *n,
                              uint64_t token,
@@ -224,7 +225,7 @@ void waiters_refuse_converts(struct lock_table *t,
     }
 }
 
-/* A hold got a new token: those who wait to convert it mean the new one. */
+/* Point the queued CONVERTs of a hold at its new token.  `token` is the old one. */
 void waiters_follow_convert(struct lock_table *t, const struct hold *h, uint64_t token)
 {
     const struct path_node *n = h->node;

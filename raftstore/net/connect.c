@@ -9,36 +9,37 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define TURN_MS 250u /* An address is silent for so long: try the next beside it. */
+#define TURN_MS 250u /* Delay before the next address is tried in parallel. */
 
 enum candidate_state { CANDIDATE_UNTRIED, CANDIDATE_TRYING, CANDIDATE_TAKEN, CANDIDATE_FAILED };
 
 struct reach_try {
     uv_poll_t poll;
     struct reach *reach;
-    unsigned at; /* In the answer. */
+    unsigned at; /* Index in the address list. */
     int fd;
-    uint64_t until_ms; /* Time of the loop. */
+    uint64_t until_ms; /* Deadline, in event loop time. */
 };
 
 struct reach {
     uv_loop_t *loop;
-    uv_timer_t timer;           /* The next turn, the next time-out, or what failed at once. */
-    struct names_query *query;  /* NULL: resolved. */
-    struct names_answer answer; /* With ports. */
+    uv_timer_t timer;           /* For the next attempt, a timeout, or a deferred error. */
+    struct names_query *query;  /* NULL once the host name is resolved. */
+    struct names_answer answer; /* The addresses, with the port filled in. */
     enum candidate_state states[NAMES_ADDRESSES_MAX];
-    struct reach_try *tries[NAMES_ADDRESSES_MAX]; /* Where the state is TRYING. */
+    struct reach_try *tries[NAMES_ADDRESSES_MAX]; /* Non-NULL in state CANDIDATE_TRYING. */
     uint16_t port;
     unsigned timeout_ms;
-    uint64_t turn_ms; /* When the next one may be tried beside the others. */
-    int status;       /* Of the last that failed. */
+    uint64_t turn_ms; /* When the next parallel attempt may start. */
+    int status;       /* Error of the last failed attempt. */
     void (*cb)(void *arg, int status, int fd);
     void *arg;
 };
 
 static void on_timer(uv_timer_t *timer);
 
-/* Return: answer.n = there is none. */
+/* Return the index of the first address in this state, or the number of addresses if there is none.
+ */
 static unsigned candidate(const struct reach *r, enum candidate_state state)
 {
     unsigned i = 0;
@@ -62,16 +63,16 @@ static void on_try_closed(uv_handle_t *handle)
     free(handle->data);
 }
 
-/* Return: the socket, which is the caller's. */
+/* Stop polling an attempt.  Return: its socket, which the caller now owns. */
 static int try_end(struct reach_try *t, enum candidate_state state)
 {
     t->reach->states[t->at] = state;
     t->reach->tries[t->at] = NULL;
-    uv_close((uv_handle_t *)&t->poll, on_try_closed); /* Lets go of the socket at once. */
+    uv_close((uv_handle_t *)&t->poll, on_try_closed); /* Stops polling immediately. */
     return t->fd;
 }
 
-/* The others have their turn again if this one turns out to be no good. */
+/* Abort all attempts in flight.  Their addresses are tried again after reach_next(). */
 static void end_others(struct reach *r)
 {
     for (unsigned i = 0; i < r->answer.n; i++)
@@ -105,7 +106,7 @@ static void on_writable(uv_poll_t *poll, int status, int events)
     r->cb(r->arg, 0, fd);
 }
 
-/* Return: 0, or a libuv error. */
+/* Start connecting to one address.  Return: 0, or a libuv error. */
 static int try_start(struct reach *r, unsigned at)
 {
     const union names_address *to = &r->answer.list[at];
@@ -120,7 +121,7 @@ static int try_start(struct reach *r, unsigned at)
     }
     struct reach_try *t = xcalloc(1, sizeof *t);
     int rv = uv_poll_init(r->loop, &t->poll, fd);
-    if (rv < 0) { /* The kernel has bounds for it, too. */
+    if (rv < 0) { /* A kernel limit can cause this. */
         (void)close(fd);
         free(t);
         return rv;
@@ -152,7 +153,7 @@ static void start_next(struct reach *r)
     }
 }
 
-/* When there is something to do next, should no socket say anything. */
+/* Arm the timer for the next attempt or the earliest timeout. */
 static void set_timer(struct reach *r)
 {
     uint64_t now = uv_now(r->loop), due = reach_has_next(r) ? r->turn_ms : UINT64_MAX;
@@ -216,13 +217,13 @@ struct reach *reach_start(uv_loop_t *loop,
     r->timeout_ms = timeout_ms;
     r->cb = cb;
     r->arg = arg;
-    (void)uv_timer_init(loop, &r->timer); /* Always 0. */
+    (void)uv_timer_init(loop, &r->timer); /* Cannot fail. */
     r->timer.data = r;
     uv_update_time(loop);
     if (names_literal(address->host, &literal)) {
         take_answer(r, &literal);
         start_next(r);
-        set_timer(r); /* Tells what failed at once. */
+        set_timer(r); /* Reports an immediate failure from the loop. */
     } else {
         r->query = names_ask(loop, address->host, on_resolved, r);
     }

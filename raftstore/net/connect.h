@@ -1,11 +1,12 @@
-/* A TCP connection to one of the addresses that a host has.
+/* Open a TCP connection to a host, trying its addresses in parallel (Happy Eyeballs).
  *
- * Each address has a time-out of its own.  While one is silent, the next is tried beside it, a
- * quarter of a second later (RFC 8305, 5): an IPv6 address whose packets are lost does not keep
- * anybody from the IPv4 address.  The first connection that stands is given out.  Its owner finds
- * out whether the right program answers there, and asks for the next one if not.
+ * Each address has its own timeout.  If an attempt has not finished after 250 ms, the next one
+ * starts (RFC 8305, section 5), so an unreachable IPv6 address does not block IPv4.  The caller
+ * gets the first established connection and can request the next one if the peer is not the
+ * expected program.
  *
- * Resolving has no time-out but the resolver's own (resolver.h).  On the loop's thread. */
+ * Name resolution has only the system resolver's timeout (resolver.h).  Call all functions on the
+ * event loop's thread. */
 #ifndef HOLDFAST_NET_CONNECT_H
 #define HOLDFAST_NET_CONNECT_H
 
@@ -16,13 +17,12 @@
 
 struct reach;
 
-/* Start.
- *
- * @address: host and port; no Unix socket.  Copied.
- * @timeout_ms: for each address.
- * @cb: called from the loop, never from inside a function below: with status 0 and a connected
- *      socket, the callee's, for uv_tcp_open(); or with the libuv error of the last address that
- *      failed, and -1, when there is no other.
+/* Start connecting.
+ * @address: host and port, not a Unix socket.  It is copied.
+ * @timeout_ms: timeout for each address.
+ * @cb: called from the event loop, never from within these functions.  It gets status 0 and a
+ * connected socket that it owns, for uv_tcp_open(); or, when no address is left, the last libuv
+ * error and -1.
  * Return: never NULL; valid until reach_close(). */
 struct reach *reach_start(uv_loop_t *loop,
                           const struct address *address,
@@ -30,18 +30,18 @@ struct reach *reach_start(uv_loop_t *loop,
                           void (*cb)(void *arg, int status, int fd),
                           void *arg);
 
-/* Has no address been found yet? */
+/* Is the host name still being resolved? */
 bool reach_is_resolving(const struct reach *r);
 
-/* Is there an address that has not failed, beside the one that was given out? */
+/* Is there an address left to try? */
 bool reach_has_next(const struct reach *r);
 
-/* The one that was given out is no good: cb will be called for the next one.
- *
- * @status: why, a libuv error. */
+/* Reject the connection that the callback received, and try the remaining addresses.
+ * @status: the reason, as a libuv error. */
 void reach_next(struct reach *r, int status);
 
-/* Be done with it, after cb or before; cb is not called any more. NULL is accepted. */
+/* Cancel all attempts and free the connector.  The callback is not called again.  NULL is accepted.
+ */
 void reach_close(struct reach *r);
 
 #endif

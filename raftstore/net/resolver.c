@@ -13,28 +13,28 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define NAMES_MAX   128u /* Remembered; beyond that, the one that was wanted longest ago goes. */
-#define PATIENCE_MS 100u /* So long the last good addresses wait for new ones. */
+#define NAMES_MAX   128u /* Cache size; the least recently used name is evicted. */
+#define PATIENCE_MS 100u /* Wait for a lookup before using cached addresses. */
 #define FRESH_MS    30000u
 
 struct name {
-    TAILQ_ENTRY(name) link;                /* The one wanted last is at the end. */
-    TAILQ_HEAD(, names_query) queries;     /* Who waits for the answer. */
-    char host[ADDRESS_HOST_BYTES_MAX + 1]; /* Does not change. */
-    struct names_answer good;              /* The last good answer; n = 0: there was none. */
-    uint64_t asked_mono_ns;    /* When a thread went to the resolver; 0 = none is there. */
-    uint64_t answered_mono_ns; /* When it came back last. */
+    TAILQ_ENTRY(name) link;                /* In LRU order, most recent last. */
+    TAILQ_HEAD(, names_query) queries;     /* Queries that wait for the lookup. */
+    char host[ADDRESS_HOST_BYTES_MAX + 1]; /* Immutable. */
+    struct names_answer good;              /* Last successful result; n = 0 if none. */
+    uint64_t asked_mono_ns;                /* Start of the lookup in flight; 0 = none. */
+    uint64_t answered_mono_ns;             /* When the last lookup finished. */
 };
 
-/* Its handles belong to the loop, the rest to the mutex. */
+/* A pending query.  The event loop owns its handles; the mutex protects the other fields. */
 struct names_query {
     TAILQ_ENTRY(names_query) link; /* In name.queries. */
-    struct name *name;             /* NULL: the answer is there. */
+    struct name *name;             /* NULL once the result is available. */
     int status;
     struct names_answer answer;
     uv_async_t answered;
     uv_timer_t patience;
-    unsigned n_open; /* Handles. */
+    unsigned n_open; /* Handles not yet closed. */
     void (*cb)(void *arg, int status, const struct names_answer *answer);
     void *arg;
 };
@@ -46,7 +46,7 @@ static struct {
     names_resolver resolver;
 } names = {.mutex = PTHREAD_MUTEX_INITIALIZER, .list = TAILQ_HEAD_INITIALIZER(names.list)};
 
-/* ---- The resolver ---------------------------------------------------------------------- */
+/* ---- System resolver ---- */
 
 static int error_of(int gai)
 {
@@ -92,7 +92,7 @@ static int ask_system(const char *host, struct names_answer *ret)
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_ADDRCONFIG};
     struct addrinfo *list = NULL;
     int rv = getaddrinfo(host, NULL, &hints, &list);
-    if (error_of(rv) == UV_EAI_NONAME) { /* Loopback addresses don't count as configured. */
+    if (error_of(rv) == UV_EAI_NONAME) { /* AI_ADDRCONFIG ignores loopback addresses. */
         hints.ai_flags = 0;
         rv = getaddrinfo(host, NULL, &hints, &list);
     }
@@ -113,14 +113,14 @@ void names_set_resolver(names_resolver resolver)
     (void)pthread_mutex_unlock(&names.mutex);
 }
 
-/* ---- What is remembered; all with the mutex -------------------------------------------- */
+/* ---- Cache (requires the mutex) ---- */
 
 static void name_forget_one(void)
 {
     struct name *n;
     TAILQ_FOREACH(n, &names.list, link)
     {
-        if (n->asked_mono_ns != 0) /* Somebody's thread has it. */
+        if (n->asked_mono_ns != 0) /* A lookup thread is using the entry. */
             continue;
         TAILQ_REMOVE(&names.list, n, link);
         names.n--;
@@ -150,7 +150,8 @@ static struct name *name_of(const char *host)
     return n;
 }
 
-/* The resolver is back, or could not be asked. */
+/* Record the outcome of a lookup and wake its queries.  On failure they get the cached addresses,
+ * if any. */
 static void name_answered(struct name *n, int status, const struct names_answer *answer)
 {
     struct names_query *q;
@@ -163,7 +164,7 @@ static void name_answered(struct name *n, int status, const struct names_answer 
         q->name = NULL;
         q->status = n->good.n > 0 ? 0 : status;
         q->answer = n->good;
-        (void)uv_async_send(&q->answered); /* Can't fail; closed only after names_leave(). */
+        (void)uv_async_send(&q->answered); /* Cannot fail: closing detaches the query first. */
     }
 }
 
@@ -191,7 +192,7 @@ static void name_ask(struct name *n)
     n->asked_mono_ns = clock_mono_ns(clock_system());
     (void)pthread_attr_init(&attributes); /* These never fail. */
     (void)pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
-    (void)sigfillset(&all); /* Signals are for the loop's thread. */
+    (void)sigfillset(&all); /* Only the event loop's thread handles signals. */
     (void)pthread_sigmask(SIG_SETMASK, &all, &old);
     int rv = -pthread_create(&thread, &attributes, run, n);
     (void)pthread_sigmask(SIG_SETMASK, &old, NULL);
@@ -213,7 +214,7 @@ void names_foresee(const char *host)
     (void)pthread_mutex_unlock(&names.mutex);
 }
 
-/* ---- Who waits ------------------------------------------------------------------------- */
+/* ---- Queries ---- */
 
 bool names_literal(const char *host, struct names_answer *ret)
 {
@@ -238,7 +239,7 @@ static void query_close(struct names_query *q)
     uv_close((uv_handle_t *)&q->patience, on_closed);
 }
 
-/* With the mutex: no thread looks at it any more. */
+/* Detach a query so that no lookup thread can access it.  Requires the mutex. */
 static void query_detach(struct names_query *q)
 {
     if (q->name != NULL)
@@ -254,12 +255,13 @@ static void query_report(struct names_query *q)
 
 static void on_answered(uv_async_t *async)
 {
-    (void)pthread_mutex_lock(&names.mutex); /* The thread may still be at the handle. */
+    /* Wait until the lookup thread is done with the handle. */
+    (void)pthread_mutex_lock(&names.mutex);
     (void)pthread_mutex_unlock(&names.mutex);
     query_report(async->data);
 }
 
-/* Started only where there is a last good answer. */
+/* Complete a slow query from the cache.  The timer runs only if the name has cached addresses. */
 static void on_patience_over(uv_timer_t *timer)
 {
     struct names_query *q = timer->data;
@@ -283,8 +285,8 @@ struct names_query *names_ask(uv_loop_t *loop,
     q->arg = arg;
     q->n_open = 2;
     if (uv_async_init(loop, &q->answered, on_answered) < 0)
-        abort(); /* Only a loop's first one can fail, and that is libuv's own. */
-    (void)uv_timer_init(loop, &q->patience); /* Always 0. */
+        abort(); /* Only a loop's first async handle can fail, and libuv creates that one. */
+    (void)uv_timer_init(loop, &q->patience); /* Cannot fail. */
     q->answered.data = q->patience.data = q;
     (void)pthread_mutex_lock(&names.mutex);
     struct name *n = name_of(host);

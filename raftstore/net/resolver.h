@@ -1,13 +1,13 @@
-/* The addresses that hosts have, for who must not wait for a name server.
+/* Asynchronous DNS resolution with a fallback cache.
  *
- * Each question goes to the resolver anew, on a thread of its own, since nothing can stop a
- * getaddrinfo() that runs: one that hangs holds up no pool of threads, and no process at its end.
- * Who asks for a name that is being asked for already gets that answer, too.  The last good answer
- * is kept.  It is given when the resolver fails, or is silent for a moment: one dead name server
- * costs five seconds (resolv.conf(5)), and locks don't last for several of these.
+ * Each lookup runs on its own detached thread, because getaddrinfo() cannot be canceled: a hung
+ * call then blocks neither a thread pool nor process exit.  Concurrent queries for one name share a
+ * lookup.  The last successful result is cached, and is used if a lookup fails or is slow.  One
+ * dead DNS server costs five seconds (resolv.conf(5)), and a few such delays would let locks
+ * expire.
  *
- * The memory is that of the process.  names_ask() and names_leave(): on the loop's thread; the
- * others on any. */
+ * The cache is process-wide.  Call names_ask() and names_leave() on the event loop's thread; the
+ * other functions are thread-safe. */
 #ifndef HOLDFAST_NET_RESOLVER_H
 #define HOLDFAST_NET_RESOLVER_H
 
@@ -16,7 +16,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#define NAMES_ADDRESSES_MAX 8u /* Of one name; further ones are not looked at. */
+#define NAMES_ADDRESSES_MAX 8u /* Addresses kept per name; the rest are ignored. */
 
 union names_address {
     struct sockaddr any;
@@ -31,30 +31,30 @@ struct names_answer {
 
 struct names_query;
 
-/* Is `host` no name but an IPv4 or IPv6 address?  Then *ret is the answer. */
+/* Parse `host` as an IPv4 or IPv6 literal into *ret.  Return: false if it is not one. */
 bool names_literal(const char *host, struct names_answer *ret);
 
-/* Ask for a name's addresses.
- *
- * @cb: called once, from the loop: 0 and at least one address; or a libuv error, and NULL.  The
- *      query is over then.
- * Return: never NULL; valid until cb is called or names_leave(). */
+/* Start resolving a host name.
+ * @cb: called once from the event loop, with 0 and at least one address, or with a libuv error and
+ * NULL.
+ * Return: never NULL; valid until `cb` is called or names_leave(). */
 struct names_query *names_ask(uv_loop_t *loop,
                               const char *host,
                               void (*cb)(void *arg, int status, const struct names_answer *answer),
                               void *arg);
 
-/* The answer is wanted no more; cb is not called. NULL is accepted. */
+/* Cancel a query.  Its callback is not called.  NULL is accepted. */
 void names_leave(struct names_query *q);
 
-/* Have the addresses at hand for later: ask, unless that was done just now.  Nobody is told. */
+/* Resolve a name in the background to fill the cache, unless a lookup finished recently. */
 void names_foresee(const char *host);
 
-/* What is wrong, for people: uv_strerror() says "temporary failure" of a name server. */
+/* Describe a DNS or connection error for users.  uv_strerror() says only "temporary failure" when
+ * DNS is down. */
 const char *names_error_text(int status);
 
-/* For tests: who is asked in the place of getaddrinfo(), on a thread.  It returns 0 or a libuv
- * error.  NULL = getaddrinfo() again. */
+/* Test hook that replaces getaddrinfo().  It runs on a lookup thread and returns 0 or a libuv
+ * error.  NULL restores getaddrinfo(). */
 typedef int (*names_resolver)(const char *host, struct names_answer *ret);
 void names_set_resolver(names_resolver resolver);
 

@@ -38,7 +38,7 @@ static bool is_loopback(const struct sockaddr *sa)
     return IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)sa)->sin6_addr);
 }
 
-/* Is a live process listening there?  A socket file without one is a leftover. */
+/* Is a process listening on the Unix socket?  If not, the socket file is stale. */
 static bool unix_is_live(const char *path)
 {
     struct sockaddr_un sun = {.sun_family = AF_UNIX};
@@ -46,12 +46,12 @@ static bool unix_is_live(const char *path)
     if (fd < 0)
         return false;
     if (strlen(path) >= sizeof sun.sun_path) {
-        (void)close(fd); /* Nothing was written to it. */
+        (void)close(fd);
         return false;
     }
     memcpy(sun.sun_path, path, strlen(path));
     bool live = connect(fd, (const struct sockaddr *)&sun, sizeof sun) == 0;
-    (void)close(fd); /* Nothing was written to it. */
+    (void)close(fd);
     return live;
 }
 
@@ -81,10 +81,10 @@ static int listen_unix(struct bind_set *set,
     int rv = unlink_stale(address->host, ret_message);
     if (rv < 0)
         return rv;
-    (void)uv_pipe_init(loop, pipe, 0); /* Always 0. */
+    (void)uv_pipe_init(loop, pipe, 0); /* Cannot fail. */
     pipe->data = arg;
     set->n_sockets = set->n_open = 1;
-    mode_t mask = umask(0177); /* The owner's alone, from the first instant on. */
+    mode_t mask = umask(0177); /* Create the socket with mode 0600. */
     rv = uv_pipe_bind(pipe, address->host);
     (void)umask(mask);
     if (rv == 0) {
@@ -97,7 +97,7 @@ static int listen_unix(struct bind_set *set,
     return 0;
 }
 
-/* Bind and listen on one address that the name has. */
+/* Bind and listen on one resolved address. */
 static int listen_one(struct bind_set *set,
                       uv_loop_t *loop,
                       const struct sockaddr *sa,
@@ -106,7 +106,7 @@ static int listen_one(struct bind_set *set,
                       void *arg)
 {
     uv_tcp_t *tcp = &set->sockets[set->n_sockets].tcp;
-    (void)uv_tcp_init(loop, tcp); /* Always 0 for this form. */
+    (void)uv_tcp_init(loop, tcp); /* Cannot fail: it creates no socket. */
     tcp->data = arg;
     set->n_sockets++;
     set->n_open++;
@@ -144,12 +144,12 @@ static int listen_list(struct bind_set *set,
                             on_connection, arg);
         if (rv == 0)
             n_good++;
-        else if (rv != UV_EADDRNOTAVAIL && rv != UV_EAFNOSUPPORT) /* IPv6 may be switched off. */
+        else if (rv != UV_EADDRNOTAVAIL && rv != UV_EAFNOSUPPORT) /* IPv6 may be disabled. */
             return fail(ret_message, rv, "cannot listen on %s: %s", text, uv_strerror(rv));
         else
             last = rv;
         if (n_good > 0 && address->port == 0)
-            break; /* Each further one would get another port. */
+            break; /* Further sockets would get different ephemeral ports. */
     }
     if (n_good == 0)
         return fail(ret_message, last,
@@ -204,7 +204,7 @@ void bind_close(struct bind_set *set, void (*closed)(void *arg), void *arg)
     set->closed = closed;
     set->arg = arg;
     if (set->unix_path[0] != '\0')
-        (void)unlink(set->unix_path); /* A leftover is recognised at the next start. */
+        (void)unlink(set->unix_path); /* The next start removes a stale socket. */
     set->unix_path[0] = '\0';
     if (set->n_open == 0) {
         closed(arg);

@@ -1,7 +1,7 @@
-/* Listening sockets: resolve an address, bind it, listen.
+/* Create listening TCP or Unix sockets for an address.
  *
- * A name may have several addresses: all are bound.  Blocking (names are resolved): used at start
- * only. */
+ * All addresses of a host name are bound, up to BIND_SOCKETS_MAX.  Name resolution blocks, so use
+ * this only at startup. */
 #ifndef HOLDFAST_STREAM_BIND_H
 #define HOLDFAST_STREAM_BIND_H
 
@@ -21,18 +21,17 @@ struct bind_set {
     } sockets[BIND_SOCKETS_MAX];
     unsigned n_sockets;
     unsigned n_open;
-    char unix_path[ADDRESS_HOST_BYTES_MAX + 1]; /* To be unlinked; "" = none. */
+    char unix_path[ADDRESS_HOST_BYTES_MAX + 1]; /* Socket file to unlink on close; "" = none. */
     void (*closed)(void *arg);
     void *arg;
 };
 
-/* Listen on an address; `set` must be zeroed.  handle.data of each socket becomes `arg`.
- *
- * @insecure: plain TCP is allowed beyond loopback.
+/* Listen on an address.  `set` must be zeroed.  Each socket's handle.data is set to `arg`.
+ * @insecure: allow addresses other than loopback.
  * @on_connection: libuv's callback; accept with uv_accept(server, ...).
- * @ret_message: on failure: malloc()ed.
- * Return: 0; -EPERM not loopback; -EADDRINUSE; ...: negative errno (bind_close() is still needed).
- */
+ * @ret_message: on failure, an error message that the caller must free.
+ * Return: 0, or a negative errno such as -EPERM (not loopback) or -EADDRINUSE.  Call bind_close()
+ * after a failure too. */
 int bind_listen(struct bind_set *set,
                 uv_loop_t *loop,
                 const struct address *address,
@@ -41,10 +40,10 @@ int bind_listen(struct bind_set *set,
                 void *arg,
                 char **ret_message);
 
-/* The port of the first socket (after listening on port 0). */
+/* Return the first socket's port, which is useful after listening on port 0. */
 uint16_t bind_port(const struct bind_set *set);
 
-/* Close all; `closed` is called from the loop, or at once if nothing is open. */
+/* Close all sockets.  `closed` is called from the event loop, or immediately if none is open. */
 void bind_close(struct bind_set *set, void (*closed)(void *arg), void *arg);
 
 #endif

@@ -6,14 +6,14 @@
 #include <unistd.h>
 
 struct dial {
-    uv_connect_t connect; /* To a Unix socket. */
-    uv_timer_t timer;     /* Likewise. */
+    uv_connect_t connect; /* Used only for a Unix socket. */
+    uv_timer_t timer;     /* Defers the Unix socket connect to the event loop. */
     struct stream_hub *hub;
     struct address address;
-    struct reach *reach;   /* NULL: a Unix socket. */
-    struct stream *stream; /* On its way to a Unix socket; or NULL. */
-    bool connecting;       /* libuv has `connect`. */
-    bool over;             /* Only to be freed when libuv lets go. */
+    struct reach *reach;   /* NULL for a Unix socket. */
+    struct stream *stream; /* Unix stream that is connecting, or NULL. */
+    bool connecting;       /* The `connect` request is in flight. */
+    bool over;             /* Finished; freed after libuv's last callback. */
     bool timer_closed;
     void (*cb)(void *arg, int status, struct stream *s);
     void *arg;
@@ -104,7 +104,7 @@ struct dial *dial_start(struct stream_hub *hub,
     d->address = *address;
     d->cb = cb;
     d->arg = arg;
-    (void)uv_timer_init(hub->loop, &d->timer); /* Always 0. */
+    (void)uv_timer_init(hub->loop, &d->timer); /* Cannot fail. */
     d->timer.data = d;
     if (address->is_unix)
         (void)uv_timer_start(&d->timer, dial_unix, 0, 0);

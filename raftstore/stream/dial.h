@@ -1,6 +1,6 @@
-/* Dial an address: a TCP socket, as raftstore/net/connect.h says, or a Unix socket.
+/* Connect a stream to a TCP address (see raftstore/net/connect.h) or a Unix socket.
  *
- * On the loop's thread. */
+ * Call all functions on the event loop's thread. */
 #ifndef HOLDFAST_STREAM_DIAL_H
 #define HOLDFAST_STREAM_DIAL_H
 
@@ -9,19 +9,18 @@
 
 struct dial;
 
-/* Start.
- *
- * @timeout_ms: for each address that the name has.
- * @cb: called once, from the loop: status 0 and a connected stream that is the callee's to start
- *      and close; or a libuv error of the last address tried, and NULL.
- * Return: never NULL; valid until cb is called or dial_cancel(). */
+/* Start connecting.
+ * @timeout_ms: timeout for each of the host's addresses.
+ * @cb: called once from the event loop, with status 0 and a connected stream that it must start and
+ * close, or with the last libuv error and NULL.
+ * Return: never NULL; valid until `cb` is called or dial_cancel(). */
 struct dial *dial_start(struct stream_hub *hub,
                         const struct address *address,
                         unsigned timeout_ms,
                         void (*cb)(void *arg, int status, struct stream *s),
                         void *arg);
 
-/* Give up; cb is not called. NULL is accepted. */
+/* Cancel a connection attempt.  Its callback is not called.  NULL is accepted. */
 void dial_cancel(struct dial *d);
 
 #endif

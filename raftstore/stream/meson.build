@@ -1,5 +1,5 @@
-# Sockets, plain or TLS, of clients and of other nodes.
-stream_bind_sources = files('bind.c') # The simulator and the fuzzers have a stream.c of their own.
+# Framed plaintext and TLS connections to clients and peers.
+stream_bind_sources = files('bind.c') # The simulator and the fuzzers replace stream.c.
 stream_deps = [net_dep, telemetry_audit_dep, tls_dep, wire_dep, uv_dep]
 stream_lib = static_library(
   'stream',

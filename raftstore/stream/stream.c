@@ -14,9 +14,9 @@
 #include "raftstore/wire/frame.h"
 
 #define READ_BUFFER_BYTES (64u * 1024u)
-#define READ_AHEAD_MAX    (256u * 1024u) /* Reserved at once for the rest of a known frame. */
+#define READ_AHEAD_MAX    (256u * 1024u) /* Largest allocation for the rest of a partial frame. */
 #define TLS_TELL_MS       1000
-#define HANDSHAKES_MAX    4u /* Steps of them in one turn: each may take a millisecond or two. */
+#define HANDSHAKES_MAX    4u /* TLS handshake steps per loop iteration; each takes up to 2 ms. */
 
 void stream_hub_init(struct stream_hub *hub, uv_loop_t *loop)
 {
@@ -52,7 +52,7 @@ struct stream *stream_new(struct stream_hub *hub, bool is_unix, enum tls_role ro
         rv = uv_pipe_init(hub->loop, &s->uv.pipe, 0);
     else
         rv = uv_tcp_init(hub->loop, &s->uv.tcp);
-    assert(rv == 0); /* Neither makes a socket yet, so neither can fail. */
+    assert(rv == 0); /* Neither call creates a socket, so neither can fail. */
     s->uv.handle.data = s;
     s->role = role;
     s->secure = !is_unix && hub->tls != NULL;
@@ -121,7 +121,7 @@ static void tls_audit(const struct stream *s)
     hub->tls_untold = 0;
 }
 
-/* A handshake failed, or something forged a record. */
+/* Log and audit a failed TLS handshake or an invalid TLS record. */
 static void tls_tell(struct stream *s)
 {
     struct stream_hub *hub = s->hub;
@@ -129,7 +129,7 @@ static void tls_tell(struct stream *s)
     uint64_t now_ms = uv_now(hub->loop);
     if (hub->tls_told_ms != 0 && now_ms - hub->tls_told_ms < TLS_TELL_MS) {
         hub->tls_untold++;
-        return; /* Anybody can cause these; one a second tells enough. */
+        return; /* Rate-limited, because unauthenticated clients can cause these. */
     }
     hub->tls_told_ms = now_ms;
     if (hub->audit != NULL)
@@ -144,11 +144,11 @@ void stream_end(struct stream *s, int status)
         return;
     const struct stream_ops *ops = s->ops;
     void *arg = s->arg;
-    stream_close(s); /* Writes what was said last, if the other side still listens. */
+    stream_close(s); /* Tries to write pending output. */
     ops->ended(arg, status);
 }
 
-/* Reading. --------------------------------------------------------------------------------- */
+/* ---- Reading ---- */
 
 static size_t frame_missing(const struct stream *s)
 {
@@ -160,9 +160,9 @@ static size_t frame_missing(const struct stream *s)
     return total > s->in.size ? total - s->in.size : FRAME_HEADER_BYTES;
 }
 
-/* Handshakes cost much and strangers can ask for them: a turn of the loop does only a few steps
- * of those that others began, and the next ones stand in line.  Otherwise a few hundred clients
- * that come at once would keep a leader from its heartbeats. */
+/* May the stream read now, given the limit on TLS handshakes?  Incoming handshakes are expensive
+ * and unauthenticated, so each loop iteration runs only a few steps and queues the rest.  Otherwise
+ * a few hundred simultaneous clients would delay a leader's heartbeats. */
 static bool may_shake(struct stream *s)
 {
     struct stream_hub *hub = s->hub;
@@ -177,7 +177,7 @@ static bool may_shake(struct stream *s)
 
 static void queue(struct stream *s)
 {
-    (void)uv_read_stop(&s->uv.stream); /* Always 0. */
+    (void)uv_read_stop(&s->uv.stream); /* Cannot fail. */
     s->queued = true;
     TAILQ_INSERT_TAIL(&s->hub->queued, s, queued_link);
 }
@@ -221,7 +221,7 @@ static void stream_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
     size_t limit = read_limit(s);
     s->put_off = limit == 0;
     if (s->put_off || (s->secure && !may_shake(s))) {
-        *ret = uv_buf_init(NULL, 0); /* Read later: comes back as UV_ENOBUFS. */
+        *ret = uv_buf_init(NULL, 0); /* Defers the read: libuv reports UV_ENOBUFS. */
         return;
     }
     if (s->in.size == 0 || s->secure) {
@@ -236,8 +236,8 @@ static void stream_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
     *ret = uv_buf_init((char *)p, (unsigned)want);
 }
 
-/* Deliver the whole frames at the front of `data`; *ret_used tells how much they were.
- * Return: 0, or why the stream must end. */
+/* Deliver the complete frames at the start of `data`; *ret_used receives their total size.
+ * Return: 0, or a negative error that ends the stream. */
 static int deliver(struct stream *s, struct bytes data, size_t *ret_used)
 {
     size_t used = 0;
@@ -265,12 +265,12 @@ static void rest(struct stream *s)
 {
     if (s->rested || s->closing || s->paused)
         return;
-    (void)uv_read_stop(&s->uv.stream); /* Always 0. */
+    (void)uv_read_stop(&s->uv.stream); /* Cannot fail. */
     s->rested = true;
     TAILQ_INSERT_TAIL(rest_list(s), s, rested_link);
 }
 
-/* Deliver what is whole in `in`, and the end of the stream when nothing is left before it. */
+/* Deliver the complete frames in s->in, and then any pending end of stream. */
 static void deliver_in(struct stream *s)
 {
     size_t used;
@@ -290,14 +290,14 @@ static void deliver_in(struct stream *s)
 
 static void tls_read(struct stream *s, struct bytes wire)
 {
-    if (s->tls == NULL) /* Who says nothing costs nothing. */
+    if (s->tls == NULL) /* Allocated on first input, so idle connections are cheap. */
         s->tls = tls_session_new(s->hub->tls, s->role);
     int rv = tls_input(s->tls, wire, &s->in);
     if (rv < 0 && rv != -EPIPE)
         tls_tell(s);
     if (stream_has_wire(s))
-        (void)stream_out(s); /* Marks it: the handshake goes on, or is done. */
-    /* Its own numbers: what the frames do is told apart from that. */
+        (void)stream_out(s); /* Schedule a flush for handshake or pending output. */
+    /* Map TLS errors to codes that differ from those of the frame handler. */
     s->end_status = rv == -EPIPE ? UV_EOF : rv == -EPROTO ? UV_ECONNABORTED : rv;
     deliver_in(s);
     if (!s->closing && wire.size == READ_BUFFER_BYTES)
@@ -346,7 +346,7 @@ static void stream_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf)
     if (s->in.size == 0 && s->in.size_alloc > 0)
         buf_deinit(&s->in);
     if ((size_t)n == buf->len && shared)
-        rest(s); /* There is more: a busy client must not keep the others from their turn. */
+        rest(s); /* More input is likely: let other streams read first. */
 }
 
 void stream_pause(struct stream *s)
@@ -354,7 +354,7 @@ void stream_pause(struct stream *s)
     if (s->paused || s->closing)
         return;
     s->paused = true;
-    (void)uv_read_stop(&s->uv.stream); /* Always 0. */
+    (void)uv_read_stop(&s->uv.stream); /* Cannot fail. */
     end_rest(s);
 }
 
@@ -375,14 +375,15 @@ void stream_resume(struct stream *s)
     if (!s->paused || s->closing)
         return;
     s->paused = false;
-    if (!s->in_frames) /* Else it was paused and resumed within one frame. */
+    if (!s->in_frames) /* Inside a frame handler, deliver() continues by itself. */
         deliver_in(s);
     if (!s->paused && !s->closing && s->end_status == 0)
         stream_read_on(s);
 }
 
-/* The kernel reports readable sockets in a stable order.  Without a reservation, the first few
- * streams would use up every turn. */
+/* Resume the throttled streams and reserve an equal read allowance for each.  The kernel reports
+ * readable sockets in a stable order, so otherwise the first few would always use the whole budget.
+ */
 static void resume_waiting(struct stream_hub *hub)
 {
     struct stream *s;
@@ -413,7 +414,7 @@ static void hub_read_on(struct stream_hub *hub)
         s->queued = false;
         s->turn = true;
         hub->n_handshakes++;
-        stream_read_on(s); /* The next poll returns at once: its bytes are there. */
+        stream_read_on(s); /* Input is pending, so the next poll returns immediately. */
     }
 }
 
@@ -423,12 +424,12 @@ void stream_hub_flush(struct stream_hub *hub)
     stream_hub_write(hub);
 }
 
-/* Setup. ----------------------------------------------------------------------------------- */
+/* ---- Setup ---- */
 
 static void set_tcp_options(struct stream *s, unsigned user_timeout_ms)
 {
-    /* None of these failing is worth refusing the connection: they bound how long a dead peer goes
-     * unnoticed, and every protocol above has a time-out of its own. */
+    /* Errors are ignored: these options only speed up the detection of a dead peer, and every
+     * protocol above has its own timeout. */
     uv_os_fd_t fd;
     int idle_s = 5, interval_s = 2, count = 3;
     (void)uv_tcp_nodelay(&s->uv.tcp, 1);
@@ -456,7 +457,7 @@ int stream_start(struct stream *s,
         set_tcp_options(s, user_timeout_ms);
     if (s->secure && s->role == TLS_CLIENT) {
         s->tls = tls_session_new(s->hub->tls, s->role);
-        (void)stream_out(s); /* Marks it: a client speaks first. */
+        (void)stream_out(s); /* Schedule a flush to send the ClientHello. */
     }
     return uv_read_start(&s->uv.stream, stream_alloc, stream_read);
 }

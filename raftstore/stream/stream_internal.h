@@ -1,4 +1,4 @@
-/* What stream.c (setup, end, reading) and stream_write.c share. */
+/* The private state of a framed stream, shared by the stream*.c files. */
 #ifndef HOLDFAST_STREAM_STREAM_INTERNAL_H
 #define HOLDFAST_STREAM_STREAM_INTERNAL_H
 
@@ -14,16 +14,16 @@ struct stream {
         uv_pipe_t pipe;
     } uv;
     struct stream_hub *hub;
-    const struct stream_ops *ops; /* NULL until started. */
+    const struct stream_ops *ops; /* NULL until stream_start(). */
     void *arg;
     size_t frame_bytes_max;
-    struct buf in;      /* Front part of a frame. */
+    struct buf in;      /* Input not yet delivered, such as a partial frame. */
     struct buf out;     /* Frames to be written at the next flush. */
     struct buf writing; /* Being written by libuv. */
     size_t writing_from;
     uv_write_t write;
-    struct tls_session *tls; /* NULL: in the clear; or `secure`, and nothing has come yet. */
-    int end_status;          /* Not 0: it ended so while it was paused, to be told when resumed. */
+    struct tls_session *tls; /* NULL for plaintext, or until a TLS client sends data. */
+    int end_status;          /* Error or EOF to report once delivery resumes; 0 = none. */
     LIST_ENTRY(stream) hub_link;
     TAILQ_ENTRY(stream) dirty_link;
     TAILQ_ENTRY(stream) rested_link;
@@ -31,30 +31,30 @@ struct stream {
     uint64_t allowance_turn; /* The hub's turn for which `allowance` was reserved. */
     size_t allowance;        /* Bytes that a sharing stream may still read in that turn. */
     enum tls_role role;
-    bool secure; /* Speaks TLS, and nothing else. */
+    bool secure; /* The stream requires TLS. */
     bool is_unix;
-    bool write_busy; /* `writing` is libuv's. */
+    bool write_busy; /* libuv is writing `writing`. */
     bool dirty;
     bool rested;
-    bool queued;  /* Its handshake waits for a turn. */
-    bool turn;    /* Its handshake may go on with the next read. */
-    bool shares;  /* stream_share(). */
+    bool queued;  /* The TLS handshake is deferred. */
+    bool turn;    /* The next read may advance the handshake. */
+    bool shares;  /* Uses the shared read budget (stream_share()). */
     bool put_off; /* Has no allowance left in this turn. */
     bool paused;
-    bool in_frames; /* ops->frame is being called: no recursion. */
+    bool in_frames; /* Inside ops->frame; prevents recursion. */
     bool closing;
 };
 
-/* Close it and tell its owner. */
+/* Close a stream and call its `ended` callback. */
 void stream_end(struct stream *s, int status);
 
-/* Before it is closed: what was put out, as far as the kernel takes it. */
+/* Write as much pending output as possible without blocking, before closing. */
 void stream_last_words(struct stream *s);
 
-/* Begin to read again, after a rest or a pause. */
+/* Restart reading after throttling or a pause. */
 void stream_read_on(struct stream *s);
 
-/* Is there anything that can be put on the wire now? */
+/* Does the stream have output that can be written to the socket now? */
 bool stream_has_wire(const struct stream *s);
 
 #endif

@@ -1,4 +1,4 @@
-/* Certificates were read anew: connections whose other side is not accepted any more end. */
+/* After a certificate reload, close the connections whose peer is no longer trusted. */
 #include "raftstore/stream/stream_internal.h"
 
 #include "raftstore/base/log.h"

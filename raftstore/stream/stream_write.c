@@ -1,9 +1,10 @@
-/* The way out of a stream: encrypting, writing, and what the kernel would not take at once. */
+/* The output side of a framed stream: encryption, writing, and buffering of partial writes. */
 #include "raftstore/stream/stream_internal.h"
 
 #include <errno.h>
 
-/* What is to go on the wire: plain output, or what it was encrypted to; NULL: nothing can. */
+/* Return the buffer to write to the socket, plaintext or ciphertext; NULL if TLS has not started.
+ */
 static struct buf *wire_of(struct stream *s)
 {
     if (s->secure)
@@ -19,7 +20,7 @@ bool stream_has_wire(const struct stream *s)
            (tls_wire(s->tls)->size > 0 || (s->out.size > 0 && tls_session_open(s->tls)));
 }
 
-/* Encrypt what waits, once it can be.  Return: 0, or a negative errno. */
+/* Encrypt the pending output if the handshake is complete.  Return: 0, or a negative errno. */
 static int encrypt(struct stream *s)
 {
     if (s->tls == NULL || !tls_session_open(s->tls) || s->out.size == 0)

@@ -1,7 +1,7 @@
-/* The numbers in the messages, for those who speak the protocol and don't see the lock table.
+/* Numeric constants of the wire protocol, for clients that do not include the lock table.
  *
- * They are those of raftstore/lock/lock.h, where each is explained, and never change (a unit test
- * compares the two; wire and lock include nothing of each other). */
+ * The values equal those in raftstore/lock/lock.h, which documents them, and never change.  The two
+ * layers do not include each other; a unit test compares them. */
 #ifndef HOLDFAST_WIRE_CODES_H
 #define HOLDFAST_WIRE_CODES_H
 
@@ -150,15 +150,15 @@ enum wire_node_type { WIRE_NODE_NONE = 0, WIRE_NODE_LOCK = 1, WIRE_NODE_DIRECTOR
 /* The token to show for a Hold or an Event: a renamed hold has a newer one than `token`. */
 #define WIRE_SHOWN_TOKEN(m) ((m)->fencing_token != 0 ? (m)->fencing_token : (m)->token)
 
-/* "acquire", "session-open", ...: for logs and people; "?" for an unknown one. */
+/* Return an op's name ("acquire", "session-open", ...), or "?" if it is unknown. */
 const char *wire_op_name(uint32_t op);
 
-/* The code's name in lower case ("conflict"), for logs and people; "?" for an unknown one. */
+/* Return a result code's name in lower case ("conflict"), or "?" if it is unknown. */
 const char *wire_code_name(uint32_t code);
 
-/* Likewise "shared"/"exclusive", and the kind ("api", "excl", "mkdir", ...). */
+/* Return "shared" or "exclusive", or "?" for an unknown mode. */
 const char *wire_mode_name(uint32_t mode);
-/* The mode of a hold or a waiter with this limit: "semaphore" if it has one. */
+/* Return the mode to display for a hold or waiter: "semaphore" if `limit` is not 0. */
 const char *wire_hold_mode_name(uint32_t mode, uint32_t limit);
 const char *wire_kind_name(uint32_t kind);
 /* The name of a quota in `holdfastd --quota`, status output and metrics. */

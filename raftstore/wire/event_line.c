@@ -26,7 +26,7 @@ static const char *const names[] = {
     [WIRE_EFFECT_REMOVED] = "removed",
 };
 
-/* A hold ends in many ways; the two that people look for have words of their own. */
+/* Releases and expiries get their own event names because users search for them. */
 const char *event_word(const Hf__Event *e)
 {
     if (e->type == WIRE_EFFECT_ENDED)

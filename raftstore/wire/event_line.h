@@ -1,9 +1,11 @@
-/* What happened to a lock as a line, as `.holdfast/events` and `holdfast events` show it.  Pure.
+/* Format a cluster event as one text line, for `.holdfast/events` and `holdfast events`.
+ *
+ * Example (wrapped here):
  *
  *     time=2026-11-24T06:20:01.123Z event=granted path=job owner=db1/5f0c21aa/4242.81733/1 token=17
  *         mode=exclusive kind=excl ttl_ms=30000 session=7 pid=4242 uid=0 index=12 from=cluster
  *
- * (in one line).  What does not apply is left out. */
+ * Fields that do not apply are omitted.  The module performs no I/O. */
 #ifndef HOLDFAST_WIRE_EVENT_LINE_H
 #define HOLDFAST_WIRE_EVENT_LINE_H
 
@@ -11,16 +13,16 @@
 
 #include "holdfast.pb-c.h"
 
-/* Append the line of what the cluster tells. */
+/* Append an event's line to `out`. */
 void event_line(const Hf__Event *event, struct buf *out);
 
-/* What it is called there: "granted", "expired", ...; "other" for what is new to us. */
+/* Return the event's name: "granted", "expired", ..., or "other" for an unknown type. */
 const char *event_word(const Hf__Event *event);
 
-/* Does it concern a hold, or the wish for one? */
+/* Does the event describe a hold or a lock request? */
 bool event_has_hold(const Hf__Event *event);
 
-/* Is this path of an event "/removed/ID", the lock of a file that has no name any more? */
+/* Is this event path "/removed/ID", the lock of an unlinked file? */
 bool event_path_is_removed(struct bytes path);
 
 #endif

@@ -1,7 +1,6 @@
-/* Framing: one message is four bytes of length (little endian), then that many bytes.
+/* Message framing: a four-byte little-endian length, followed by that many bytes.
  *
- * The length is checked against the bound before anything is allocated.  Pure: bytes in, bytes
- * out; sockets are the callers'. */
+ * The length is validated before anything is allocated.  The module performs no I/O. */
 #ifndef HOLDFAST_WIRE_FRAME_H
 #define HOLDFAST_WIRE_FRAME_H
 
@@ -9,24 +8,22 @@
 #include "raftstore/base/bytes.h"
 
 #define WIRE_VERSION     1u /* Protocol version of this build. */
-#define WIRE_VERSION_MIN 1u /* Oldest one that it still speaks. */
+#define WIRE_VERSION_MIN 1u /* Oldest protocol version that this build supports. */
 
 #define FRAME_HEADER_BYTES     4u
-#define FRAME_CLIENT_BYTES_MAX (64u * 1024u)         /* ClientFrame. */
-#define FRAME_NODE_BYTES_MAX   (4u * 1024u * 1024u)  /* NodeFrame. */
-#define FRAME_PEER_BYTES_MAX   (16u * 1024u * 1024u) /* PeerFrame. */
-#define ENTRY_BYTES_MAX        (64u * 1024u)         /* Log entry that a leader aims at. */
-#define ENTRY_BYTES_LIMIT      (1024u * 1024u)       /* Log entry that a node accepts. */
+#define FRAME_CLIENT_BYTES_MAX (64u * 1024u)         /* Maximum size of a ClientFrame. */
+#define FRAME_NODE_BYTES_MAX   (4u * 1024u * 1024u)  /* Maximum size of a NodeFrame. */
+#define FRAME_PEER_BYTES_MAX   (16u * 1024u * 1024u) /* Maximum size of a PeerFrame. */
+#define ENTRY_BYTES_MAX        (64u * 1024u)         /* Leader's target size for a log entry. */
+#define ENTRY_BYTES_LIMIT      (1024u * 1024u)       /* Largest log entry that a node accepts. */
 #define IMAGE_CHUNK_BYTES      (256u * 1024u)        /* Data of one ImageChunk or SnapshotChunk. */
 
-/* Look for a whole frame at the front of `in`.
- *
- * @size_max: bound of the body.
- * @ret_body: on 1: the body, inside `in`.
- * @ret_size_bytes: on 1: bytes of the whole frame, to be consumed.
- *
- * Return: 1 a frame; 0 more bytes are needed; -EMSGSIZE the length is 0 or over the bound (the
- *         stream can't be trusted any more: close it). */
+/* Parse one complete frame at the start of `in`.
+ * @size_max: maximum size of the body.
+ * @ret_body: receives the body, which points into `in`.
+ * @ret_size_bytes: receives the size of the whole frame, which the caller consumes.
+ * Return: 1 if a frame was parsed; 0 if more input is needed; -EMSGSIZE if the length is 0 or too
+ * large, in which case the caller must close the stream. */
 int frame_parse(struct bytes in, size_t size_max, struct bytes *ret_body, size_t *ret_size_bytes);
 
 /* Append a frame with this body. */

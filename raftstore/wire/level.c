@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* In the tables a level is one more than its number: what is left out has none. */
+/* The tables store level + 1, so that a missing entry (0) means "unknown". */
 #define SINCE(level) ((level) + 1)
 
 static const uint8_t op_levels[] = {
@@ -22,7 +22,7 @@ static const uint8_t op_levels[] = {
     [WIRE_OP_WRITE] = SINCE(2),         [WIRE_OP_REMOVE] = SINCE(2),
 };
 
-/* By the number of their bit. */
+/* Feature level of each command flag, indexed by bit number. */
 static const uint8_t flag_levels[] = {
     SINCE(0), /* PARENTS */
     SINCE(0), /* ANYWHERE */
@@ -69,7 +69,7 @@ static const uint8_t effect_levels[] = {
     [WIRE_EFFECT_REMOVED] = SINCE(2),
 };
 
-/* By their number in holdfast.proto. */
+/* Feature level of each Command field, indexed by its number in holdfast.proto. */
 static const uint8_t field_levels[] = {
     [1] = SINCE(0),  /* op */
     [2] = SINCE(0),  /* flags */
@@ -138,7 +138,7 @@ uint32_t level_of_effect(uint32_t effect)
     return look_up(effect_levels, sizeof effect_levels, effect);
 }
 
-/* Return: false at the end of the bytes. */
+/* Consume a varint.  Return: false if it is truncated or too long. */
 static bool take_varint(struct bytes *in, uint64_t *ret)
 {
     const uint8_t *p = in->data;
@@ -154,7 +154,7 @@ static bool take_varint(struct bytes *in, uint64_t *ret)
     return false;
 }
 
-/* Pass over a field's value, which is in *ret_value if it is a number. */
+/* Consume a field's value.  *ret_value receives the value of a varint, and 0 for other types. */
 static bool take_value(struct bytes *in, unsigned type, uint64_t *ret_value)
 {
     size_t size = type == 1 ? 8 : type == 5 ? 4 : 0;
@@ -183,7 +183,8 @@ static uint32_t level_of_flags(uint32_t flags)
     return level;
 }
 
-/* The level of the value of a field that has several meanings. */
+/* Return the feature level that the value of the op, flags or kind field requires; 0 for other
+ * fields. */
 static uint32_t level_of_value(uint64_t field, uint64_t value)
 {
     if (value > UINT32_MAX)
@@ -217,8 +218,8 @@ uint32_t level_of_command(struct bytes packed)
 }
 
 static const struct {
-    const char *version;  /* First release that knows it. */
-    uint32_t clients_min; /* Oldest level that its clients must know. */
+    const char *version;  /* First release that supports the level. */
+    uint32_t clients_min; /* Minimum feature level of clients. */
 } levels[LEVEL_NEWEST + 1] = {
     {"0.1.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.3.0", 0}, {"0.3.0", 0},
 };

@@ -13,7 +13,7 @@ pb_lib = static_library(
   'holdfast-pb',
   holdfast_pb,
   dependencies: protobuf_c_dep,
-  c_args: ['-Wno-error'], # Generated code is not ours to mend.
+  c_args: ['-Wno-error'], # Warnings in generated code must not fail the build.
 )
 wire_lib = static_library(
   'wire',

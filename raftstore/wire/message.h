@@ -1,19 +1,21 @@
-/* Protobuf's encoding of what nearly all of our messages have, in one go.
+/* A single-pass protobuf encoder and decoder for the common cases, used only by pack.c.
  *
- * protobuf-c walks through each message twice, both to pack and to unpack it, and calls a function for each field, also where
- * it is empty: a mount spent more time on that than on anything else.  Here are the same bytes, and the same messages; whatever
- * is rare (as fields that are unknown, twice there, or out of order) is left to protobuf-c.  For pack.c only. */
+ * protobuf-c makes two passes over a message and calls a function for each field, even an empty
+ * one, which would be a mount's largest CPU cost.  This code produces the same bytes and messages.
+ * It leaves rare cases, such as unknown, duplicate or out-of-order fields, to protobuf-c. */
 #ifndef HOLDFAST_WIRE_MESSAGE_H
 #define HOLDFAST_WIRE_MESSAGE_H
 
 #include "raftstore/wire/pack.h"
 
-enum { MESSAGE_VARINT, MESSAGE_FIXED64, MESSAGE_SIZED }; /* Last three bits of a tag. */
+/* Wire types: the low three bits of a tag. */
+enum { MESSAGE_VARINT, MESSAGE_FIXED64, MESSAGE_SIZED };
 
-/* Append the packed message.  Return: false: nothing was added, as protobuf-c has to do it. */
+/* Append a packed message.  Return: false, with `out` unchanged, if protobuf-c must pack it. */
 bool message_write(struct buf *out, const ProtobufCMessage *message);
 
-/* Return: as pack_parse(), but NULL where protobuf-c has to look at it, and to judge it. */
+/* Unpack a message into an arena.  Return: NULL if protobuf-c must parse and validate it instead.
+ */
 ProtobufCMessage *
 message_read(struct arena *a, const ProtobufCMessageDescriptor *descriptor, struct bytes in);
 

@@ -1,7 +1,8 @@
+/* Fast path for unpacking protobuf messages.  See message.h. */
 #include "raftstore/wire/message.h"
 
 #define VARINT_BYTES_MAX 10u
-#define HEAD_BYTES_MAX   5u /* Of a tag or a size: longer ones are wrong. */
+#define HEAD_BYTES_MAX   5u /* Maximum length of an encoded tag or size. */
 
 struct message_reader {
     const uint8_t *next;
@@ -17,7 +18,7 @@ static inline bool read_varint(struct message_reader *r, unsigned bytes_max, uin
         uint8_t byte = *p++;
         value |= (uint64_t)(byte & 0x7f) << shift;
         if (byte < 0x80) {
-            if (shift == 63 && byte > 1) /* Bits that have no place. */
+            if (shift == 63 && byte > 1) /* The value overflows 64 bits. */
                 return false;
             r->next = p;
             *ret = value;
@@ -117,7 +118,8 @@ static bool take_field(struct arena *a,
     }
 }
 
-/* So many of them follow each other, the first of which has its tag behind it. */
+/* Count the consecutive elements of a repeated field.  The first element's tag is already consumed.
+ */
 static size_t count(struct message_reader r, uint64_t tag)
 {
     struct bytes content;
@@ -129,7 +131,7 @@ static size_t count(struct message_reader r, uint64_t tag)
     return n;
 }
 
-/* Messages, or bytes. */
+/* Read a repeated field of messages or bytes. */
 static bool take_list(struct arena *a,
                       const ProtobufCFieldDescriptor *f,
                       uint8_t *members,
@@ -159,7 +161,7 @@ message_read(struct arena *a, const ProtobufCMessageDescriptor *descriptor, stru
     const ProtobufCFieldDescriptor *f = descriptor->fields, *end = f + descriptor->n_fields;
     uint8_t *members = arena_alloc(a, descriptor->sizeof_message);
     protobuf_c_message_init(descriptor, members);
-    for (; r.next < r.end; f++) { /* None is there twice. */
+    for (; r.next < r.end; f++) { /* Field numbers must strictly increase. */
         uint64_t tag;
         if (!read_varint(&r, HEAD_BYTES_MAX, &tag))
             return NULL;

@@ -1,3 +1,4 @@
+/* Fast path for packing protobuf messages.  See message.h. */
 #include "raftstore/wire/message.h"
 #include "raftstore/wire/varint.h"
 
@@ -19,7 +20,8 @@ static void add_sized(struct buf *out, uint32_t id, const void *data, size_t siz
     out->size = (size_t)(p - out->data) + size;
 }
 
-/* What was added behind `mark` is a field's content: its tag and size go before it. */
+/* Turn the bytes after `mark` into a length-delimited field by inserting a tag and size before
+ * them. */
 static void wrap(struct buf *out, uint32_t id, size_t mark)
 {
     uint8_t head[NUMBER_BYTES_MAX];
@@ -82,7 +84,7 @@ add_repeated(struct buf *out, const ProtobufCFieldDescriptor *f, const void *lis
     return false;
 }
 
-/* What is no number, or many.  @is_set: it is written where it is empty, too. */
+/* Append a repeated or non-numeric field.  @is_set: write the field even if it is empty. */
 static bool add_other(struct buf *out,
                       const ProtobufCFieldDescriptor *f,
                       const void *member,
@@ -114,7 +116,7 @@ static bool add_other(struct buf *out,
     return false;
 }
 
-/* Return: false: it is none. */
+/* Read a scalar numeric member.  Return: false if the field has another type. */
 static inline bool
 take_number(const ProtobufCFieldDescriptor *f, const void *member, uint64_t *ret_number)
 {
@@ -141,12 +143,13 @@ take_number(const ProtobufCFieldDescriptor *f, const void *member, uint64_t *ret
     }
 }
 
-/* Return: false: there is something that protobuf-c knows better; a part may have been added. */
+/* Append a message's fields.  Return: false if protobuf-c must pack it; `out` may then have partial
+ * output. */
 static bool add_fields(struct buf *out, const ProtobufCMessage *message)
 {
     const ProtobufCMessageDescriptor *d = message->descriptor;
     const uint8_t *members = (const uint8_t *)message;
-    size_t numbers_bytes = d->n_fields * NUMBER_BYTES_MAX; /* As if there were no others. */
+    size_t numbers_bytes = d->n_fields * NUMBER_BYTES_MAX; /* Enough if all fields are numbers. */
     uint8_t *p = buf_reserve(out, numbers_bytes);
     uint64_t number;
     if (message->n_unknown_fields > 0)

@@ -6,13 +6,13 @@
 
 #include <stdlib.h>
 
-/* Sanitized, each piece is a block of its own, and none is kept: so it is seen when somebody writes
- * beyond one, or looks at it after arena_reset(). */
+/* Under AddressSanitizer each allocation gets its own block and none is reused, so that overflows
+ * and use after arena_reset() are detected. */
 #define ARENA_BLOCK_BYTES (SANITIZED_ADDRESS ? 0u : 64u * 1024u)
 
 struct arena_block {
-    struct arena_block *next; /* The older one. */
-    size_t size;              /* Bytes behind this header. */
+    struct arena_block *next; /* The next older block. */
+    size_t size;              /* Bytes after this header. */
 };
 
 static void *arena_pb_alloc(void *arena, size_t size)
@@ -23,7 +23,7 @@ static void *arena_pb_alloc(void *arena, size_t size)
 static void arena_pb_free(void *arena, void *pointer)
 {
     (void)arena;
-    (void)pointer; /* arena_reset() takes everything back. */
+    (void)pointer; /* arena_reset() frees everything. */
 }
 
 void arena_init(struct arena *a)
@@ -56,7 +56,7 @@ void arena_reset(struct arena *a)
         free(b);
     }
     kept->next = NULL;
-    if (kept->size > 4 * ARENA_BLOCK_BYTES) { /* One huge message must not hold its memory. */
+    if (kept->size > 4 * ARENA_BLOCK_BYTES) { /* Do not keep an oversized block. */
         free(kept);
         a->blocks = NULL;
         a->next = a->end = NULL;

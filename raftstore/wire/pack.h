@@ -1,8 +1,8 @@
-/* Packing and unpacking with protobuf-c, with memory that costs next to nothing.
+/* Pack and unpack protobuf messages, using an arena for cheap allocation.
  *
- * An arena is a bump allocator for unpacked messages: free is a no-op, arena_reset() takes all
- * back at once.  A message unpacked into an arena lives until that reset, and its bytes fields
- * are copies, so the input may go.  One thread at a time. */
+ * An arena is a bump allocator: free is a no-op, and arena_reset() releases everything.  An
+ * unpacked message is valid until that reset.  Its bytes fields are copies, so the caller may free
+ * the input.  An arena is not thread-safe. */
 #ifndef HOLDFAST_WIRE_PACK_H
 #define HOLDFAST_WIRE_PACK_H
 
@@ -21,15 +21,14 @@ struct arena {
 void arena_init(struct arena *a);
 void arena_deinit(struct arena *a);
 
-/* Forget every message unpacked so far; keeps one block for the next. */
+/* Free all allocations of the arena.  One block is kept for reuse. */
 void arena_reset(struct arena *a);
 
-/* Plain memory from the arena, aligned for any type, not zeroed. */
+/* Allocate uninitialized memory from the arena, aligned for any type. */
 void *arena_alloc(struct arena *a, size_t size);
 
-/* Unpack a message of the given descriptor.
- *
- * Return: the message, until arena_reset(); NULL when the bytes are malformed. */
+/* Unpack a message of the given type.
+ * Return: the message, valid until arena_reset(); NULL if the input is malformed. */
 ProtobufCMessage *
 pack_parse(struct arena *a, const ProtobufCMessageDescriptor *descriptor, struct bytes in);
 
@@ -39,7 +38,7 @@ void pack_add(struct buf *out, const ProtobufCMessage *message);
 /* Append the packed message as one frame. */
 void pack_add_frame(struct buf *out, const ProtobufCMessage *message);
 
-/* protobuf-c's bytes to ours and back (borrowing). */
+/* Convert between ProtobufCBinaryData and struct bytes without copying. */
 static inline struct bytes pack_bytes(ProtobufCBinaryData d)
 {
     return (struct bytes){d.data, d.len};
@@ -50,7 +49,7 @@ static inline ProtobufCBinaryData pack_binary(struct bytes b)
     return (ProtobufCBinaryData){b.size, (uint8_t *)(uintptr_t)b.data};
 }
 
-/* A copy with a NUL behind it, to be freed. */
+/* Return a NUL-terminated copy, which the caller must free. */
 char *pack_text(ProtobufCBinaryData d);
 
 #endif

@@ -94,7 +94,7 @@ static bool take_field(struct bytes *in, struct trace_fields *f)
         f->flags = number;
     else if (tag == (4 << 3 | DELIMITED))
         f->state = value;
-    return true; /* Else a newer version's. */
+    return true; /* Unknown fields are ignored. */
 }
 
 bool wire_trace_read(struct bytes message, struct trace_context *ret)
@@ -111,6 +111,6 @@ bool wire_trace_read(struct bytes message, struct trace_context *ret)
     memcpy(ret->trace_id, f.trace_id.data, TRACE_ID_BYTES);
     memcpy(ret->span_id, f.span_id.data, TRACE_SPAN_ID_BYTES);
     ret->flags = (uint8_t)(f.flags & TRACE_F_SAMPLED);
-    (void)trace_state_parse(f.state, ret->state); /* A bad one is left out. */
+    (void)trace_state_parse(f.state, ret->state); /* An invalid trace state is dropped. */
     return true;
 }

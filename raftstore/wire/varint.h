@@ -1,7 +1,7 @@
-/* Protobuf's numbers: seven bits a byte, the lowest first, and the top bit says that more follow.
+/* Protobuf varints: seven bits per byte, least significant first, with a continuation bit on top.
  *
- * Whatever packs or reads messages by hand uses these, and so means the same as protobuf-c.  They
- * are in place because a command has some twenty of them and is read seven times. */
+ * Hand-written codecs use these functions to stay compatible with protobuf-c.  They are inline
+ * because a command has about twenty varints and is parsed seven times. */
 #ifndef HOLDFAST_WIRE_VARINT_H
 #define HOLDFAST_WIRE_VARINT_H
 
@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include <string.h>
 
-/* Eight bytes without their top bits: pairs, then pairs of pairs, move together. */
+/* Concatenate the low seven bits of eight bytes, by merging pairs of growing width. */
 static inline uint64_t varint_join(uint64_t w)
 {
     w = (w & UINT64_C(0x007f007f007f007f)) | (w & UINT64_C(0x7f007f007f007f00)) >> 1;
@@ -18,22 +18,21 @@ static inline uint64_t varint_join(uint64_t w)
     return (w & UINT64_C(0x000000000fffffff)) | (w & UINT64_C(0x0fffffff00000000)) >> 4;
 }
 
-/* Read a number.  Bits that have no place are dropped.
- *
- * Return: what is behind it; NULL: it does not end before `end`, or is longer than any. */
+/* Decode a varint, dropping bits beyond 64.
+ * Return: a pointer past the varint; NULL if it is truncated or longer than ten bytes. */
 static inline const uint8_t *varint_read(const uint8_t *p, const uint8_t *end, uint64_t *ret)
 {
     uint64_t value = 0;
     unsigned shift = 0;
-    if (p < end && *p < 0x80) { /* Most are small. */
+    if (p < end && *p < 0x80) { /* Fast path: one byte. */
         *ret = *p;
         return p + 1;
     }
-    if (end - p >= 8) { /* Tokens and sessions are long. */
+    if (end - p >= 8) { /* Fast path for long values such as tokens and session ids. */
         memcpy(&value, p, sizeof value);
         value = le64toh(value);
         uint64_t last = ~value & UINT64_C(0x8080808080808080);
-        value = varint_join(value & (last ^ (last - 1))); /* Up to the first top bit that is 0. */
+        value = varint_join(value & (last ^ (last - 1))); /* Keep bytes up to the final one. */
         if (last != 0) {
             *ret = value;
             return p + __builtin_ctzll(last) / 8 + 1;
@@ -52,13 +51,13 @@ static inline const uint8_t *varint_read(const uint8_t *p, const uint8_t *end, u
     return NULL;
 }
 
-/* The same of a tag or a size, of which protobuf-c reads no more than five bytes. */
+/* Decode a tag or a size, which protobuf-c limits to five bytes.  Returns as varint_read() does. */
 static inline const uint8_t *varint_read_short(const uint8_t *p, const uint8_t *end, uint64_t *ret)
 {
     return varint_read(p, end - p > 5 ? p + 5 : end, ret);
 }
 
-/* Return: what is behind it. */
+/* Encode a varint.  Return: a pointer past it. */
 static inline uint8_t *varint_write(uint8_t *p, uint64_t value)
 {
     for (; value >= 0x80; value >>= 7)
@@ -67,7 +66,7 @@ static inline uint8_t *varint_write(uint8_t *p, uint64_t value)
     return p;
 }
 
-/* Bytes that it takes. */
+/* Return the encoded size of a value in bytes. */
 static inline size_t varint_size(uint64_t value)
 {
     return (70u - (unsigned)__builtin_clzll(value | 1)) / 7;
