@@ -126,10 +126,10 @@ find_places(const struct op *o, struct place *places, struct path_node **nodes)
     return LOCK_OK;
 }
 
-static bool is_in_the_way(const struct acquisition *r, struct path_node *const *nodes)
+static bool target_exists(const struct acquisition *r, struct path_node *const *nodes)
 {
     for (unsigned i = 0; i < r->n_paths && kind_makes(r->kind); i++)
-        if (nodes[i] != NULL && something_stands_there(nodes[i]))
+        if (nodes[i] != NULL && node_has_persistent_entry(nodes[i]))
             return true;
     return false;
 }
@@ -143,18 +143,18 @@ static bool stop(void *arg, struct hold *h)
 
 /* Compute the queue priority flags from what the owner already holds or awaits. */
 static uint32_t
-standing(const struct op *o, const struct acquisition *r, const struct place *places)
+priority_flags(const struct op *o, const struct acquisition *r, const struct place *places)
 {
     const struct lock_table *t = o->t;
-    const struct hold *beside = o->c->token != 0 ? tokens_find(&t->tokens, o->c->token) : NULL;
+    const struct hold *named_hold = o->c->token != 0 ? tokens_find(&t->tokens, o->c->token) : NULL;
     /* A request that can wait needs no guess about what else its caller holds: see overtake.c. */
     bool may_guess = o->c->wait_ms == 0 || !table_is_fair(t);
     uint32_t flags = 0;
     for (unsigned i = 0; i < r->n_paths; i++) {
         const struct path_node *n = places[i].node;
-        if (t->n_subtrees > 0)
-            flags |= around_standing(&places[i], r);
-        if (t->n_subtrees > 0 && may_guess && around_is_inside(&places[i], r, beside))
+        if (t->n_tree_locks > 0)
+            flags |= around_priority_flags(&places[i], r);
+        if (t->n_tree_locks > 0 && may_guess && around_is_inside(&places[i], r, named_hold))
             flags |= WAITER_F_KNOWN | WAITER_F_INSIDE;
         if (n == NULL)
             continue;
@@ -170,7 +170,7 @@ standing(const struct op *o, const struct acquisition *r, const struct place *pl
 
 /* Can the request be granted immediately?  Return: LOCK_OK, LOCK_CONFLICT or LOCK_DELAYED. */
 static enum lock_code
-judge(const struct lock_table *t, const struct acquisition *r, const struct place *places)
+check_grantable(const struct lock_table *t, const struct acquisition *r, const struct place *places)
 {
     enum lock_code code = LOCK_OK;
     for (unsigned i = 0; i < r->n_paths; i++) {
@@ -178,14 +178,14 @@ judge(const struct lock_table *t, const struct acquisition *r, const struct plac
         if (n != NULL && (node_holds_conflict(n, &r->claim) ||
                           node_waiters_conflict(n, &r->claim, r->flags, NULL)))
             return LOCK_CONFLICT;
-        if (n != NULL && n->crowd != NULL && n->crowd->delay_until_ns != 0)
+        if (n != NULL && n->contention != NULL && n->contention->delay_until_ns != 0)
             code = LOCK_DELAYED;
-        if (t->n_subtrees == 0 && !lock_name_is_tree(places[i].rest) &&
+        if (t->n_tree_locks == 0 && !lock_name_is_tree(places[i].rest) &&
             (LIST_EMPTY(&t->linked) || node_linked_file(t, n) == NULL))
             continue;
         /* This check comes last because it may visit every waiter in a tree. */
         struct around x = place_around(&places[i]);
-        enum lock_code around = around_judge(&x, &r->claim, r->flags, UINT64_MAX);
+        enum lock_code around = around_check(&x, &r->claim, r->flags, UINT64_MAX);
         if (around == LOCK_CONFLICT)
             return around;
         code = around != LOCK_OK ? around : code;
@@ -207,14 +207,15 @@ room_for_all_parents(struct lock_table *t, const struct place *places, unsigned 
 }
 
 /* Notify the holders that block a new waiter, except those already notified for another waiter. */
-static void tell_wanted(struct lock_table *t, const struct waiter *w, const struct path_node *n)
+static void
+notify_blocking_holders(struct lock_table *t, const struct waiter *w, const struct path_node *n)
 {
     struct claim c = waiter_claim(w);
-    if (n->crowd->n_exclusive == 0 && !c.exclusive)
+    if (n->contention->n_exclusive == 0 && !c.exclusive)
         return;
     /* If the first waiter wants the whole lock exclusively, only its owner's holds are not yet
      * notified. */
-    const struct link *first = TAILQ_FIRST(&n->crowd->line);
+    const struct link *first = TAILQ_FIRST(&n->contention->queue);
     t->n_own = 0;
     if (first != NULL && first->waiter != w && first->waiter->exclusive &&
         first->waiter->start == 0 && first->waiter->end == LOCK_RANGE_END)
@@ -264,13 +265,13 @@ queue_up(struct op *o, struct acquisition *r, uint64_t convert_token, const stru
     assert(t->n_waiters <= t->limits.waiters_max);
     for (unsigned i = 0; i < r->n_paths; i++) {
         if (nodes[i] == NULL)
-            waiter_stand(t, w, i, place_make(t, &places[i], false));
+            waiter_join_queue(t, w, i, place_make(t, &places[i], false));
     }
     digest_waiter(t, w, true);
     for (unsigned i = 0; i < r->n_paths; i++)
         effect_waiter(t, LOCK_EFFECT_QUEUED, w, w->links[i].node);
     for (unsigned i = 0; i < r->n_paths; i++)
-        tell_wanted(t, w, w->links[i].node);
+        notify_blocking_holders(t, w, w->links[i].node);
     return LOCK_QUEUED;
 }
 
@@ -329,24 +330,24 @@ static bool any_tree_awaited(const struct acquisition *r, const struct place *pl
 /* Queue a request.  If its queue position would close a cycle, move it ahead: first of the waiters
  * for a tree lock, then of all waiters.  By the rules of fcntl(2), only holds may cause a deadlock.
  * From LOCK_LEVEL_FAIRNESS on, queue positions cannot close a cycle. */
-static enum lock_code wait_in_line(struct op *o,
-                                   struct acquisition *r,
-                                   const struct place *places,
-                                   struct path_node **nodes)
+static enum lock_code enqueue_or_overtake(struct op *o,
+                                          struct acquisition *r,
+                                          const struct place *places,
+                                          struct path_node **nodes)
 {
     enum lock_code code = queue_up(o, r, 0, places);
     if (table_is_fair(o->t))
         return code;
     if (code == LOCK_DEADLOCK && (r->flags & WAITER_F_INSIDE) == 0 && any_tree_awaited(r, places)) {
         r->flags |= WAITER_F_KNOWN | WAITER_F_INSIDE;
-        code = judge(o->t, r, places) == LOCK_OK ? grant_now(o, r, places, nodes)
-                                                 : queue_up(o, r, 0, places);
+        code = check_grantable(o->t, r, places) == LOCK_OK ? grant_now(o, r, places, nodes)
+                                                           : queue_up(o, r, 0, places);
     }
     if (code != LOCK_DEADLOCK || (r->flags & WAITER_F_FRONT) != 0 || !is_holder(r, nodes[0]))
         return code;
     r->flags |= WAITER_F_FRONT;
-    return judge(o->t, r, places) == LOCK_OK ? grant_now(o, r, places, nodes)
-                                             : queue_up(o, r, 0, places);
+    return check_grantable(o->t, r, places) == LOCK_OK ? grant_now(o, r, places, nodes)
+                                                       : queue_up(o, r, 0, places);
 }
 
 /* Return the lease that a request with LOCK_F_LEAVE replaces, or NULL. */
@@ -376,7 +377,7 @@ static enum lock_code lock_made_file(struct op *o,
         return LOCK_LIMIT;
     const struct file_name *left = hold_leave(o->t, lease);
     if (left != NULL)
-        file_tell(o->t, LOCK_EFFECT_FILE, left);
+        file_emit_effect(o->t, LOCK_EFFECT_FILE, left);
     grant(o->t, r, nodes, false, o->r);
     return LOCK_OK;
 }
@@ -401,7 +402,7 @@ static enum lock_code acquire(struct op *o)
         return LOCK_INVALID;
     struct acquisition r = request_of(o);
     enum lock_code code = find_places(o, places, nodes);
-    if (code == LOCK_OK && is_in_the_way(&r, nodes))
+    if (code == LOCK_OK && target_exists(&r, nodes))
         return LOCK_EXISTS;
     if (code == LOCK_OK && evict_all(o, &r, places)) {
         if (table_has_identity(o->t))
@@ -429,12 +430,12 @@ static enum lock_code acquire(struct op *o)
         if (h != NULL && hold_limit(h) == 0 && r.claim.limit == 0)
             return convert_hold(o, h, r.claim.exclusive);
     }
-    r.flags |= standing(o, &r, places);
-    code = judge(o->t, &r, places);
+    r.flags |= priority_flags(o, &r, places);
+    code = check_grantable(o->t, &r, places);
     if (code == LOCK_OK)
         return grant_now(o, &r, places, nodes);
     if (o->c->wait_ms != 0)
-        return wait_in_line(o, &r, places, nodes);
+        return enqueue_or_overtake(o, &r, places, nodes);
     if (code == LOCK_CONFLICT)
         conflict_show(o);
     return code;
@@ -447,7 +448,7 @@ enum lock_code acquire_enqueue(struct op *o, uint32_t waiter_flags)
     struct acquisition r = request_of(o);
     enum lock_code code = find_places(o, places, nodes);
     assert(code == LOCK_OK);
-    r.flags |= waiter_flags | standing(o, &r, places);
+    r.flags |= waiter_flags | priority_flags(o, &r, places);
     return queue_up(o, &r, 0, places);
 }
 

@@ -18,7 +18,7 @@ static const char *check_around(const struct path_node *n, const struct hold *h)
     bool is_exempt = hold_is_provisional(h) && table_is_fair(node_table(n));
     if (!is_exempt && around_holds_conflict(&above, &c))
         return "a tree lock and a lock below it conflict";
-    if (node_is_subtree(n) && !tree_claim_valid(&c, (enum lock_kind)h->kind))
+    if (node_is_tree_lock(n) && !tree_claim_valid(&c, (enum lock_kind)h->kind))
         return "a tree lock has a part, a limit, or a kind that it can't have";
     return NULL;
 }
@@ -79,7 +79,7 @@ static const char *check_semaphores(const struct path_node *n)
         if (n_semaphores > hold_limit(h))
             return "more hold a semaphore than it allows";
     }
-    if (n->crowd != NULL && n->crowd->n_semaphores != n_semaphores)
+    if (n->contention != NULL && n->contention->n_semaphores != n_semaphores)
         return "a lock's count of semaphores is wrong";
     return NULL;
 }
@@ -88,7 +88,7 @@ static const char *check_queue(struct tally *y, const struct path_node *n, bool 
 {
     const struct link *l;
     uint64_t last = 0;
-    TAILQ_FOREACH(l, front ? &n->crowd->front : &n->crowd->line, entry)
+    TAILQ_FOREACH(l, front ? &n->contention->front : &n->contention->queue, entry)
     {
         const struct waiter *w = l->waiter;
         y->n_links++;
@@ -122,9 +122,9 @@ static bool owner_has(const struct path_node *n, const struct hold *h)
     return o != NULL;
 }
 
-static const char *check_crowd(struct tally *y, const struct path_node *n)
+static const char *check_contention(struct tally *y, const struct path_node *n)
 {
-    const struct crowd *c = n->crowd;
+    const struct contention *c = n->contention;
     size_t n_holds = 0, n_exclusive = 0, n_ranged = 0, n_leases = 0;
     for (const struct hold *h = n->holds; h != NULL; h = h->next) {
         n_holds++;
@@ -137,7 +137,7 @@ static const char *check_crowd(struct tally *y, const struct path_node *n)
     if (n_holds != c->n_holds || n_exclusive != c->n_exclusive || n_ranged != c->n_ranged ||
         n_leases != c->n_leases)
         return "a lock's counts of holds are wrong";
-    if (list_size(&c->front) + list_size(&c->line) != c->n_links)
+    if (list_size(&c->front) + list_size(&c->queue) != c->n_links)
         return "a lock's count of waiters is wrong";
     size_t n_ranges = 0;
     const char *why = c->index == NULL ? NULL : ranges_check(c->index->ranges, &n_ranges);
@@ -159,9 +159,9 @@ static const char *check_crowd(struct tally *y, const struct path_node *n)
 static const char *check_lock(struct tally *y, const struct path_node *n)
 {
     const char *why = NULL;
-    if (n->holds == NULL && n->crowd == NULL)
+    if (n->holds == NULL && n->contention == NULL)
         return "a lock stands there that nothing keeps";
-    if (n->crowd == NULL && n->holds->next != NULL)
+    if (n->contention == NULL && n->holds->next != NULL)
         return "a lock with several holds is not called busy";
     for (const struct hold *h = n->holds; h != NULL && why == NULL; h = h->next)
         why = check_hold(y, n, h);
@@ -169,9 +169,9 @@ static const char *check_lock(struct tally *y, const struct path_node *n)
         why = check_pairs(n);
     if (why == NULL)
         why = check_semaphores(n);
-    if (why == NULL && n->crowd != NULL)
-        why = check_crowd(y, n);
-    y->n_locks += n->holds != NULL || (n->crowd != NULL && n->crowd->n_links > 0);
+    if (why == NULL && n->contention != NULL)
+        why = check_contention(y, n);
+    y->n_locks += n->holds != NULL || (n->contention != NULL && n->contention->n_links > 0);
     return why;
 }
 
@@ -208,7 +208,7 @@ static const char *check_node(struct tally *y, const struct path_node *n)
     if (n->directory->id >= y->t->next_directory_id &&
         (n->directory->id & LOCK_LEASE_DIRECTORY) == 0)
         return "a directory's id was never given out";
-    why = tree_check(n);
+    why = entry_tree_check(n);
     return why != NULL ? why : check_entries(y, n->entries);
 }
 

@@ -14,7 +14,8 @@ struct claim waiter_claim(const struct waiter *w)
 /* Do the counters alone prove that no hold of the lock conflicts with the claim? */
 static bool surely_free(const struct path_node *n, const struct claim *c)
 {
-    return n->holds == NULL || (n->crowd != NULL && n->crowd->n_exclusive == 0 && !c->exclusive);
+    return n->holds == NULL ||
+           (n->contention != NULL && n->contention->n_exclusive == 0 && !c->exclusive);
 }
 
 struct first_conflict {
@@ -34,7 +35,7 @@ static bool look(void *arg, struct hold *h)
     /* With an index, holds are visited by start, so the first match is the best.  Without one they
      * are visited by token, so only a match at offset 0 is final. */
     return !f->any && hold_start(h) != 0 &&
-           (h->node->crowd == NULL || h->node->crowd->index == NULL);
+           (h->node->contention == NULL || h->node->contention->index == NULL);
 }
 
 static struct hold *find_conflict(const struct path_node *n, const struct claim *c, bool any)
@@ -48,15 +49,15 @@ static struct hold *find_conflict(const struct path_node *n, const struct claim 
 
 static size_t n_semaphores(const struct path_node *n)
 {
-    if (n->crowd != NULL)
-        return n->crowd->n_semaphores;
+    if (n->contention != NULL)
+        return n->contention->n_semaphores;
     return n->holds != NULL && hold_limit(n->holds) != 0;
 }
 
 static uint32_t smallest_limit(const struct path_node *n)
 {
-    if (n->crowd != NULL && n->crowd->index != NULL)
-        return n->crowd->index->ranges->limit_min;
+    if (n->contention != NULL && n->contention->index != NULL)
+        return n->contention->index->ranges->limit_min;
     uint32_t limit = UINT32_MAX;
     for (const struct hold *h = n->holds; h != NULL; h = h->next) {
         if (hold_limit(h) != 0 && hold_limit(h) < limit)
@@ -81,7 +82,7 @@ static bool count_own(void *arg, struct hold *h)
 /* Is a semaphore slot free for the claim, not counting its owner's holds? */
 static bool has_room(const struct path_node *n, const struct claim *c)
 {
-    size_t n_holds = n->crowd == NULL ? 1 : n->crowd->n_holds;
+    size_t n_holds = n->contention == NULL ? 1 : n->contention->n_holds;
     struct own_holds own = {0};
     (void)own_visit(n, c->owner, 0, LOCK_RANGE_END, count_own, &own); /* Never stops early. */
     size_t n_others = n_semaphores(n) - own.n_slots;
@@ -140,17 +141,17 @@ bool waiter_is_ahead(const struct link *l, const struct claim *c, uint32_t flags
            (!owner_blocks(l->node, c->owner, &ahead) && !waiter_is_passed(l, flags));
 }
 
-/* Does a conflicting waiter precede the request?  The `front` queue precedes `line`.
+/* Does a conflicting waiter precede the request?  The `front` queue precedes `queue`.
  * @before: the request's own queue entry; NULL for a new request at the end of its queue. */
 bool node_waiters_conflict(const struct path_node *n,
                            const struct claim *c,
                            uint32_t flags,
                            const struct link *before)
 {
-    if (n->crowd == NULL || n->crowd->n_links == 0)
+    if (n->contention == NULL || n->contention->n_links == 0)
         return false;
     const struct link *l;
-    TAILQ_FOREACH(l, &n->crowd->front, entry)
+    TAILQ_FOREACH(l, &n->contention->front, entry)
     {
         if (l == before)
             return false;
@@ -159,7 +160,7 @@ bool node_waiters_conflict(const struct path_node *n,
     }
     if ((flags & WAITER_F_FRONT) != 0)
         return false;
-    TAILQ_FOREACH(l, &n->crowd->line, entry)
+    TAILQ_FOREACH(l, &n->contention->queue, entry)
     {
         if (l == before)
             return false;

@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-static void count_hold(struct crowd *c, const struct hold *h, size_t step)
+static void count_hold(struct contention *c, const struct hold *h, size_t step)
 {
     assert(step == 1 || c->n_holds > 0);
     c->n_holds += step;
@@ -15,58 +15,58 @@ static void count_hold(struct crowd *c, const struct hold *h, size_t step)
     c->n_leases += h->ttl_ms != 0 ? step : 0;
 }
 
-struct crowd *crowd_need(struct path_node *n)
+struct contention *contention_need(struct path_node *n)
 {
-    if (n->crowd != NULL)
-        return n->crowd;
+    if (n->contention != NULL)
+        return n->contention;
     assert(!n->is_directory);
-    struct crowd *c = xcalloc(1, sizeof *c);
+    struct contention *c = xcalloc(1, sizeof *c);
     TAILQ_INIT(&c->front);
-    TAILQ_INIT(&c->line);
+    TAILQ_INIT(&c->queue);
     c->dirty_start = 1; /* Empty range. */
     for (const struct hold *h = n->holds; h != NULL; h = h->next)
         count_hold(c, h, 1);
-    n->crowd = c;
+    n->contention = c;
     return c;
 }
 
-void crowd_drop(struct path_node *n)
+void contention_drop(struct path_node *n)
 {
-    struct crowd *c = n->crowd;
+    struct contention *c = n->contention;
     if (c == NULL || c->n_holds > 1 || c->n_links > 0 || c->delay_until_ns != 0 || c->name != NULL)
         return;
     assert(c->n_known == 0 && c->delay_heap_index == 0);
-    members_free(c);
+    hold_index_free(c);
     free(c);
-    n->crowd = NULL;
+    n->contention = NULL;
 }
 
 /* Count a hold.  Call this before inserting it into the node's list. */
-void crowd_add_hold(struct path_node *n, struct hold *h)
+void contention_add_hold(struct path_node *n, struct hold *h)
 {
-    if (n->crowd == NULL && n->holds == NULL)
+    if (n->contention == NULL && n->holds == NULL)
         return;
-    struct crowd *c = crowd_need(n);
+    struct contention *c = contention_need(n);
     count_hold(c, h, 1);
-    members_add_hold(c, h);
+    hold_index_add_hold(c, h);
 }
 
 /* Stop counting a hold.  Call this after removing it from the node's list. */
-void crowd_remove_hold(struct path_node *n, struct hold *h)
+void contention_remove_hold(struct path_node *n, struct hold *h)
 {
-    if (n->crowd == NULL)
+    if (n->contention == NULL)
         return;
-    count_hold(n->crowd, h, (size_t)-1);
-    members_remove_hold(n->crowd, h);
-    members_review(n);
+    count_hold(n->contention, h, (size_t)-1);
+    hold_index_remove_hold(n->contention, h);
+    hold_index_update(n);
 }
 
-void crowd_add_link(struct path_node *n, struct link *l)
+void contention_add_link(struct path_node *n, struct link *l)
 {
-    struct crowd *c = crowd_need(n);
+    struct contention *c = contention_need(n);
     assert(l->node == n);
     bool front = (l->waiter->flags & WAITER_F_FRONT) != 0;
-    struct link_list *list = front ? &c->front : &c->line;
+    struct link_list *list = front ? &c->front : &c->queue;
     struct link *ahead = TAILQ_LAST(list, link_list);
     /* A waiter that arrives with a renamed file keeps its turn. */
     while (ahead != NULL && ahead->waiter->queue_number > l->waiter->queue_number)
@@ -78,19 +78,19 @@ void crowd_add_link(struct path_node *n, struct link *l)
     if (c->n_links++ == 0)
         awaited_enter(n);
     c->n_known += !front && (l->waiter->flags & WAITER_F_KNOWN) != 0;
-    members_add_link(c, l);
-    members_review(n);
+    hold_index_add_link(c, l);
+    hold_index_update(n);
 }
 
-void crowd_remove_link(struct path_node *n, struct link *l)
+void contention_remove_link(struct path_node *n, struct link *l)
 {
-    struct crowd *c = n->crowd;
+    struct contention *c = n->contention;
     assert(l->node == n && c != NULL && c->n_links > 0);
     bool front = (l->waiter->flags & WAITER_F_FRONT) != 0;
-    TAILQ_REMOVE(front ? &c->front : &c->line, l, entry);
+    TAILQ_REMOVE(front ? &c->front : &c->queue, l, entry);
     if (--c->n_links == 0)
         awaited_leave(n);
     c->n_known -= !front && (l->waiter->flags & WAITER_F_KNOWN) != 0;
-    members_remove_link(c, l);
-    members_review(n);
+    hold_index_remove_link(c, l);
+    hold_index_update(n);
 }

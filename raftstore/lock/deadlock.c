@@ -164,9 +164,9 @@ static bool search_link(struct wait_search *s, const struct link *l)
     if (!follows_queues(s))
         return true;
     bool arrived = false;
-    if (!search_list(s, &l->node->crowd->front, l, &c, &arrived))
+    if (!search_list(s, &l->node->contention->front, l, &c, &arrived))
         return false;
-    return arrived || search_list(s, &l->node->crowd->line, l, &c, &arrived);
+    return arrived || search_list(s, &l->node->contention->queue, l, &c, &arrived);
 }
 
 /* Is the waiter still marked as stuck, that is, blocked even if all unmarked agents finish? */
@@ -225,7 +225,8 @@ static bool link_blocks(struct wait_search *s, const struct link *l)
         return true;
     for (int i = 0; i < 2 && follows_queues(s); i++) {
         const struct link *ahead;
-        TAILQ_FOREACH(ahead, i == 0 ? &l->node->crowd->front : &l->node->crowd->line, entry)
+        TAILQ_FOREACH(ahead, i == 0 ? &l->node->contention->front : &l->node->contention->queue,
+                      entry)
         {
             if (ahead == l)
                 return false;
@@ -330,7 +331,7 @@ bool deadlock_raises(const struct waiter *w)
         return false;
     const struct link *l = &w->links[0], *other;
     struct claim c = waiter_claim(w);
-    TAILQ_FOREACH(other, &l->node->crowd->front, entry)
+    TAILQ_FOREACH(other, &l->node->contention->front, entry)
     {
         if (other == l)
             return false;

@@ -200,7 +200,7 @@ void digest_delay(struct lock_table *t, const struct path_node *n, bool add)
     if (t->mute)
         return;
     struct mix m = mix_begin(OBJECT_DELAY);
-    mix_pair(&m, n->crowd->delay_until_ns, 0);
+    mix_pair(&m, n->contention->delay_until_ns, 0);
     mix_place(&m, n);
     mix_add(t, &m, add);
 }
@@ -251,7 +251,7 @@ static void sum_lock(struct lock_table *sum, const struct path_node *n)
 {
     for (const struct hold *h = n->holds; h != NULL; h = h->next)
         digest_hold(sum, h, true);
-    if (n->crowd != NULL && n->crowd->delay_until_ns != 0)
+    if (n->contention != NULL && n->contention->delay_until_ns != 0)
         digest_delay(sum, n, true);
 }
 

@@ -5,7 +5,7 @@
 
 #include <assert.h>
 
-static void tell(struct op *o, enum lock_effect_type type, const struct path_node *n)
+static void emit_effect(struct op *o, enum lock_effect_type type, const struct path_node *n)
 {
     struct lock_effect *e = effect_add(o->t, type);
     e->session_id = o->s->id;
@@ -25,7 +25,7 @@ static void take_attributes(struct op *o, struct path_node *n)
     n->directory->abandoned = false;
     digest_directory(t, n, true);
     directory_changed(t, n);
-    tell(o, LOCK_EFFECT_MKDIR, n);
+    emit_effect(o, LOCK_EFFECT_MKDIR, n);
 }
 
 /* Check that a new entry can be created at a path.
@@ -37,7 +37,7 @@ enum lock_code place_free(struct op *o, struct bytes path, unsigned n_more, stru
     bool parents = (o->c->flags & LOCK_F_PARENTS) != 0;
     enum lock_code code = place_find(t, path, parents, ret);
     if (code == LOCK_OK && ret->node != NULL && !ret->node->is_directory &&
-        !something_stands_there(ret->node)) {
+        !node_has_persistent_entry(ret->node)) {
         /* The new entry needs the path, so end lapsed sessions that hold it. */
         struct claim all = {bytes_of(NULL, 0), 0, LOCK_RANGE_END, true, 0};
         if (evict_lapsed(t, ret->node, &all)) {
@@ -51,7 +51,8 @@ enum lock_code place_free(struct op *o, struct bytes path, unsigned n_more, stru
         return LOCK_NO_PARENT;
     const struct path_node *n = ret->node;
     if (n != NULL) {
-        if (n->is_directory || n->holds != NULL || n->crowd->n_links > 0 || n->crowd->name != NULL)
+        if (n->is_directory || n->holds != NULL || n->contention->n_links > 0 ||
+            n->contention->name != NULL)
             return LOCK_EXISTS;
         return LOCK_DELAYED;
     }
@@ -91,7 +92,7 @@ enum lock_code op_rmdir(struct op *o)
         return LOCK_NOT_DIR;
     if (!lock_directory_is_empty(p.node))
         return LOCK_NOT_EMPTY;
-    if (lock_stands_for_directory(directory_lock(p.node)))
+    if (lock_has_mkdir_lease(directory_lock(p.node)))
         return LOCK_NOT_OWNER; /* Only the end of its lease removes it. */
     if (p.node->directory->n_entries > 0)
         lock_directory_close(o->t, p.node);
@@ -148,6 +149,6 @@ enum lock_code op_setattr(struct op *o)
         d->mtime_ns = c->mtime_ns;
         digest_changed(t, n, true);
     }
-    tell(o, LOCK_EFFECT_SETATTR, n);
+    emit_effect(o, LOCK_EFFECT_SETATTR, n);
     return LOCK_OK;
 }

@@ -23,8 +23,9 @@ static void look_at_lock(struct survey *s, const struct path_node *n)
 {
     const struct lock_table *t = node_table(n);
     s->is_busy |= node_home(t, n) != n || file_is_held_elsewhere(t, n);
-    s->is_busy |= node_is_subtree(n) ||
-                  (n->crowd != NULL && (n->crowd->n_links > 0 || n->crowd->delay_until_ns != 0));
+    s->is_busy |= node_is_tree_lock(n) ||
+                  (n->contention != NULL &&
+                   (n->contention->n_links > 0 || n->contention->delay_until_ns != 0));
     for (const struct hold *h = n->holds; h != NULL && !s->is_busy; h = h->next) {
         struct session *session = hold_session(h);
         if (session == NULL && h->kind == LOCK_KIND_API && table_has_identity(t))
@@ -42,8 +43,9 @@ static void look_at_lock(struct survey *s, const struct path_node *n)
 static void
 look_into(struct survey *s, const struct path_node *directory, size_t size, unsigned depth)
 {
-    const struct path_node *n = tree_from(directory, bytes_of(NULL, 0), /* behind= */ depth == 0);
-    for (; n != NULL && !s->is_busy; n = tree_from(directory, node_name(n), true)) {
+    const struct path_node *n =
+        entry_tree_from(directory, bytes_of(NULL, 0), /* after= */ depth == 0);
+    for (; n != NULL && !s->is_busy; n = entry_tree_from(directory, node_name(n), true)) {
         size_t bytes = size + 1 + n->name_size;
         s->bytes = bytes > s->bytes ? bytes : s->bytes;
         s->depth = depth + 1 > s->depth ? depth + 1 : s->depth;
@@ -71,7 +73,7 @@ bool place_is_inside(const struct place *p, const struct path_node *node)
     return n != NULL;
 }
 
-static enum lock_code judge_target(const struct op *o, const struct path_node *n)
+static enum lock_code check_move_target(const struct op *o, const struct path_node *n)
 {
     if (n == NULL)
         return LOCK_OK;
@@ -83,7 +85,7 @@ static enum lock_code judge_target(const struct op *o, const struct path_node *n
     return n->directory->n_entries > 0 ? LOCK_NOT_EMPTY : LOCK_OK;
 }
 
-enum lock_code directory_judge_move(const struct op *o,
+enum lock_code directory_check_move(const struct op *o,
                                     const struct path_node *from,
                                     struct place *ret_place,
                                     struct session **ret_lapsed)
@@ -93,7 +95,8 @@ enum lock_code directory_judge_move(const struct op *o,
     struct survey s = {0};
     enum lock_code code = place_find(t, to, (o->c->flags & LOCK_F_PARENTS) != 0, ret_place);
     if (code == LOCK_OK)
-        code = place_is_inside(ret_place, from) ? LOCK_INVALID : judge_target(o, ret_place->node);
+        code =
+            place_is_inside(ret_place, from) ? LOCK_INVALID : check_move_target(o, ret_place->node);
     if (code != LOCK_OK)
         return code;
     if (place_is_abandoned(ret_place))
@@ -128,12 +131,12 @@ static void adopt(struct path_node *parent, struct path_node *n)
 
 /* Emit RENAMED with the old path for each lease in a directory.  The new paths are filled in after
  * the move. */
-static void tell_leases(struct lock_table *t, const struct path_node *directory, bool is_top)
+static void emit_lease_renames(struct lock_table *t, const struct path_node *directory, bool is_top)
 {
-    const struct path_node *n = tree_from(directory, bytes_of(NULL, 0), /* behind= */ is_top);
-    for (; n != NULL; n = tree_from(directory, node_name(n), true)) {
+    const struct path_node *n = entry_tree_from(directory, bytes_of(NULL, 0), /* after= */ is_top);
+    for (; n != NULL; n = entry_tree_from(directory, node_name(n), true)) {
         if (n->is_directory)
-            tell_leases(t, n, false);
+            emit_lease_renames(t, n, false);
         if (!n->is_directory)
             node_reissue_tokens(t, n);
         for (const struct hold *h = n->is_directory ? NULL : n->holds; h != NULL; h = h->next)
@@ -141,7 +144,7 @@ static void tell_leases(struct lock_table *t, const struct path_node *directory,
     }
 }
 
-static void tell_new_paths(struct lock_table *t, size_t first, size_t end)
+static void fill_new_paths(struct lock_table *t, size_t first, size_t end)
 {
     for (size_t i = first; i < end; i++) {
         struct bytes path2 = effects_path(t, tokens_find(&t->tokens, t->effects[i].token)->node);
@@ -157,7 +160,7 @@ directory_move(struct lock_table *t, struct path_node *from, const struct place 
     struct path_node *made = place_make(t, to, true);
     struct directory *spare = made->directory;
     size_t first = t->n_effects;
-    tell_leases(t, from, true);
+    emit_lease_renames(t, from, true);
     size_t end = t->n_effects;
     digest_directory(t, from, false);
     digest_directory(t, made, false);
@@ -167,7 +170,7 @@ directory_move(struct lock_table *t, struct path_node *from, const struct place 
     spare->node = from;
     covered_move(t, from->parent, made->parent, made->directory);
     adopt(made, made->entries);
-    tell_new_paths(t, first, end);
+    fill_new_paths(t, first, end);
     from->directory = spare; /* Empty; removed below. */
     from->entries = NULL;
     spare->uid = made->directory->uid;

@@ -48,7 +48,7 @@ static bool rebalance(struct path_node **top)
     return (*top)->height == before;
 }
 
-struct path_node *tree_find(const struct path_node *directory, struct bytes name)
+struct path_node *entry_tree_find(const struct path_node *directory, struct bytes name)
 {
     struct path_node *n = directory->entries;
     while (n != NULL) {
@@ -61,12 +61,12 @@ struct path_node *tree_find(const struct path_node *directory, struct bytes name
 }
 
 /* Return the first entry at or after `name`; strictly after it if the flag is set. */
-struct path_node *tree_from(const struct path_node *directory, struct bytes name, bool behind)
+struct path_node *entry_tree_from(const struct path_node *directory, struct bytes name, bool after)
 {
     struct path_node *n = directory->entries, *best = NULL;
     while (n != NULL) {
         int order = bytes_compare(name, node_name(n));
-        if (order < 0 || (order == 0 && !behind)) {
+        if (order < 0 || (order == 0 && !after)) {
             best = n;
             n = n->child[0];
         } else {
@@ -76,7 +76,7 @@ struct path_node *tree_from(const struct path_node *directory, struct bytes name
     return best;
 }
 
-void tree_insert(struct path_node *directory, struct path_node *node)
+void entry_tree_insert(struct path_node *directory, struct path_node *node)
 {
     struct path_node **way[DEPTH_MAX];
     int depth = 0;
@@ -95,7 +95,7 @@ void tree_insert(struct path_node *directory, struct path_node *node)
         ;
 }
 
-void tree_remove(struct path_node *directory, struct path_node *node)
+void entry_tree_remove(struct path_node *directory, struct path_node *node)
 {
     struct path_node **way[DEPTH_MAX];
     int depth = 0;
@@ -156,7 +156,7 @@ subtree_check(const struct path_node *n, const struct path_node *directory, size
     return NULL;
 }
 
-const char *tree_check(const struct path_node *directory)
+const char *entry_tree_check(const struct path_node *directory)
 {
     size_t count = 0;
     const char *why = subtree_check(directory->entries, directory, &count);

@@ -11,7 +11,7 @@ static void expire_hold(struct lock_table *t, struct hold *h)
     uint32_t delay_ms = h->has_extra ? hold_extra(h)->lock_delay_ms : 0;
     uint64_t until_ns = delay_ms == 0 ? 0 : time_after_ms(hold_deadline(h), delay_ms);
     if (delay_ms != 0) {
-        struct crowd *c = crowd_need(n);
+        struct contention *c = contention_need(n);
         if (c->delay_until_ns == 0) {
             c->delay_until_ns = until_ns;
             digest_delay(t, n, true);
@@ -30,10 +30,10 @@ static void expire_hold(struct lock_table *t, struct hold *h)
 
 static void expire_delay(struct lock_table *t, struct path_node *n)
 {
-    assert(n->crowd->delay_until_ns <= t->stamp_ns && t->n_delays > 0);
+    assert(n->contention->delay_until_ns <= t->stamp_ns && t->n_delays > 0);
     digest_delay(t, n, false);
     heap_remove(t, HEAP_DELAY, n);
-    n->crowd->delay_until_ns = 0;
+    n->contention->delay_until_ns = 0;
     covered_delay(t, n, false);
     t->n_delays--;
     effect_add(t, LOCK_EFFECT_DELAY_OVER)->path = effects_path(t, n);

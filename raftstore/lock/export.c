@@ -170,11 +170,11 @@ static int out_waiter(struct out *o, const struct waiter *w)
 
 static int out_delay(struct out *o, const struct path_node *n, struct bytes path)
 {
-    if (n->is_directory || n->crowd == NULL || n->crowd->delay_until_ns == 0)
+    if (n->is_directory || n->contention == NULL || n->contention->delay_until_ns == 0)
         return 0;
     struct lock_row row = {.type = LOCK_ROW_DELAY};
     row.delay.path = path;
-    row.delay.until_ns = n->crowd->delay_until_ns;
+    row.delay.until_ns = n->contention->delay_until_ns;
     return o->visit(o->arg, &row);
 }
 

@@ -27,7 +27,7 @@ static const struct small_file *written_file(const struct lock_table *t,
     return at->lease != NULL ? small_file_find(t, file_token(at->lease)) : NULL;
 }
 
-static enum lock_code judge_write(const struct op *o, const struct file_target *at)
+static enum lock_code check_write(const struct op *o, const struct file_target *at)
 {
     if ((o->c->flags & LOCK_F_CREATE) != 0 && at->node != NULL &&
         (at->node->is_directory || at->name != NULL || at->lock->holds != NULL))
@@ -49,7 +49,7 @@ enum lock_code op_write(struct op *o)
         return LOCK_INVALID;
     enum lock_code code = target_find(o, &at);
     if (code == LOCK_OK)
-        code = judge_write(o, &at);
+        code = check_write(o, &at);
     if (code != LOCK_OK)
         return code;
     const struct small_file *old = written_file(t, &at);
@@ -70,7 +70,7 @@ enum lock_code op_write(struct op *o)
     set_attributes(t, f, &attributes);
     if (at.lease != NULL && (c->flags & LOCK_F_LEAVE) != 0)
         (void)lease_leave(t, at.lease); /* The effect is emitted below. */
-    file_tell(t, LOCK_EFFECT_FILE, at.name);
+    file_emit_effect(t, LOCK_EFFECT_FILE, at.name);
     o->r->token = f->id;
     o->r->file_id = command_has_identity(c) ? f->id : 0;
     return LOCK_OK;
@@ -159,7 +159,8 @@ static enum lock_code link_ordinary(struct op *o)
             (h->next == NULL || h->next->token != h->token))
             token_reissue(t, h->token);
     }
-    file_tell(t, LOCK_EFFECT_FILE, file_name_add(t, place_make(t, &to, false), at.name->file, 0));
+    file_emit_effect(t, LOCK_EFFECT_FILE,
+                     file_name_add(t, place_make(t, &to, false), at.name->file, 0));
     o->r->file_id = at.name->file->id;
     return LOCK_OK;
 }
@@ -205,7 +206,7 @@ enum lock_code link_file(struct op *o)
         return code;
     if (at.name == NULL) {
         target_make(o, &at, at.lease != NULL ? hold_note(at.lease) : bytes_of(NULL, 0));
-        file_tell(t, LOCK_EFFECT_FILE, at.name);
+        file_emit_effect(t, LOCK_EFFECT_FILE, at.name);
     }
     struct small_file *f = at.name->file;
     struct path_node *n = place_make(t, &to, false);
@@ -222,7 +223,7 @@ enum lock_code link_file(struct op *o)
         .n_paths = 1,
         .kind = c->kind,
     };
-    assert(n->holds == NULL && n->crowd == NULL); /* Checked by place_free(). */
+    assert(n->holds == NULL && n->contention == NULL); /* Checked by place_free(). */
     struct hold *made = hold_new(t, n, &r, t->next_token++);
     (void)file_name_add(t, n, f, table_has_identity(t) && at.lease == NULL ? 0 : made->token);
     effect_hold(t, LOCK_EFFECT_GRANTED, made)->seq = c->seq;

@@ -63,16 +63,16 @@ bool file_is_held_elsewhere(const struct lock_table *t, const struct path_node *
 
 static const struct link *first_link(const struct path_node *n)
 {
-    if (n->crowd == NULL)
+    if (n->contention == NULL)
         return NULL;
-    return TAILQ_EMPTY(&n->crowd->front) ? TAILQ_FIRST(&n->crowd->line)
-                                         : TAILQ_FIRST(&n->crowd->front);
+    return TAILQ_EMPTY(&n->contention->front) ? TAILQ_FIRST(&n->contention->queue)
+                                              : TAILQ_FIRST(&n->contention->front);
 }
 
 static const struct link *next_link(const struct link *l)
 {
     if (TAILQ_NEXT(l, entry) == NULL && (l->waiter->flags & WAITER_F_FRONT) != 0)
-        return TAILQ_FIRST(&l->node->crowd->line);
+        return TAILQ_FIRST(&l->node->contention->queue);
     return TAILQ_NEXT(l, entry);
 }
 
@@ -101,7 +101,7 @@ static bool has_name_users(const struct path_node *n)
 
 bool node_keeps_users(const struct path_node *n)
 {
-    return has_name_users(n) || (n->crowd != NULL && n->crowd->delay_until_ns != 0);
+    return has_name_users(n) || (n->contention != NULL && n->contention->delay_until_ns != 0);
 }
 
 bool file_name_is_pinned(const struct lock_table *t, const struct path_node *n)
@@ -153,10 +153,10 @@ static void waiter_move(struct lock_table *t, struct waiter *w, struct path_node
     struct path_node *from = w->links[0].node;
     assert(w->n_paths == 1 && from != to);
     digest_waiter(t, w, false);
-    waiter_step_out(t, w, 0);
+    waiter_leave_queue(t, w, 0);
     w->links[0].node = NULL;
     w->flags |= WAITER_F_FOLLOWS;
-    waiter_stand(t, w, 0, to);
+    waiter_join_queue(t, w, 0, to);
     digest_waiter(t, w, true);
     node_touch(t, from, 0, LOCK_RANGE_END);
     node_touch(t, to, 0, LOCK_RANGE_END);

@@ -26,7 +26,7 @@ static void note_lapsed(struct session *s, struct session **ret_lapsed)
 /* Check that no other session holds the source.
  * @ret_lapsed: on LOCK_OK, a lapsed holder that the caller must end first, if there is one. */
 static enum lock_code
-judge_holders(const struct op *o, const struct file_target *at, struct session **ret_lapsed)
+check_holders(const struct op *o, const struct file_target *at, struct session **ret_lapsed)
 {
     size_t n_moved = 0;
     for (const struct hold *h = at->lock != NULL ? at->lock->holds : NULL; h != NULL; h = h->next) {
@@ -42,11 +42,10 @@ judge_holders(const struct op *o, const struct file_target *at, struct session *
 }
 
 static enum lock_code
-judge_source(const struct op *o, const struct file_target *at, struct session **ret_lapsed)
+check_source(const struct op *o, const struct file_target *at, struct session **ret_lapsed)
 {
     bool is_directory = target_is_directory(o, at);
-    if (is_directory ? at->lease == NULL && lock_stands_for_directory(at->lock)
-                     : target_is_leased(at))
+    if (is_directory ? at->lease == NULL && lock_has_mkdir_lease(at->lock) : target_is_leased(at))
         return LOCK_NOT_OWNER;
     if (at->lease != NULL && (o->c->flags & LOCK_F_LEAVE) == 0)
         return LOCK_INVALID;
@@ -55,7 +54,7 @@ judge_source(const struct op *o, const struct file_target *at, struct session **
     if (!is_directory && at->lock != NULL && table_has_identity(o->t) &&
         (node_has_old_waiters(at->lock) || file_name_is_pinned(o->t, at->lock)))
         return LOCK_CONFLICT;
-    return judge_holders(o, at, ret_lapsed);
+    return check_holders(o, at, ret_lapsed);
 }
 
 /* The caller's own lease on the new name, which outlives the file that is replaced; or NULL. */
@@ -68,7 +67,7 @@ static struct hold *replaced_lease(const struct op *o, const struct path_node *n
 
 /* Check the destination of a rename.  LOCK_F_REPLACE can replace a file, but not another's lease.
  */
-static enum lock_code judge_new_name(const struct op *o, const struct place *to)
+static enum lock_code check_new_name(const struct op *o, const struct place *to)
 {
     const struct path_node *n = to->node;
     if (n == NULL)
@@ -94,7 +93,7 @@ static bool holds_something(const struct op *o, const struct path_node *lock)
 /* Check that a lock can move to the destination, which must have no holders or waiters.  Merging
  * two locks could block earlier requests or create an undetected deadlock. */
 static enum lock_code
-judge_new_lock(const struct place *p, const struct path_node *from, struct session **ret_lapsed)
+check_new_lock(const struct place *p, const struct path_node *from, struct session **ret_lapsed)
 {
     const struct path_node *n = p->node;
     struct claim all = {bytes_of(NULL, 0), 0, LOCK_RANGE_END, true, 0};
@@ -103,7 +102,7 @@ judge_new_lock(const struct place *p, const struct path_node *from, struct sessi
         return code;
     if (node_name_of_file(n) != NULL && !node_keeps_users(n))
         return LOCK_OK; /* All holds and waiters leave with the replaced file. */
-    if (n->crowd != NULL && (n->crowd->n_links > 0 || n->crowd->delay_until_ns != 0))
+    if (n->contention != NULL && (n->contention->n_links > 0 || n->contention->delay_until_ns != 0))
         return LOCK_EXISTS;
     for (const struct hold *h = n->holds; h != NULL; h = h->next) {
         struct session *s = hold_session(h);
@@ -147,7 +146,7 @@ static void move_holds(const struct op *o, struct path_node *from, struct path_n
         uint64_t token = h->token, start = hold_start(h);
         bool follows = command_has_identity(o->c) && node_name_of_file(to) != NULL &&
                        kind_is_advisory((enum lock_kind)h->kind);
-        assert(hold_session(h) == o->s); /* Checked by judge_holders(). */
+        assert(hold_session(h) == o->s); /* Checked by check_holders(). */
         (void)hold_move(t, h, to, follows);
         waiters_refuse_converts(t, from, token, start);
     }
@@ -172,11 +171,11 @@ static void move_name(const struct op *o,
     struct lock_table *t = o->t;
     if (at->lease != NULL)
         (void)lease_leave(t, at->lease);
-    file_tell(t, LOCK_EFFECT_REMOVED, at->name);
+    file_emit_effect(t, LOCK_EFFECT_REMOVED, at->name);
     file_name_bind(t, at->name, 0);
     file_name_move(t, at->name, to);
     move_lock(o, locked, to);
-    file_tell(t, LOCK_EFFECT_FILE, at->name);
+    file_emit_effect(t, LOCK_EFFECT_FILE, at->name);
 }
 
 /* Rename between two names of one file.  Both names stay (POSIX.1-2017, rename()), but an older
@@ -188,12 +187,12 @@ static enum lock_code rename_to_itself(const struct op *o,
 {
     /* A mount with identities finds its locks under either name. */
     bool moves = !command_has_identity(o->c) && holds_something(o, at->lock);
-    enum lock_code code = moves ? judge_new_lock(to, at->lock, ret_lapsed) : LOCK_OK;
+    enum lock_code code = moves ? check_new_lock(to, at->lock, ret_lapsed) : LOCK_OK;
     if (code != LOCK_OK || *ret_lapsed != NULL)
         return code;
     if (at->lease != NULL) {
         (void)lease_leave(o->t, at->lease);
-        file_tell(o->t, LOCK_EFFECT_FILE, at->name);
+        file_emit_effect(o->t, LOCK_EFFECT_FILE, at->name);
     }
     if (moves)
         move_lock(o, at->lock, to->node);
@@ -207,7 +206,7 @@ rename_name(const struct op *o, struct file_target *at, struct session **ret_lap
     struct place to;
     enum lock_code code = place_find(t, o->c->paths[1], (o->c->flags & LOCK_F_PARENTS) != 0, &to);
     if (code == LOCK_OK)
-        code = judge_new_name(o, &to);
+        code = check_new_name(o, &to);
     if (code != LOCK_OK)
         return code;
     struct hold *kept = replaced_lease(o, to.node);
@@ -227,7 +226,7 @@ rename_name(const struct op *o, struct file_target *at, struct session **ret_lap
     if (is_new)
         *at = (struct file_target){.node = to.node, .place = to};
     code = target_may_make(o, at, 0, is_new ? 0 : to.n_missing);
-    if (code == LOCK_OK && is_locked && judge_new_lock(&to, locked, ret_lapsed) != LOCK_OK)
+    if (code == LOCK_OK && is_locked && check_new_lock(&to, locked, ret_lapsed) != LOCK_OK)
         code = command_has_identity(o->c) ? LOCK_CONFLICT : LOCK_EXISTS;
     if (code != LOCK_OK || *ret_lapsed != NULL)
         return code;
@@ -236,7 +235,7 @@ rename_name(const struct op *o, struct file_target *at, struct session **ret_lap
     target_make(o, at, at->lease != NULL ? hold_note(at->lease) : bytes_of(NULL, 0));
     if (is_new) {
         move_lock(o, locked, at->node);
-        file_tell(t, LOCK_EFFECT_FILE, at->name);
+        file_emit_effect(t, LOCK_EFFECT_FILE, at->name);
     } else {
         move_name(o, at, locked, to.node != NULL ? to.node : place_make(t, &to, false));
     }
@@ -254,7 +253,7 @@ rename_directory(const struct op *o, const struct file_target *at, struct sessio
     struct lock_table *t = o->t;
     struct path_node *from = at->node;
     struct place to;
-    enum lock_code code = directory_judge_move(o, from, &to, ret_lapsed);
+    enum lock_code code = directory_check_move(o, from, &to, ret_lapsed);
     if (code != LOCK_OK || *ret_lapsed != NULL)
         return code;
     if (at->lease != NULL)
@@ -284,7 +283,7 @@ enum lock_code rename_file(struct op *o)
         struct session *lapsed = NULL;
         enum lock_code code = target_find(o, &at);
         if (code == LOCK_OK)
-            code = judge_source(o, &at, &lapsed);
+            code = check_source(o, &at, &lapsed);
         if (code == LOCK_OK && lapsed == NULL)
             code = target_is_directory(o, &at) ? rename_directory(o, &at, &lapsed)
                                                : rename_name(o, &at, &lapsed);

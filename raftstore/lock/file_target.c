@@ -26,7 +26,7 @@ enum lock_code target_find(const struct op *o, struct file_target *ret)
     struct hold *h = c->token != 0 ? tokens_find(&t->tokens, c->token) : NULL;
     struct small_file *f = c->token != 0 ? small_file_find(t, c->token) : NULL;
     *ret = (struct file_target){0};
-    if (h != NULL && (node_is_subtree(h->node) || node_is_removed(h->node)))
+    if (h != NULL && (node_is_tree_lock(h->node) || node_is_removed(h->node)))
         return LOCK_INVALID; /* The hold has no file at its path. */
     enum lock_code code = place_find(t, c->paths[0], (c->flags & LOCK_F_PARENTS) != 0, &ret->place);
     if (code == LOCK_OK)

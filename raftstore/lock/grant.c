@@ -25,7 +25,7 @@ static uint64_t take_tokens(struct lock_table *t, uint64_t n)
  * owner's waiters may now overtake others. */
 void hold_made(struct lock_table *t, const struct hold *h)
 {
-    struct crowd *c = h->node->crowd;
+    struct contention *c = h->node->contention;
     if (c == NULL || c->n_links == 0)
         return;
     ARRAY_RESERVE(t->fresh, t->n_fresh, t->fresh_alloc);
@@ -39,7 +39,7 @@ void hold_finish(struct lock_table *t, struct hold *h, enum lock_code code)
 {
     struct path_node *n = h->node;
     uint64_t token = h->token, start = hold_start(h);
-    bool stood_for_directory = n->name_size == 0 && h->ttl_ms != 0 && h->kind == LOCK_KIND_MKDIR;
+    bool was_mkdir_lease = n->name_size == 0 && h->ttl_ms != 0 && h->kind == LOCK_KIND_MKDIR;
     file_leave(t, h);
     effect_hold(t, LOCK_EFFECT_ENDED, h)->code = code;
     node_touch(t, n, hold_start(h), hold_end(h));
@@ -47,7 +47,7 @@ void hold_finish(struct lock_table *t, struct hold *h, enum lock_code code)
     free(h);
     if (node_name_of_file(n) != NULL)
         file_hold_ended(t, n, token);
-    if (stood_for_directory)
+    if (was_mkdir_lease)
         lock_directory_ended(t, n);
     token_forget(t, token);
     waiters_refuse_converts(t, n, token, start);
@@ -106,7 +106,7 @@ struct file_name *hold_leave(struct lock_table *t, struct hold *h)
     if (is_last_piece(h)) {
         if (kind_is_directory((enum lock_kind)h->kind))
             lock_directory_left_behind(t, h);
-        else if (!node_is_subtree(h->node)) /* A tree lock has no file. */
+        else if (!node_is_tree_lock(h->node)) /* A tree lock has no file. */
             left = file_left_behind(t, h);
     }
     hold_end_now(t, h, LOCK_RELEASED);
@@ -210,7 +210,7 @@ struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive)
     struct claim claim = hold_claim(h);
     claim.exclusive = exclusive;
     assert(claim.limit == 0 && !node_holds_conflict(h->node, &claim)); /* Never two holders. */
-    assert(!exclusive || !subtree_conflicts(h->node, &claim));
+    assert(!exclusive || !tree_lock_conflicts(h->node, &claim));
     d->exclusive = exclusive;
     if (exclusive) {
         d->token = take_tokens(t, 1);
@@ -293,11 +293,11 @@ own_lease(const struct path_node *n, const struct acquisition *r, struct hold **
     *ret_hold = h;
     if (hold_covers(h, &r->claim))
         return OWN_LEASE_COVERS;
-    return hold_limit(h) == 0 && r->claim.limit == 0 ? OWN_LEASE_RAISE : OWN_LEASE_OTHER;
+    return hold_limit(h) == 0 && r->claim.limit == 0 ? OWN_LEASE_UPGRADE : OWN_LEASE_OTHER;
 }
 
 static void
-tell_granted(struct lock_table *t, const struct acquisition *r, const struct hold *h, bool waited)
+emit_granted(struct lock_table *t, const struct acquisition *r, const struct hold *h, bool waited)
 {
     struct lock_effect *e = effect_hold(t, LOCK_EFFECT_GRANTED, h);
     e->seq = r->seq;
@@ -316,7 +316,7 @@ grant_one_again(struct lock_table *t, const struct acquisition *r, struct hold *
         effect_hold(t, LOCK_EFFECT_RENEWED, h);
     }
     if (waited)
-        tell_granted(t, r, h, waited);
+        emit_granted(t, r, h, waited);
     return h;
 }
 
@@ -410,14 +410,14 @@ void grant(struct lock_table *t,
     if (h != NULL && hold_limit(h) == 0 && r->claim.limit == 0) {
         h = hold_set_mode(t, h, r->claim.exclusive);
         if (waited)
-            tell_granted(t, r, h, waited);
+            emit_granted(t, r, h, waited);
         result_of_hold(h, ret);
         return;
     }
     uint64_t token = take_tokens(t, r->n_paths);
     for (unsigned i = 0; i < r->n_paths; i++) {
         h = grant_path(t, r, nodes[i], token + i);
-        tell_granted(t, r, h, waited);
+        emit_granted(t, r, h, waited);
         if (i == 0)
             result_of_hold(h, ret);
     }
@@ -432,6 +432,6 @@ void grant_convert(struct lock_table *t,
     assert(h != NULL);
     if (!h->exclusive)
         h = hold_set_mode(t, h, true);
-    tell_granted(t, r, h, true);
+    emit_granted(t, r, h, true);
     result_of_hold(h, ret);
 }

@@ -1,8 +1,8 @@
 /* settle(): after a change, grant the unblocked waiters, notify holders, and free unused nodes.
  *
- * On each touched lock, the first grantable waiter is granted (`front` before `line`, each by queue
+ * On each touched lock, the first grantable waiter is granted (`front` before `queue`, each by queue
  * number) until none is left.  Two facts keep this cheap.  Only waiters that overlap the changed
- * range can have become grantable.  No waiter behind an exclusive one in `line` that covers this
+ * range can have become grantable.  No waiter behind an exclusive one in `queue` that covers this
  * range can be granted, unless it has WAITER_F_KNOWN (as all later waiters of the same owner do).
  *
  * Waiters that were blocked through a tree lock are granted afterwards, by queue number
@@ -19,13 +19,13 @@ bool link_grantable(const struct lock_table *t, const struct link *l)
     const struct waiter *w = l->waiter;
     const struct path_node *n = l->node;
     struct claim c = waiter_claim(w);
-    if (n->crowd->delay_until_ns != 0 || node_holds_conflict(n, &c) ||
+    if (n->contention->delay_until_ns != 0 || node_holds_conflict(n, &c) ||
         node_waiters_conflict(n, &c, w->flags, l))
         return false;
-    if (t->n_subtrees == 0 && node_linked_file(t, n) == NULL)
+    if (t->n_tree_locks == 0 && node_linked_file(t, n) == NULL)
         return true;
     struct around x = node_around(n);
-    return around_judge(&x, &c, w->flags, w->queue_number) == LOCK_OK;
+    return around_check(&x, &c, w->flags, w->queue_number) == LOCK_OK;
 }
 
 /* Can the waiter be granted now: on all its paths, or on one path of a pool? */
@@ -50,7 +50,7 @@ static struct hold *convert_target(const struct lock_table *t, const struct wait
 
 /* Did the owner get a lease with another semaphore limit while this request waited?  A grant would
  * replace that lease and could weaken it. */
-static bool is_at_odds(const struct waiter *w)
+static bool has_incompatible_lease(const struct waiter *w)
 {
     struct hold *h;
     if (w->convert_token != 0 || w->ttl_ms == 0 || (w->flags & WAITER_F_ANY) != 0)
@@ -60,11 +60,11 @@ static bool is_at_odds(const struct waiter *w)
 }
 
 /* Has a file or directory appeared at a path that the waiter wants to create? */
-static bool comes_too_late(const struct waiter *w)
+static bool path_was_created(const struct waiter *w)
 {
     bool any = false;
     for (unsigned i = 0; i < w->n_paths && kind_makes(w->kind) && w->convert_token == 0; i++)
-        any |= something_stands_there(w->links[i].node);
+        any |= node_has_persistent_entry(w->links[i].node);
     return any;
 }
 
@@ -125,7 +125,7 @@ static bool take_turn(struct lock_table *t, struct waiter *w)
     bool is_pool = (w->flags & WAITER_F_ANY) != 0;
     unsigned first = 0, n = is_pool ? 1 : w->n_paths;
     enum lock_code code = is_pool ? pool_choose(t, w, &first) : LOCK_OK;
-    if (is_at_odds(w) || comes_too_late(w))
+    if (has_incompatible_lease(w) || path_was_created(w))
         code = LOCK_EXISTS;
     struct acquisition r = waiter_request(w);
     for (unsigned i = first; i < first + n; i++) {
@@ -148,10 +148,10 @@ void settle_waiter(struct lock_table *t, struct waiter *w)
  * Return: false if the scan must restart, because a waiter was refused or a grant released a range
  * (a POSIX lock replaces its owner's holds). */
 static bool
-scan_list(struct lock_table *t, struct crowd *c, bool front, uint64_t start, uint64_t end)
+scan_list(struct lock_table *t, struct contention *c, bool front, uint64_t start, uint64_t end)
 {
     struct link *l, *next;
-    TAILQ_FOREACH_SAFE(l, front ? &c->front : &c->line, entry, next)
+    TAILQ_FOREACH_SAFE(l, front ? &c->front : &c->queue, entry, next)
     {
         struct waiter *w = l->waiter;
         if (w->start > end || w->end < start)
@@ -173,7 +173,7 @@ scan_list(struct lock_table *t, struct crowd *c, bool front, uint64_t start, uin
 
 static void scan(struct lock_table *t, struct path_node *n)
 {
-    struct crowd *c = n->crowd;
+    struct contention *c = n->contention;
     assert(n->touched);
     while (c->dirty_start <= c->dirty_end) {
         uint64_t start = c->dirty_start, end = c->dirty_end;
@@ -189,13 +189,13 @@ static void scan(struct lock_table *t, struct path_node *n)
 /* Does this hold block any waiter other than `except`? */
 bool hold_is_wanted(const struct hold *h, const struct waiter *except)
 {
-    const struct crowd *c = h->node->crowd;
+    const struct contention *c = h->node->contention;
     struct claim held = hold_claim(h);
     const struct link *l;
     if (c == NULL || c->n_links == 0)
         return false;
     for (int i = 0; i < 2; i++) {
-        TAILQ_FOREACH(l, i == 0 ? &c->front : &c->line, entry)
+        TAILQ_FOREACH(l, i == 0 ? &c->front : &c->queue, entry)
         {
             struct claim wanted = waiter_claim(l->waiter);
             if (l->waiter != except && claims_conflict(&wanted, &held))
@@ -212,7 +212,7 @@ static void scan_touched(struct lock_table *t)
         again = false;
         for (size_t i = 0; i < t->n_touched; i++) {
             struct path_node *n = t->touched[i];
-            if (n->crowd != NULL && n->crowd->dirty_start <= n->crowd->dirty_end) {
+            if (n->contention != NULL && n->contention->dirty_start <= n->contention->dirty_end) {
                 scan(t, n);
                 again = true;
             }
@@ -226,7 +226,7 @@ void settle(struct lock_table *t)
     do {
         scan_touched(t);
         n_changes = t->n_changes;
-        while (subtree_is_stirred(t) && t->n_changes == n_changes && subtree_settle(t))
+        while (tree_lock_needs_recheck(t) && t->n_changes == n_changes && tree_lock_settle(t))
             ;
     } while (t->n_changes != n_changes);
     for (size_t i = 0; i < t->n_fresh; i++) {
@@ -237,8 +237,8 @@ void settle(struct lock_table *t)
     t->n_fresh = 0;
     for (size_t i = 0; i < t->n_touched && table_has_identity(t); i++)
         lock_directory_sweep(t, t->touched[i]);
-    if (subtree_is_stirred(t))
-        (void)subtree_settle(t); /* Only idle files were swept, so this grants nothing. */
+    if (tree_lock_needs_recheck(t))
+        (void)tree_lock_settle(t); /* Only idle files were swept, so this grants nothing. */
     for (size_t i = 0; i < t->n_touched; i++) {
         t->touched[i]->touched = 0;
         node_prune(t, t->touched[i]);

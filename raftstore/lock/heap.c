@@ -35,7 +35,7 @@ static uint32_t *index_of(uintptr_t item)
     case HEAP_HOLD:
         return &((struct hold *)object)->heap_index;
     case HEAP_DELAY:
-        return &((struct path_node *)object)->crowd->delay_heap_index;
+        return &((struct path_node *)object)->contention->delay_heap_index;
     case HEAP_SESSION:
         return &((struct session *)object)->heap_index;
     default:
@@ -50,7 +50,7 @@ static uint64_t deadline_of(uintptr_t item)
     case HEAP_HOLD:
         return hold_deadline(object);
     case HEAP_DELAY:
-        return ((struct path_node *)object)->crowd->delay_until_ns;
+        return ((struct path_node *)object)->contention->delay_until_ns;
     case HEAP_SESSION:
         return ((struct session *)object)->deadline_ns;
     default:

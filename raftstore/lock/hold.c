@@ -63,7 +63,7 @@ hold_new(struct lock_table *t, struct path_node *n, const struct acquisition *r,
 {
     assert(token != 0 && token < t->next_token && !r->session->lapsed);
     assert(!node_holds_conflict(n, &r->claim)); /* Never two holders. */
-    assert(t->n_subtrees == 0 || !subtree_conflicts(n, &r->claim));
+    assert(t->n_tree_locks == 0 || !tree_lock_conflicts(n, &r->claim));
     bool whole = r->claim.start == 0 && r->claim.end == LOCK_RANGE_END;
     bool extra = !whole || r->ttl_ms == 0 || r->lock_delay_ms != 0 || r->agent_number != 0 ||
                  r->claim.limit != 0;
@@ -235,7 +235,7 @@ struct hold *node_only_lease(const struct path_node *lock)
 
 static bool lock_is_used(const struct path_node *n)
 {
-    return n->holds != NULL || (n->crowd != NULL && n->crowd->n_links > 0);
+    return n->holds != NULL || (n->contention != NULL && n->contention->n_links > 0);
 }
 
 static void charge(struct lock_table *t, const struct hold *h, bool add)
@@ -256,10 +256,10 @@ link_near(struct lock_table *t, struct hold *h, struct hold *on_node, struct hol
     t->n_locks += !lock_is_used(n);
     t->n_holds++;
     charge(t, h, true);
-    crowd_add_hold(n, h);
+    contention_add_hold(n, h);
     node_list_insert(n, h, on_node);
-    if (n->crowd != NULL)
-        members_review(n);
+    if (n->contention != NULL)
+        hold_index_update(n);
     tokens_add(&t->tokens, h);
     if (hold_session(h) != NULL)
         session_list_insert(hold_session(h), h, on_session, !t->importing);
@@ -295,7 +295,7 @@ void hold_unlink(struct lock_table *t, struct hold *h)
         session_list_remove(hold_session(h), h);
     tokens_remove(&t->tokens, h);
     node_list_remove(n, h);
-    crowd_remove_hold(n, h);
+    contention_remove_hold(n, h);
     t->n_holds--;
     charge(t, h, false);
     t->n_locks -= !lock_is_used(n);

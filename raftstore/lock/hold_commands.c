@@ -177,7 +177,7 @@ enum lock_code op_release(struct op *o)
     if (code != LOCK_OK)
         return code;
     for (size_t i = 0; i < t->n_own; i++) {
-        if ((hold_limit(t->own[i]) != 0 || node_is_subtree(t->own[i]->node)) &&
+        if ((hold_limit(t->own[i]) != 0 || node_is_tree_lock(t->own[i]->node)) &&
             (c->start != 0 || c->end != LOCK_RANGE_END))
             return LOCK_INVALID; /* Semaphore slots and tree locks cannot be split. */
     }
@@ -195,7 +195,7 @@ enum lock_code op_release(struct op *o)
         else
             hold_cut(t, h, c->start, c->end);
         if (left != NULL)
-            file_tell(t, LOCK_EFFECT_FILE, left);
+            file_emit_effect(t, LOCK_EFFECT_FILE, left);
     }
     return LOCK_OK;
 }
@@ -237,15 +237,16 @@ enum lock_code op_note(struct op *o)
 }
 
 /* Can the hold be upgraded immediately?  Return: LOCK_OK, LOCK_CONFLICT or LOCK_DELAYED. */
-static enum lock_code judge_raise(const struct hold *h, const struct acquisition *r)
+static enum lock_code check_upgrade(const struct hold *h, const struct acquisition *r)
 {
     const struct path_node *n = h->node;
     struct around x = node_around(n);
     if (node_holds_conflict(n, &r->claim) || node_waiters_conflict(n, &r->claim, r->flags, NULL))
         return LOCK_CONFLICT;
-    enum lock_code code = around_judge(&x, &r->claim, r->flags, UINT64_MAX);
-    return code == LOCK_OK && n->crowd != NULL && n->crowd->delay_until_ns != 0 ? LOCK_DELAYED
-                                                                                : code;
+    enum lock_code code = around_check(&x, &r->claim, r->flags, UINT64_MAX);
+    return code == LOCK_OK && n->contention != NULL && n->contention->delay_until_ns != 0
+               ? LOCK_DELAYED
+               : code;
 }
 
 /* Change a hold's mode, for a CONVERT or an equivalent ACQUIRE. */
@@ -278,7 +279,7 @@ enum lock_code convert_hold(struct op *o, struct hold *h, bool exclusive)
     struct place place = {.node = h->node};
     if (owner_is_other_user(o->t, &place, &r))
         return LOCK_NOT_OWNER;
-    enum lock_code code = judge_raise(h, &r);
+    enum lock_code code = check_upgrade(h, &r);
     if (code == LOCK_OK) {
         result_of_hold(hold_set_mode(o->t, h, true), o->r);
         return LOCK_OK;

@@ -30,7 +30,7 @@ static struct bytes owner_name(const struct owner *o)
     return bytes_of(o->name, o->name_size);
 }
 
-static struct owner *find(const struct index *x, struct bytes name)
+static struct owner *find(const struct hold_index *x, struct bytes name)
 {
     uint32_t hash = owner_hash(name);
     for (size_t i = hash & x->mask; x->slots[i] != NULL; i = (i + 1) & x->mask) {
@@ -40,7 +40,7 @@ static struct owner *find(const struct index *x, struct bytes name)
     return NULL;
 }
 
-static void put(struct index *x, struct owner *o)
+static void put(struct hold_index *x, struct owner *o)
 {
     size_t i = o->hash & x->mask;
     assert(x->n_owners <= x->mask); /* There is a free slot. */
@@ -49,7 +49,7 @@ static void put(struct index *x, struct owner *o)
     x->slots[i] = o;
 }
 
-static void resize(struct index *x, size_t n_slots)
+static void resize(struct hold_index *x, size_t n_slots)
 {
     struct owner **old = x->slots;
     size_t n_old = old == NULL ? 0 : x->mask + 1;
@@ -62,7 +62,7 @@ static void resize(struct index *x, size_t n_slots)
     free(old);
 }
 
-static struct owner *need(struct index *x, struct bytes name)
+static struct owner *need(struct hold_index *x, struct bytes name)
 {
     struct owner *o = find(x, name);
     if (o != NULL)
@@ -80,7 +80,7 @@ static struct owner *need(struct index *x, struct bytes name)
 
 /* Free an owner that has no holds or waiters, and shift later entries back to close the probe gap.
  */
-static void drop(struct index *x, struct owner *o)
+static void drop(struct hold_index *x, struct owner *o)
 {
     if (o->n_holds > 0 || o->n_links > 0)
         return;
@@ -99,27 +99,27 @@ static void drop(struct index *x, struct owner *o)
     free(o);
 }
 
-void members_add_hold(struct crowd *c, struct hold *h)
+void hold_index_add_hold(struct contention *c, struct hold *h)
 {
-    struct index *x = c->index;
+    struct hold_index *x = c->index;
     if (x == NULL)
         return;
     struct owner *o = need(x, hold_owner(h));
-    struct member *m = xcalloc(1, sizeof *m);
+    struct index_entry *m = xcalloc(1, sizeof *m);
     m->hold = h;
     m->owner = o;
-    m->own_next = o->members;
-    if (o->members != NULL)
-        o->members->own_prev = m;
-    o->members = m;
+    m->own_next = o->index_entries;
+    if (o->index_entries != NULL)
+        o->index_entries->own_prev = m;
+    o->index_entries = m;
     o->n_holds++;
     x->ranges = ranges_add(x->ranges, m);
 }
 
-void members_remove_hold(struct crowd *c, const struct hold *h)
+void hold_index_remove_hold(struct contention *c, const struct hold *h)
 {
-    struct index *x = c->index;
-    struct member *m;
+    struct hold_index *x = c->index;
+    struct index_entry *m;
     if (x == NULL)
         return;
     x->ranges = ranges_remove(x->ranges, h, &m);
@@ -129,19 +129,19 @@ void members_remove_hold(struct crowd *c, const struct hold *h)
     if (m->own_prev != NULL)
         m->own_prev->own_next = m->own_next;
     else
-        m->owner->members = m->own_next;
+        m->owner->index_entries = m->own_next;
     m->owner->n_holds--;
     drop(x, m->owner);
     free(m);
 }
 
-void members_add_link(struct crowd *c, const struct link *l)
+void hold_index_add_link(struct contention *c, const struct link *l)
 {
     if (c->index != NULL)
         need(c->index, waiter_owner(l->waiter))->n_links++;
 }
 
-void members_remove_link(struct crowd *c, const struct link *l)
+void hold_index_remove_link(struct contention *c, const struct link *l)
 {
     if (c->index == NULL)
         return;
@@ -151,7 +151,7 @@ void members_remove_link(struct crowd *c, const struct link *l)
     drop(c->index, o);
 }
 
-static void free_ranges(struct member *m)
+static void free_ranges(struct index_entry *m)
 {
     if (m == NULL)
         return;
@@ -160,9 +160,9 @@ static void free_ranges(struct member *m)
     free(m);
 }
 
-void members_free(struct crowd *c)
+void hold_index_free(struct contention *c)
 {
-    struct index *x = c->index;
+    struct hold_index *x = c->index;
     if (x == NULL)
         return;
     for (size_t i = 0; i <= x->mask; i++)
@@ -174,46 +174,46 @@ void members_free(struct crowd *c)
 }
 
 /* Build or free a lock's hold index as its number of holds and waiters changes. */
-void members_review(struct path_node *n)
+void hold_index_update(struct path_node *n)
 {
-    struct crowd *c = n->crowd;
+    struct contention *c = n->contention;
     size_t count = c->n_holds + c->n_links;
     struct link *l;
-    if (c->index != NULL && count < LOCK_CROWD_MANY / 2)
-        members_free(c);
-    if (c->index != NULL || count <= LOCK_CROWD_MANY)
+    if (c->index != NULL && count < LOCK_HOLD_INDEX_THRESHOLD / 2)
+        hold_index_free(c);
+    if (c->index != NULL || count <= LOCK_HOLD_INDEX_THRESHOLD)
         return;
     c->index = xcalloc(1, sizeof *c->index);
-    resize(c->index, (size_t)LOCK_CROWD_MANY * 2);
+    resize(c->index, (size_t)LOCK_HOLD_INDEX_THRESHOLD * 2);
     for (struct hold *h = n->holds; h != NULL; h = h->next)
-        members_add_hold(c, h);
+        hold_index_add_hold(c, h);
     for (int i = 0; i < 2; i++) {
-        TAILQ_FOREACH(l, i == 0 ? &c->front : &c->line, entry)
-        members_add_link(c, l);
+        TAILQ_FOREACH(l, i == 0 ? &c->front : &c->queue, entry)
+        hold_index_add_link(c, l);
     }
 }
 
-static const struct index *index_of(const struct path_node *n)
+static const struct hold_index *index_of(const struct path_node *n)
 {
-    return n->crowd == NULL ? NULL : n->crowd->index;
+    return n->contention == NULL ? NULL : n->contention->index;
 }
 
 /* Return a cursor over one owner's holds on a lock, in unspecified order. */
 struct owner_cursor owner_holds(const struct path_node *n, struct bytes owner)
 {
-    const struct index *x = index_of(n);
+    const struct hold_index *x = index_of(n);
     if (x == NULL)
         return (struct owner_cursor){.owner = owner, .at = n->holds};
     const struct owner *o = find(x, owner);
-    return (struct owner_cursor){.member = o == NULL ? NULL : o->members};
+    return (struct owner_cursor){.index_entry = o == NULL ? NULL : o->index_entries};
 }
 
 struct hold *owner_next(struct owner_cursor *c)
 {
     struct hold *h = NULL;
-    if (c->member != NULL) {
-        h = c->member->hold;
-        c->member = c->member->own_next;
+    if (c->index_entry != NULL) {
+        h = c->index_entry->hold;
+        c->index_entry = c->index_entry->own_next;
         return h;
     }
     while (c->at != NULL && h == NULL) {
@@ -226,16 +226,16 @@ struct hold *owner_next(struct owner_cursor *c)
 
 bool owner_waits(const struct path_node *n, struct bytes owner)
 {
-    const struct index *x = index_of(n);
+    const struct hold_index *x = index_of(n);
     const struct link *l;
-    if (n->crowd == NULL || n->crowd->n_links == 0)
+    if (n->contention == NULL || n->contention->n_links == 0)
         return false;
     if (x != NULL) {
         const struct owner *o = find(x, owner);
         return o != NULL && o->n_links > 0;
     }
     for (int i = 0; i < 2; i++) {
-        TAILQ_FOREACH(l, i == 0 ? &n->crowd->front : &n->crowd->line, entry)
+        TAILQ_FOREACH(l, i == 0 ? &n->contention->front : &n->contention->queue, entry)
         if (bytes_equal(waiter_owner(l->waiter), owner))
             return true;
     }
@@ -250,7 +250,7 @@ bool holds_visit(const struct path_node *n,
                  bool (*visit)(void *arg, struct hold *h),
                  void *arg)
 {
-    const struct index *x = index_of(n);
+    const struct hold_index *x = index_of(n);
     if (x != NULL)
         return ranges_visit(x->ranges, start, end, exclusive_only, visit, arg);
     for (struct hold *h = n->holds; h != NULL; h = h->next) {
@@ -282,12 +282,12 @@ bool own_visit(const struct path_node *n,
                bool (*visit)(void *arg, struct hold *h),
                void *arg)
 {
-    const struct index *x = index_of(n);
+    const struct hold_index *x = index_of(n);
     struct own_visit v = {owner, visit, arg};
     const struct owner *o = x == NULL ? NULL : find(x, owner);
     if (x == NULL || (o != NULL && o->n_holds > OWN_FEW))
         return holds_visit(n, start, end, false, visit_if_own, &v);
-    for (struct member *m = o == NULL ? NULL : o->members; m != NULL; m = m->own_next) {
+    for (struct index_entry *m = o == NULL ? NULL : o->index_entries; m != NULL; m = m->own_next) {
         if (hold_start(m->hold) <= end && start <= hold_end(m->hold) && !visit(arg, m->hold))
             return false;
     }

@@ -44,8 +44,8 @@ void directory_take_lease_id(struct lock_table *t, struct path_node *directory, 
 
 static inline bool node_is_in_use(const struct path_node *n)
 {
-    return n->holds != NULL ||
-           (n->crowd != NULL && (n->crowd->n_links > 0 || n->crowd->delay_until_ns != 0));
+    return n->holds != NULL || (n->contention != NULL &&
+                                (n->contention->n_links > 0 || n->contention->delay_until_ns != 0));
 }
 
 /* Is the lock held by a lease that created its name (O_EXCL, mkdir, symlink, link)? */
@@ -102,7 +102,7 @@ bool linked_holds_conflict(const struct around *x, const struct claim *c);
 bool linked_evict(struct lock_table *t, const struct around *x, const struct claim *c);
 
 /* A lock changed: reconsider the waiters that it can affect through a hard link. */
-void linked_stir(struct lock_table *t, const struct path_node *lock);
+void linked_recheck(struct lock_table *t, const struct path_node *lock);
 
 /* Can a request that waits through a hard link depend on this hold? */
 bool linked_may_await(const struct lock_table *t, const struct hold *h);

@@ -262,10 +262,10 @@ static int in_waiter(struct lock_table *t, const struct lock_row *row)
     for (unsigned i = 0; i < row->waiter.n_paths; i++) {
         nodes[i] = lock_at(t, row->waiter.paths[i]);
         if (nodes[i] == NULL ||
-            (node_is_subtree(nodes[i]) && !tree_claim_valid(&claim, row->waiter.kind)))
+            (node_is_tree_lock(nodes[i]) && !tree_claim_valid(&claim, row->waiter.kind)))
             return -EINVAL;
         for (unsigned j = 0; j < i; j++) {
-            if (nodes[i] == nodes[j] || subtree_overlaps(nodes[i], nodes[j]))
+            if (nodes[i] == nodes[j] || tree_lock_overlaps(nodes[i], nodes[j]))
                 return -EINVAL;
         }
     }
@@ -305,7 +305,7 @@ static int in_delay(struct lock_table *t, const struct lock_row *row)
     struct path_node *n = lock_at(t, row->delay.path);
     if (n == NULL || row->delay.until_ns == 0 || row->delay.until_ns == LOCK_DEADLINE_NEVER)
         return -EINVAL;
-    struct crowd *c = crowd_need(n);
+    struct contention *c = contention_need(n);
     if (c->delay_until_ns != 0)
         return -EINVAL;
     c->delay_until_ns = row->delay.until_ns;
@@ -353,7 +353,7 @@ static int in_file(struct lock_table *t, const struct lock_row *row)
         (row->file.hold_token != 0 && (h == NULL || h->ttl_ms == 0)))
         return -EINVAL;
     struct path_node *n = lock_at(t, row->file.path);
-    if (n == NULL || n->name_size == 0 || node_is_subtree(n) || node_is_removed(n) ||
+    if (n == NULL || n->name_size == 0 || node_is_tree_lock(n) || node_is_removed(n) ||
         node_name_of_file(n) != NULL || (h != NULL && h->node != n))
         return -EINVAL;
     struct small_file *f = small_file_find(t, row->file.file_id);

@@ -33,8 +33,8 @@ static bool is_held_against(struct small_file *f, const struct claim *c)
     struct file_name *name;
     RB_FOREACH(name, file_name_tree, &f->names)
     {
-        const struct crowd *crowd = name->node->crowd;
-        if ((c->exclusive ? crowd->n_holds : crowd->n_exclusive) > 0)
+        const struct contention *contention = name->node->contention;
+        if ((c->exclusive ? contention->n_holds : contention->n_exclusive) > 0)
             return true;
     }
     return false;
@@ -104,28 +104,28 @@ bool linked_evict(struct lock_table *t, const struct around *x, const struct cla
     return any;
 }
 
-static void stir_names(struct lock_table *t, struct small_file *f)
+static void recheck_names(struct lock_table *t, struct small_file *f)
 {
     struct file_name *name;
     RB_FOREACH(name, file_name_tree, &f->names)
     {
-        subtree_stir_above(t, name->node->parent);
-        if (name->node->crowd->n_links > 0)
-            subtree_stir_at(t, name->node);
+        tree_lock_recheck_above(t, name->node->parent);
+        if (name->node->contention->n_links > 0)
+            tree_lock_recheck_at(t, name->node);
     }
 }
 
-void linked_stir(struct lock_table *t, const struct path_node *lock)
+void linked_recheck(struct lock_table *t, const struct path_node *lock)
 {
     struct small_file *f = node_linked_file(t, lock);
     if (f != NULL)
-        stir_names(t, f);
-    if (!table_has_identity(t) || !node_is_subtree(lock))
+        recheck_names(t, f);
+    if (!table_has_identity(t) || !node_is_tree_lock(lock))
         return;
     LIST_FOREACH(f, &t->linked, linked_entry)
     {
         if (has_name_below(f, lock->parent))
-            stir_names(t, f);
+            recheck_names(t, f);
     }
 }
 
@@ -134,7 +134,7 @@ static bool is_awaited_elsewhere(struct small_file *f, const struct path_node *l
     struct file_name *name;
     RB_FOREACH(name, file_name_tree, &f->names)
     {
-        if (name->node != lock && name->node->crowd->n_links > 0)
+        if (name->node != lock && name->node->contention->n_links > 0)
             return true;
     }
     return false;
@@ -144,8 +144,8 @@ bool linked_may_await(const struct lock_table *t, const struct hold *h)
 {
     struct small_file *f = node_linked_file(t, h->node);
     if (f != NULL)
-        return t->n_subtrees > 0 || is_awaited_elsewhere(f, h->node);
-    if (!table_has_identity(t) || !node_is_subtree(h->node))
+        return t->n_tree_locks > 0 || is_awaited_elsewhere(f, h->node);
+    if (!table_has_identity(t) || !node_is_tree_lock(h->node))
         return false;
     LIST_FOREACH(f, &t->linked, linked_entry)
     {

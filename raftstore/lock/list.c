@@ -24,7 +24,7 @@ static bool visit_entry(struct walk *w, const struct path_node *n, size_t size)
 
 static const struct path_node *next_entry(const struct path_node *n)
 {
-    return tree_from(n->parent, node_name(n), true);
+    return entry_tree_from(n->parent, node_name(n), true);
 }
 
 static size_t path_begin(struct walk *w, const struct path_node *directory)
@@ -49,7 +49,7 @@ enum lock_code lock_list(const struct lock_table *t,
         return LOCK_NOT_DIR;
     struct walk w = {.visit = visit, .arg = arg};
     size_t size = path_begin(&w, d);
-    for (const struct path_node *n = tree_from(d, after, after.size > 0); n != NULL;
+    for (const struct path_node *n = entry_tree_from(d, after, after.size > 0); n != NULL;
          n = next_entry(n)) {
         if (!visit_entry(&w, n, size))
             break;
@@ -72,7 +72,7 @@ static bool walk_below(
     struct bytes name = none;
     bool resume = path_next(&after, &name);
     const struct path_node *n =
-        tree_from(d, bytes_compare(prefix, name) > 0 ? prefix : name, false);
+        entry_tree_from(d, bytes_compare(prefix, name) > 0 ? prefix : name, false);
     for (; n != NULL && begins_with(node_name(n), prefix); n = next_entry(n)) {
         bool at = resume && bytes_equal(node_name(n), name);
         bool shown = !n->is_directory || !n->directory->implicit || directory_lock(n) != NULL;
@@ -104,7 +104,7 @@ void lock_list_prefix(const struct lock_table *t,
     while (prefix.size > 0 && memchr(prefix.data, '/', prefix.size) != NULL) {
         struct bytes name, after_name = none;
         path_next(&prefix, &name);
-        d = tree_find(d, name);
+        d = entry_tree_find(d, name);
         if (d == NULL || !d->is_directory)
             return;
         if (!path_next(&after, &after_name))

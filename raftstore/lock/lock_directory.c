@@ -17,7 +17,7 @@
 
 struct path_node *directory_lock(const struct path_node *directory)
 {
-    return directory->parent == NULL ? NULL : tree_find(directory, bytes_of(NULL, 0));
+    return directory->parent == NULL ? NULL : entry_tree_find(directory, bytes_of(NULL, 0));
 }
 
 struct path_node *directory_lock_need(struct path_node *directory)
@@ -28,7 +28,7 @@ struct path_node *directory_lock_need(struct path_node *directory)
     lock = node_alloc(node_name(directory)); /* Keep the name for when the lock moves back. */
     lock->name_size = 0;
     lock->parent = directory;
-    tree_insert(directory, lock);
+    entry_tree_insert(directory, lock);
     directory->directory->n_entries++;
     return lock;
 }
@@ -45,7 +45,7 @@ bool lock_is_directory(const struct lock_table *t, const struct path_node *n)
            node_name_of_file(n) == NULL && !t->importing;
 }
 
-bool lock_stands_for_directory(const struct path_node *lock)
+bool lock_has_mkdir_lease(const struct path_node *lock)
 {
     const struct hold *h = lock != NULL ? lock->holds : NULL;
     while (h != NULL && (h->ttl_ms == 0 || !kind_is_directory((enum lock_kind)h->kind)))
@@ -61,23 +61,23 @@ static void digest_place(struct lock_table *t, const struct path_node *n, bool a
     const struct link *l;
     for (const struct hold *h = n->holds; h != NULL; h = h->next)
         digest_hold(t, h, add);
-    if (n->crowd == NULL)
+    if (n->contention == NULL)
         return;
-    assert(n->crowd->name == NULL); /* A directory's path has no file. */
-    TAILQ_FOREACH(l, &n->crowd->front, entry)
+    assert(n->contention->name == NULL); /* A directory's path has no file. */
+    TAILQ_FOREACH(l, &n->contention->front, entry)
     digest_waiter(t, l->waiter, add);
-    TAILQ_FOREACH(l, &n->crowd->line, entry)
+    TAILQ_FOREACH(l, &n->contention->queue, entry)
     digest_waiter(t, l->waiter, add);
-    if (n->crowd->delay_until_ns != 0)
+    if (n->contention->delay_until_ns != 0)
         digest_delay(t, n, add);
 }
 
 static void unhook(struct lock_table *t, struct path_node *lock)
 {
     digest_place(t, lock, false);
-    if (lock->crowd != NULL && lock->crowd->delay_until_ns != 0)
+    if (lock->contention != NULL && lock->contention->delay_until_ns != 0)
         heap_remove(t, HEAP_DELAY, lock); /* The heap breaks ties by position. */
-    tree_remove(lock->parent, lock);
+    entry_tree_remove(lock->parent, lock);
     lock->parent->directory->n_entries--;
 }
 
@@ -86,9 +86,9 @@ hook(struct lock_table *t, struct path_node *lock, struct path_node *parent, uin
 {
     lock->parent = parent;
     lock->name_size = name_size;
-    tree_insert(parent, lock);
+    entry_tree_insert(parent, lock);
     parent->directory->n_entries++;
-    if (lock->crowd != NULL && lock->crowd->delay_until_ns != 0)
+    if (lock->contention != NULL && lock->contention->delay_until_ns != 0)
         heap_add(t, HEAP_DELAY, lock);
     digest_place(t, lock, true);
 }
@@ -161,15 +161,15 @@ void lock_directory_part(struct lock_table *t, struct path_node *moved, struct p
 static void abandon(struct lock_table *t, struct path_node *directory)
 {
     struct path_node *next;
-    for (struct path_node *n = tree_from(directory, bytes_of(NULL, 0), false); n != NULL;
+    for (struct path_node *n = entry_tree_from(directory, bytes_of(NULL, 0), false); n != NULL;
          n = next) {
         struct file_name *name = node_name_of_file(n);
-        next = tree_from(directory, node_name(n), true);
+        next = entry_tree_from(directory, node_name(n), true);
         /* A locked file stays until it is unlocked, and keeps the next holder out that long. */
         if (name != NULL && name->hold_token == 0 &&
             !(table_has_identity(t) && file_is_in_use(t, n)))
             file_name_drop(t, name);
-        if (!n->is_directory || lock_stands_for_directory(directory_lock(n)))
+        if (!n->is_directory || lock_has_mkdir_lease(directory_lock(n)))
             continue; /* Another lease's files are its own. */
         abandon(t, n);
         if (n->directory->n_entries == 0)
@@ -185,7 +185,7 @@ static void abandon(struct lock_table *t, struct path_node *directory)
 
 void lock_directory_ended(struct lock_table *t, const struct path_node *lock)
 {
-    if (!lock_stands_for_directory(lock))
+    if (!lock_has_mkdir_lease(lock))
         abandon(t, lock->parent);
 }
 
@@ -221,30 +221,30 @@ void lock_directory_left_behind(struct lock_table *t, struct hold *h)
 /* Will the node still exist after settle()? */
 static bool is_kept(const struct path_node *n)
 {
-    const struct crowd *c = n->is_directory ? NULL : n->crowd;
+    const struct contention *c = n->is_directory ? NULL : n->contention;
     if (!n->is_directory)
         return n->holds != NULL ||
                (c != NULL && (c->n_links > 0 || c->delay_until_ns != 0 || c->name != NULL));
     if (!n->directory->implicit)
         return true;
-    const struct path_node *e = tree_from(n, bytes_of(NULL, 0), false);
+    const struct path_node *e = entry_tree_from(n, bytes_of(NULL, 0), false);
     while (e != NULL && !is_kept(e))
-        e = tree_from(n, node_name(e), true);
+        e = entry_tree_from(n, node_name(e), true);
     return e != NULL;
 }
 
-bool something_stands_there(const struct path_node *n)
+bool node_has_persistent_entry(const struct path_node *n)
 {
     const struct file_name *name = node_name_of_file(n);
     if (name != NULL || n->name_size > 0)
         return name != NULL && name->hold_token == 0;
     const struct path_node *d = n->parent;
-    if (lock_stands_for_directory(n))
+    if (lock_has_mkdir_lease(n))
         return false;
     if (!d->directory->implicit)
         return true;
-    const struct path_node *e = tree_from(d, bytes_of(NULL, 0), true);
+    const struct path_node *e = entry_tree_from(d, bytes_of(NULL, 0), true);
     while (e != NULL && !is_kept(e))
-        e = tree_from(d, node_name(e), true);
+        e = entry_tree_from(d, node_name(e), true);
     return e != NULL;
 }

@@ -58,7 +58,7 @@ enum lock_code op_link(struct op *o)
     if (code != LOCK_OK)
         return code;
     if (h->ttl_ms == 0 || !hold_is_whole(h) || kind_is_posix((enum lock_kind)h->kind) ||
-        kind_is_posix(c->kind) || node_is_subtree(h->node))
+        kind_is_posix(c->kind) || node_is_tree_lock(h->node))
         return LOCK_INVALID;
     code = find_new_place(o, &h, &p);
     if (code != LOCK_OK)
@@ -75,7 +75,7 @@ enum lock_code op_link(struct op *o)
         h = d;
     }
     struct path_node *n = place_make(t, &p, false);
-    assert(n->holds == NULL && n->crowd == NULL); /* Checked by place_free(). */
+    assert(n->holds == NULL && n->contention == NULL); /* Checked by place_free(). */
     struct acquisition r = {
         .session = o->s,
         .account = h->account,
@@ -120,7 +120,7 @@ static enum lock_code rename_lock_directory(struct op *o, struct hold *h)
     struct place p;
     struct session *lapsed = NULL;
     enum lock_code code;
-    while ((code = directory_judge_move(o, h->node->parent, &p, &lapsed)) == LOCK_OK &&
+    while ((code = directory_check_move(o, h->node->parent, &p, &lapsed)) == LOCK_OK &&
            lapsed != NULL) {
         session_end(o->t, lapsed);
         settle(o->t);
@@ -145,7 +145,7 @@ enum lock_code op_rename(struct op *o)
     if (code != LOCK_OK)
         return code;
     own_collect(t, h->node, hold_owner(h), 0, LOCK_RANGE_END);
-    if (t->n_own != 1 || h->follows || !hold_is_whole(h) || node_is_subtree(h->node))
+    if (t->n_own != 1 || h->follows || !hold_is_whole(h) || node_is_tree_lock(h->node))
         return LOCK_INVALID;
     if (h->node->name_size == 0 && h->ttl_ms != 0 && h->kind == LOCK_KIND_MKDIR)
         return rename_lock_directory(o, h);
@@ -155,7 +155,7 @@ enum lock_code op_rename(struct op *o)
     if (is_in_itself(&p, h))
         return LOCK_INVALID;
     struct path_node *to = place_make(t, &p, false);
-    assert(to->holds == NULL && to->crowd == NULL);
+    assert(to->holds == NULL && to->contention == NULL);
     carry(o, h, to);
     return LOCK_OK;
 }

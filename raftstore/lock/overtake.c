@@ -87,7 +87,7 @@ static bool hold_blocks(const struct hold *h, const struct waiter *w)
     for (unsigned i = 0; i < w->n_paths; i++) {
         const struct path_node *n = w->links[i].node;
         if (h->node == n ? claims_conflict(&held, &wanted)
-                         : (held.exclusive || wanted.exclusive) && subtree_overlaps(h->node, n))
+                         : (held.exclusive || wanted.exclusive) && tree_lock_overlaps(h->node, n))
             return true;
     }
     return false;

@@ -23,7 +23,7 @@ static bool is_held_by_other_user(const struct path_node *lock, const struct acq
 static bool is_tree_held_by_other_user(const struct path_node *directory,
                                        const struct acquisition *r)
 {
-    while (directory != NULL && !is_held_by_other_user(directory->directory->subtree, r))
+    while (directory != NULL && !is_held_by_other_user(directory->directory->tree_lock, r))
         directory = directory->parent;
     return directory != NULL;
 }
@@ -35,7 +35,7 @@ bool owner_is_other_user(const struct lock_table *t,
     if (r->kind != LOCK_KIND_API || !table_is_fair(t))
         return false;
     if (is_held_by_other_user(p->node, r) ||
-        (t->n_subtrees > 0 && is_tree_held_by_other_user(place_around(p).above, r)))
+        (t->n_tree_locks > 0 && is_tree_held_by_other_user(place_around(p).above, r)))
         return true;
     struct small_file *f = node_linked_file(t, p->node);
     struct file_name *name = f != NULL ? RB_MIN(file_name_tree, &f->names) : NULL;

@@ -49,12 +49,12 @@ node_new(struct lock_table *t, struct path_node *parent, struct bytes name, bool
     assert(parent->is_directory && name.size > 0 && name.size <= LOCK_COMPONENT_BYTES_MAX);
     struct path_node *n = node_alloc(name);
     n->parent = parent;
-    tree_insert(parent, n);
+    entry_tree_insert(parent, n);
     parent->directory->n_entries++;
     directory_changed(t, parent);
     if (!directory && bytes_equal(name, bytes_str(LOCK_COMPONENT_RESERVED))) {
-        parent->directory->subtree = n;
-        t->n_subtrees++;
+        parent->directory->tree_lock = n;
+        t->n_tree_locks++;
     }
     if (!directory)
         return n;
@@ -83,10 +83,10 @@ void node_free(struct path_node *n)
 {
     if (n->is_directory) {
         free(n->directory);
-    } else if (n->crowd != NULL) {
-        members_free(n->crowd);
-        free(n->crowd->name); /* Non-NULL only when the whole table is freed. */
-        free(n->crowd);
+    } else if (n->contention != NULL) {
+        hold_index_free(n->contention);
+        free(n->contention->name); /* Non-NULL only when the whole table is freed. */
+        free(n->contention);
     }
     free(n);
 }
@@ -117,7 +117,7 @@ find_entry(const struct lock_table *t, const struct path_node *directory, struct
         last = last->child[1];
     if (last != NULL && bytes_compare(name, node_name(last)) > 0)
         return NULL;
-    return tree_find(directory, name);
+    return entry_tree_find(directory, name);
 }
 
 /* Look up a valid path.
@@ -201,7 +201,7 @@ void node_touch(struct lock_table *t, struct path_node *n, uint64_t start, uint6
         ARRAY_RESERVE(t->touched, t->n_touched, t->touched_alloc);
         t->touched[t->n_touched++] = n;
     }
-    struct crowd *c = n->crowd;
+    struct contention *c = n->contention;
     if (c == NULL || start > end)
         return;
     t->n_changes++;
@@ -229,11 +229,11 @@ void node_remove(struct lock_table *t, struct path_node *n)
         t->n_directories--;
         account_charge(t, n->directory->account, LOCK_RESOURCE_DIRECTORIES, 1, false);
     }
-    if (!n->is_directory && node_is_subtree(n)) {
-        parent->directory->subtree = NULL;
-        t->n_subtrees--;
+    if (!n->is_directory && node_is_tree_lock(n)) {
+        parent->directory->tree_lock = NULL;
+        t->n_tree_locks--;
     }
-    tree_remove(parent, n);
+    entry_tree_remove(parent, n);
     parent->directory->n_entries--;
     if (n->name_size > 0) /* A directory's own lock does not count as its contents. */
         directory_changed(t, parent);
@@ -254,8 +254,8 @@ void node_prune(struct lock_table *t, struct path_node *n)
 {
     struct path_node *parent = n->parent;
     if (!n->is_directory) {
-        crowd_drop(n);
-        if (n->holds != NULL || n->crowd != NULL) {
+        contention_drop(n);
+        if (n->holds != NULL || n->contention != NULL) {
             if (n->name_size == 0 && is_done(parent))
                 lock_directory_close(t, parent);
             return;

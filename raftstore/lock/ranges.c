@@ -12,12 +12,12 @@ static int order(const struct hold *a, const struct hold *b)
     return (a->token > b->token) - (a->token < b->token);
 }
 
-static int height(const struct member *m)
+static int height(const struct index_entry *m)
 {
     return m == NULL ? 0 : m->height;
 }
 
-static void update(struct member *m)
+static void update(struct index_entry *m)
 {
     int a = height(m->child[0]), b = height(m->child[1]);
     m->height = (uint8_t)((a > b ? a : b) + 1);
@@ -26,7 +26,7 @@ static void update(struct member *m)
     m->reach_exclusive = m->has_exclusive ? m->reach : 0;
     m->limit_min = hold_limit(m->hold) != 0 ? hold_limit(m->hold) : UINT32_MAX;
     for (int side = 0; side < 2; side++) {
-        const struct member *c = m->child[side];
+        const struct index_entry *c = m->child[side];
         if (c == NULL)
             continue;
         m->reach = c->reach > m->reach ? c->reach : m->reach;
@@ -38,9 +38,9 @@ static void update(struct member *m)
 }
 
 /* Rotate the subtree so that child[side] becomes its root. */
-static struct member *rotate(struct member *m, int side)
+static struct index_entry *rotate(struct index_entry *m, int side)
 {
-    struct member *up = m->child[side];
+    struct index_entry *up = m->child[side];
     assert(up != NULL);
     m->child[side] = up->child[!side];
     up->child[!side] = m;
@@ -49,7 +49,7 @@ static struct member *rotate(struct member *m, int side)
     return up;
 }
 
-static struct member *balance(struct member *m)
+static struct index_entry *balance(struct index_entry *m)
 {
     int lean = height(m->child[1]) - height(m->child[0]);
     if (lean >= -1 && lean <= 1) {
@@ -57,14 +57,14 @@ static struct member *balance(struct member *m)
         return m;
     }
     int side = lean > 0;
-    struct member *heavy = m->child[side];
+    struct index_entry *heavy = m->child[side];
     if (height(heavy->child[!side]) > height(heavy->child[side]))
         m->child[side] = rotate(heavy, !side);
     return rotate(m, side);
 }
 
 /* Insert an entry.  Return: the new root. */
-struct member *ranges_add(struct member *m, struct member *made)
+struct index_entry *ranges_add(struct index_entry *m, struct index_entry *made)
 {
     if (m == NULL) {
         made->child[0] = made->child[1] = NULL;
@@ -76,7 +76,7 @@ struct member *ranges_add(struct member *m, struct member *made)
     return balance(m);
 }
 
-static struct member *take_first(struct member *m, struct member **ret_first)
+static struct index_entry *take_first(struct index_entry *m, struct index_entry **ret_first)
 {
     if (m->child[0] == NULL) {
         *ret_first = m;
@@ -86,20 +86,21 @@ static struct member *take_first(struct member *m, struct member **ret_first)
     return balance(m);
 }
 
-/* Remove a hold's entry and store it in *ret_member.  Return: the new root. */
-struct member *ranges_remove(struct member *m, const struct hold *h, struct member **ret_member)
+/* Remove a hold's entry and store it in *ret_entry.  Return: the new root. */
+struct index_entry *
+ranges_remove(struct index_entry *m, const struct hold *h, struct index_entry **ret_entry)
 {
     assert(m != NULL);
     if (m->hold != h) {
         int side = order(h, m->hold) > 0;
-        m->child[side] = ranges_remove(m->child[side], h, ret_member);
+        m->child[side] = ranges_remove(m->child[side], h, ret_entry);
         return balance(m);
     }
-    *ret_member = m;
+    *ret_entry = m;
     if (m->child[1] == NULL)
         return m->child[0];
-    struct member *next;
-    struct member *right = take_first(m->child[1], &next);
+    struct index_entry *next;
+    struct index_entry *right = take_first(m->child[1], &next);
     next->child[0] = m->child[0];
     next->child[1] = right;
     return balance(next);
@@ -107,7 +108,7 @@ struct member *ranges_remove(struct member *m, const struct hold *h, struct memb
 
 /* Visit the holds that overlap a range, by (start, token).  Return: false if the visitor stopped.
  */
-bool ranges_visit(const struct member *m,
+bool ranges_visit(const struct index_entry *m,
                   uint64_t start,
                   uint64_t end,
                   bool exclusive_only,
@@ -128,11 +129,11 @@ bool ranges_visit(const struct member *m,
     return ranges_visit(m->child[1], start, end, exclusive_only, visit, arg);
 }
 
-const char *ranges_check(const struct member *m, size_t *count)
+const char *ranges_check(const struct index_entry *m, size_t *count)
 {
     if (m == NULL)
         return NULL;
-    struct member copy = *m;
+    struct index_entry copy = *m;
     ++*count;
     update(&copy);
     int lean = height(m->child[1]) - height(m->child[0]);
@@ -141,7 +142,7 @@ const char *ranges_check(const struct member *m, size_t *count)
         copy.limit_min != m->limit_min)
         return "a crowd's tree of ranges is wrong";
     for (int side = 0; side < 2; side++) {
-        const struct member *c = m->child[side];
+        const struct index_entry *c = m->child[side];
         if (c == NULL)
             continue;
         if ((order(c->hold, m->hold) > 0) != (side == 1))

@@ -130,8 +130,9 @@ static bool list_wants(const struct link_list *list, const struct hold *h)
 /* Does a waiter need this hold to end? */
 bool hold_is_awaited(const struct hold *h)
 {
-    const struct crowd *c = h->node->crowd;
-    return (c != NULL && (list_wants(&c->front, h) || list_wants(&c->line, h))) || around_awaits(h);
+    const struct contention *c = h->node->contention;
+    return (c != NULL && (list_wants(&c->front, h) || list_wants(&c->queue, h))) ||
+           around_awaits(h);
 }
 
 /* Handle a session's deadline: end the session, or let it lapse if no waiter needs its holds. */

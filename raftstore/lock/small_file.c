@@ -56,7 +56,7 @@ void small_file_free(struct small_file *f)
 /* Attach a name to a node and to its file. */
 static void put_on(struct lock_table *t, struct file_name *name, struct path_node *n)
 {
-    struct crowd *c = crowd_need(n);
+    struct contention *c = contention_need(n);
     assert(c->name == NULL && n->name_size > 0);
     c->name = name;
     name->node = n;
@@ -72,14 +72,14 @@ static void put_on(struct lock_table *t, struct file_name *name, struct path_nod
 /* Detach a name from its node and its file, which may leave the file without names. */
 static void take_off(struct lock_table *t, struct file_name *name)
 {
-    linked_stir(t, name->node);
+    linked_recheck(t, name->node);
     digest_file_name(t, name, false);
     RB_REMOVE(file_name_tree, &name->file->names, name);
     if (name->file->n_names-- == 2)
         LIST_REMOVE(name->file, linked_entry);
     t->n_file_names--;
     account_charge(t, name->file->account, LOCK_RESOURCE_FILES, 1, false);
-    name->node->crowd->name = NULL;
+    name->node->contention->name = NULL;
     node_touch(t, name->node, 1, 0); /* Let settle() free unused state. */
 }
 
@@ -99,7 +99,7 @@ void file_name_drop(struct lock_table *t, struct file_name *name)
     file_lock_vacate(t, name);
     if (f->n_names == 1)
         removed_remember(t, name);
-    file_tell(t, LOCK_EFFECT_REMOVED, name);
+    file_emit_effect(t, LOCK_EFFECT_REMOVED, name);
     take_off(t, name);
     free(name);
     if (f->n_names > 0)
@@ -125,7 +125,9 @@ void file_name_bind(struct lock_table *t, struct file_name *name, uint64_t hold_
     digest_file_name(t, name, true);
 }
 
-void file_tell(struct lock_table *t, enum lock_effect_type type, const struct file_name *name)
+void file_emit_effect(struct lock_table *t,
+                      enum lock_effect_type type,
+                      const struct file_name *name)
 {
     struct lock_effect *e = effect_add(t, type);
     e->path = effects_path(t, name->node);

@@ -59,7 +59,7 @@ struct small_file *small_file_find(const struct lock_table *t, uint64_t id);
 /* Return the file name attached to a node, or NULL. */
 static inline struct file_name *node_name_of_file(const struct path_node *n)
 {
-    return !n->is_directory && n->crowd != NULL ? n->crowd->name : NULL;
+    return !n->is_directory && n->contention != NULL ? n->contention->name : NULL;
 }
 
 /* Create a file without names; add a name to a file at a node that has none. */
@@ -78,7 +78,9 @@ void file_name_move(struct lock_table *t, struct file_name *name, struct path_no
 void file_name_bind(struct lock_table *t, struct file_name *name, uint64_t hold_token);
 
 /* Emit LOCK_EFFECT_FILE or LOCK_EFFECT_REMOVED for a file name. */
-void file_tell(struct lock_table *t, enum lock_effect_type type, const struct file_name *name);
+void file_emit_effect(struct lock_table *t,
+                      enum lock_effect_type type,
+                      const struct file_name *name);
 
 /* A write to a small file. */
 struct file_text {

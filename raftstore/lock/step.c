@@ -93,7 +93,7 @@ void lock_table_free(struct lock_table *t)
     free(t->infos);
     free(t->effects);
     free(t->touched);
-    free(t->stirred);
+    free(t->recheck);
     free(t->fresh);
     free(t->own);
     free(t->found);
@@ -278,7 +278,7 @@ void lock_step(struct lock_table *t,
                const struct lock_command *command,
                struct lock_effects *ret_effects)
 {
-    assert(!t->importing && t->n_touched == 0 && t->n_fresh == 0 && t->n_stirred == 0);
+    assert(!t->importing && t->n_touched == 0 && t->n_fresh == 0 && t->n_recheck == 0);
     effects_begin(t);
     if (index > t->index) {
         t->index = index;

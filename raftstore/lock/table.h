@@ -29,12 +29,12 @@
 
 #include "raftstore/base/buf.h"
 
-#define LOCK_NS_PER_MS  UINT64_C(1000000)
-#define LOCK_NODES_MAX  64    /* Cluster nodes that NODE_INFO can record. */
-#define LOCK_EDGES_MAX  10000 /* Holds and waiters that one deadlock search looks at. */
-#define LOCK_CROWD_MANY 16    /* A lock with more holds and waiters gets a hold index. */
-#define LOCK_PERM_MAX   07777u
-#define LOCK_ROOT_ID    UINT64_C(1)
+#define LOCK_NS_PER_MS            UINT64_C(1000000)
+#define LOCK_NODES_MAX            64    /* Cluster nodes that NODE_INFO can record. */
+#define LOCK_EDGES_MAX            10000 /* Holds and waiters that one deadlock search looks at. */
+#define LOCK_HOLD_INDEX_THRESHOLD 16    /* A lock with more holds and waiters gets a hold index. */
+#define LOCK_PERM_MAX             07777u
+#define LOCK_ROOT_ID              UINT64_C(1)
 
 /* A session id is a counter with a client-supplied salt above it.  It is positive as an int64_t. */
 #define SESSION_COUNT_BITS 40
@@ -63,7 +63,7 @@ struct account;
 struct agent;
 struct alias;
 struct removed_file;
-struct crowd;
+struct contention;
 struct file_name;
 struct small_file;
 struct directory;
@@ -121,14 +121,14 @@ struct path_node {
         struct path_node *entries; /* Directory: root of the tree of its entries. */
     };
     union {
-        struct crowd *crowd;         /* Lock: NULL unless the lock is busy or has a file. */
-        struct directory *directory; /* Directory: its attributes. */
+        struct contention *contention; /* Lock: NULL unless the lock is busy or has a file. */
+        struct directory *directory;   /* Directory: its attributes. */
     };
     uint8_t height; /* Height in the AVL tree. */
     uint8_t is_directory : 1;
     uint8_t touched : 1;       /* Changed since the last settle(). */
-    uint8_t stirred : 1;       /* settle() must recheck this lock's waiters. */
-    uint8_t stirred_below : 1; /* Tree lock: settle() must recheck all waiters below. */
+    uint8_t recheck : 1;       /* settle() must recheck this lock's waiters. */
+    uint8_t recheck_below : 1; /* Tree lock: settle() must recheck all waiters below. */
     uint8_t name_size;
     char name[];
 };
@@ -159,7 +159,7 @@ struct directory {
     uint64_t id;
     uint64_t changed_ns;
     size_t n_entries;
-    struct path_node *subtree; /* The entry that is this directory's tree lock, or NULL. */
+    struct path_node *tree_lock; /* The entry that is this directory's tree lock, or NULL. */
     struct covered covered;
     struct awaited awaited;
     struct awaited_list awaited_in;
@@ -182,12 +182,12 @@ struct link {
 TAILQ_HEAD(link_list, link);
 
 /* An entry of a lock's hold index: one node of the interval tree. */
-struct member {
-    struct member *child[2]; /* AVL tree by (start, token). */
+struct index_entry {
+    struct index_entry *child[2]; /* AVL tree by (start, token). */
     struct hold *hold;
     struct owner *owner;
-    struct member *own_next; /* Holds of the same owner, unordered. */
-    struct member *own_prev;
+    struct index_entry *own_next; /* Holds of the same owner, unordered. */
+    struct index_entry *own_prev;
     uint64_t reach;           /* Highest range end in this subtree. */
     uint64_t reach_exclusive; /* Highest end of an exclusive hold, if has_exclusive. */
     uint32_t limit_min;       /* Smallest semaphore limit; UINT32_MAX = none. */
@@ -197,7 +197,7 @@ struct member {
 
 /* A lock owner's holds and waiter count in a hold index. */
 struct owner {
-    struct member *members;
+    struct index_entry *index_entries;
     size_t n_holds;
     size_t n_links;
     uint32_t hash;
@@ -207,30 +207,30 @@ struct owner {
 
 /* Index of a lock's holds by owner and by range.  It exists only while the lock has many holds and
  * waiters. */
-struct index {
+struct hold_index {
     struct owner **slots; /* Open addressing. */
     size_t mask;
     size_t n_owners;
-    struct member *ranges;
+    struct index_entry *ranges;
 };
 
 /* Extra state of a lock that has several holds, waiters, a lock-delay or a small file. */
-struct crowd {
+struct contention {
     size_t n_holds;
     size_t n_exclusive;      /* Exclusive holds, including semaphore slots. */
     size_t n_semaphores;     /* Holds that are semaphore slots. */
     size_t n_ranged;         /* Holds that don't cover the whole range. */
     size_t n_leases;         /* Holds that are leases. */
     size_t n_links;          /* Waiters in both queues. */
-    size_t n_known;          /* Waiters in `line` with WAITER_F_KNOWN. */
+    size_t n_known;          /* Waiters in `queue` with WAITER_F_KNOWN. */
     struct link_list front;  /* Waiters with WAITER_F_FRONT, by queue number. */
-    struct link_list line;   /* All other waiters, by queue number. */
+    struct link_list queue;  /* All other waiters, by queue number. */
     uint64_t delay_until_ns; /* End of the lock-delay; 0 = none. */
     uint32_t delay_heap_index;
     uint64_t dirty_start; /* Range that changed since the last scan; empty if start > end. */
     uint64_t dirty_end;
-    struct index *index;    /* NULL while there are few holds and waiters. */
-    struct file_name *name; /* The small file at this path, or NULL. */
+    struct hold_index *index; /* NULL while there are few holds and waiters. */
+    struct file_name *name;   /* The small file at this path, or NULL. */
     struct awaited awaited;
 };
 
@@ -259,7 +259,7 @@ struct waiter {
     TAILQ_ENTRY(waiter) session_entry; /* By queue number. */
     TAILQ_ENTRY(waiter) agent_entry;   /* By queue number. */
     RB_ENTRY(waiter) seq_entry;        /* In the session, by seq. */
-    RB_ENTRY(waiter) hopeful_entry;    /* In the table's grant candidates. */
+    RB_ENTRY(waiter) candidate_entry;  /* In the table's grant candidates. */
     uint32_t ttl_ms;
     uint32_t lock_delay_ms;
     uint32_t limit; /* Semaphore limit; 0 = not a semaphore. */
@@ -274,14 +274,14 @@ struct waiter {
     uint16_t note_size;
     uint8_t owner_size;
     bool exclusive;
-    bool is_hopeful; /* The waiter is among the table's grant candidates. */
+    bool is_grant_candidate; /* The waiter is among the table's grant candidates. */
     enum lock_kind kind;
     struct link links[]; /* n_paths; then owner and note. */
 };
 
 TAILQ_HEAD(waiter_list, waiter);
 RB_HEAD(waiter_tree, waiter);
-RB_HEAD(hopeful_tree, waiter);
+RB_HEAD(grant_candidate_tree, waiter);
 
 /* A command's result, cached for retries until the client acknowledges it. */
 struct kept {
@@ -411,7 +411,7 @@ struct lock_table {
     uint64_t n_delays;
     uint64_t n_file_names;
     uint64_t n_file_bytes;
-    uint64_t n_subtrees; /* Tree lock nodes in the table. */
+    uint64_t n_tree_locks; /* Tree lock nodes in the table. */
     bool importing;
     unsigned import_type;             /* Type of the last imported row. */
     struct lock_digest import_digest; /* Expected digest, from the snapshot. */
@@ -432,10 +432,10 @@ struct lock_table {
     struct path_node **touched; /* In order of the first touch. */
     size_t n_touched;
     size_t touched_alloc;
-    struct path_node **stirred; /* Nodes whose waiters need a recheck for tree locks. */
-    size_t n_stirred;
-    size_t stirred_alloc;
-    struct hopeful_tree hopeful; /* Waiters that may have become grantable. */
+    struct path_node **recheck; /* Nodes whose waiters need a recheck for tree locks. */
+    size_t n_recheck;
+    size_t recheck_alloc;
+    struct grant_candidate_tree grant_candidates; /* Waiters that may have become grantable. */
     uint64_t *fresh; /* New holds on locks with waiters, to check for LOCK_EFFECT_WANTED. */
     size_t n_fresh;
     size_t fresh_alloc;
@@ -504,11 +504,11 @@ bool path_valid(const struct lock_table *t, struct bytes path); /* Also accepts 
 uint64_t time_after_ms(uint64_t from_ns, uint64_t ms); /* Saturates below LOCK_DEADLINE_NEVER. */
 
 /* entry_tree.c: the entries of one directory. */
-struct path_node *tree_find(const struct path_node *directory, struct bytes name);
-struct path_node *tree_from(const struct path_node *directory, struct bytes name, bool behind);
-void tree_insert(struct path_node *directory, struct path_node *node);
-void tree_remove(struct path_node *directory, struct path_node *node);
-const char *tree_check(const struct path_node *directory);
+struct path_node *entry_tree_find(const struct path_node *directory, struct bytes name);
+struct path_node *entry_tree_from(const struct path_node *directory, struct bytes name, bool after);
+void entry_tree_insert(struct path_node *directory, struct path_node *node);
+void entry_tree_remove(struct path_node *directory, struct path_node *node);
+const char *entry_tree_check(const struct path_node *directory);
 
 /* path_node.c: locks and directories. */
 struct place {
@@ -542,36 +542,37 @@ static inline struct bytes node_name(const struct path_node *n)
 }
 
 /* contention.c */
-struct crowd *crowd_need(struct path_node *n);
-void crowd_drop(struct path_node *n); /* Free the contention state if unused. */
-void crowd_add_hold(struct path_node *n, struct hold *h);
-void crowd_remove_hold(struct path_node *n, struct hold *h);
-void crowd_add_link(struct path_node *n, struct link *l);
-void crowd_remove_link(struct path_node *n, struct link *l);
+struct contention *contention_need(struct path_node *n);
+void contention_drop(struct path_node *n); /* Free the contention state if unused. */
+void contention_add_hold(struct path_node *n, struct hold *h);
+void contention_remove_hold(struct path_node *n, struct hold *h);
+void contention_add_link(struct path_node *n, struct link *l);
+void contention_remove_link(struct path_node *n, struct link *l);
 
 /* ranges.c */
-struct member *ranges_add(struct member *m, struct member *made);
-struct member *ranges_remove(struct member *m, const struct hold *h, struct member **ret_member);
-bool ranges_visit(const struct member *m,
+struct index_entry *ranges_add(struct index_entry *m, struct index_entry *made);
+struct index_entry *
+ranges_remove(struct index_entry *m, const struct hold *h, struct index_entry **ret_entry);
+bool ranges_visit(const struct index_entry *m,
                   uint64_t start,
                   uint64_t end,
                   bool exclusive_only,
                   bool (*visit)(void *arg, struct hold *h),
                   void *arg);
-const char *ranges_check(const struct member *m, size_t *count);
+const char *ranges_check(const struct index_entry *m, size_t *count);
 
 /* hold_index.c: find a lock's holds and waiters by owner and range. */
 struct owner_cursor {
     struct bytes owner;
     struct hold *at;
-    struct member *member;
+    struct index_entry *index_entry;
 };
-void members_add_hold(struct crowd *c, struct hold *h);
-void members_remove_hold(struct crowd *c, const struct hold *h);
-void members_add_link(struct crowd *c, const struct link *l);
-void members_remove_link(struct crowd *c, const struct link *l);
-void members_free(struct crowd *c);
-void members_review(struct path_node *n);
+void hold_index_add_hold(struct contention *c, struct hold *h);
+void hold_index_remove_hold(struct contention *c, const struct hold *h);
+void hold_index_add_link(struct contention *c, const struct link *l);
+void hold_index_remove_link(struct contention *c, const struct link *l);
+void hold_index_free(struct contention *c);
+void hold_index_update(struct path_node *n);
 struct owner_cursor owner_holds(const struct path_node *n, struct bytes owner);
 struct hold *owner_next(struct owner_cursor *c);
 bool owner_waits(const struct path_node *n, struct bytes owner);
@@ -673,8 +674,8 @@ static inline bool hold_is_provisional(const struct hold *h)
 }
 static inline bool node_is_leased(const struct path_node *lock)
 {
-    return lock->crowd != NULL ? lock->crowd->n_leases > 0
-                               : lock->holds != NULL && lock->holds->ttl_ms != 0;
+    return lock->contention != NULL ? lock->contention->n_leases > 0
+                                    : lock->holds != NULL && lock->holds->ttl_ms != 0;
 }
 /* Return the lock's only hold if it is an exclusive whole-range lease, else NULL. */
 struct hold *node_only_lease(const struct path_node *lock);
@@ -697,7 +698,7 @@ bool lock_directory_is_empty(const struct path_node *directory);
 /* Is the lock a lease that is shown as an empty directory? */
 bool lock_is_directory(const struct lock_table *t, const struct path_node *lock);
 /* Does the lock have a lease created by mkdir(2)?  False for NULL. */
-bool lock_stands_for_directory(const struct path_node *lock);
+bool lock_has_mkdir_lease(const struct path_node *lock);
 /* Turn a mkdir lease into a real directory so that it can get entries.  Return: the directory. */
 struct path_node *lock_directory_open(struct lock_table *t, struct path_node *lock);
 /* Replace an empty directory with its own lock. */
@@ -718,7 +719,7 @@ static inline bool place_is_abandoned(const struct place *p)
 void lock_directory_left_behind(struct lock_table *t, struct hold *h);
 /* Does the lock's path have a file or directory that is not bound to a lease?  If so, locking by
  * creation (open(2) with O_EXCL, mkdir(2), symlink(2)) fails. */
-bool something_stands_there(const struct path_node *lock);
+bool node_has_persistent_entry(const struct path_node *lock);
 static inline bool kind_makes(enum lock_kind kind)
 {
     return kind == LOCK_KIND_EXCL || kind == LOCK_KIND_SYMLINK || kind_is_directory(kind);
@@ -733,7 +734,7 @@ struct op;
 /* Check that a directory or mkdir lease can move to the command's second path.
  *
  * @ret_lapsed: on LOCK_OK, a lapsed session that the caller must end first, or NULL. */
-enum lock_code directory_judge_move(const struct op *o,
+enum lock_code directory_check_move(const struct op *o,
                                     const struct path_node *from,
                                     struct place *ret_place,
                                     struct session **ret_lapsed);
@@ -842,8 +843,8 @@ bool owner_is_other_user(const struct lock_table *t,
 /* waiter.c */
 struct waiter *
 waiter_new(const struct acquisition *r, uint64_t convert_token, uint64_t deadline_ns);
-void waiter_stand(struct lock_table *t, struct waiter *w, unsigned i, struct path_node *n);
-void waiter_step_out(struct lock_table *t, struct waiter *w, unsigned i);
+void waiter_join_queue(struct lock_table *t, struct waiter *w, unsigned i, struct path_node *n);
+void waiter_leave_queue(struct lock_table *t, struct waiter *w, unsigned i);
 void waiter_enqueue(struct lock_table *t, struct waiter *w, struct path_node *const *nodes);
 void waiter_dequeue(struct lock_table *t, struct waiter *w);
 void waiter_refuse(struct lock_table *t, struct waiter *w, enum lock_code code);
@@ -879,10 +880,10 @@ void grant_convert(struct lock_table *t,
 bool own_all_exact(const struct acquisition *r, struct path_node *const *nodes);
 /* How an owner's existing lease relates to its new lease request for the same lock. */
 enum own_lease {
-    OWN_LEASE_NONE,   /* The owner has no matching lease. */
-    OWN_LEASE_COVERS, /* The lease already satisfies the request. */
-    OWN_LEASE_RAISE,  /* The lease is shared and the request is exclusive. */
-    OWN_LEASE_OTHER,  /* The semaphore limits are incompatible. */
+    OWN_LEASE_NONE,    /* The owner has no matching lease. */
+    OWN_LEASE_COVERS,  /* The lease already satisfies the request. */
+    OWN_LEASE_UPGRADE, /* The lease is shared and the request is exclusive. */
+    OWN_LEASE_OTHER,   /* The semaphore limits are incompatible. */
 };
 enum own_lease
 own_lease(const struct path_node *n, const struct acquisition *r, struct hold **ret_hold);

@@ -10,7 +10,7 @@ struct around node_around(const struct path_node *lock)
     const struct file_name *name = node_name_of_file(lock);
     return (struct around){
         .above = node_covering(lock),
-        .below = node_is_subtree(lock) ? lock->parent : NULL,
+        .below = node_is_tree_lock(lock) ? lock->parent : NULL,
         .linked = name != NULL && name->file->n_names > 1 ? lock : NULL,
     };
 }
@@ -35,10 +35,10 @@ static bool covers(const struct path_node *directory, const struct path_node *n)
     return d != NULL;
 }
 
-bool subtree_overlaps(const struct path_node *a, const struct path_node *b)
+bool tree_lock_overlaps(const struct path_node *a, const struct path_node *b)
 {
-    return (node_is_subtree(a) && covers(a->parent, b)) ||
-           (node_is_subtree(b) && covers(b->parent, a));
+    return (node_is_tree_lock(a) && covers(a->parent, b)) ||
+           (node_is_tree_lock(b) && covers(b->parent, a));
 }
 
 /* ---- Counting ---- */
@@ -60,18 +60,18 @@ void covered_hold(struct lock_table *t, const struct hold *h, bool add)
         c->n_provisional += hold_is_provisional(h) ? step : 0;
         c->n_provisional_exclusive += hold_is_provisional(h) ? exclusive : 0;
     }
-    if (t->n_subtrees > 0)
-        subtree_stir(t, h->node);
+    if (t->n_tree_locks > 0)
+        tree_lock_recheck(t, h->node);
     else if (!LIST_EMPTY(&t->linked))
-        linked_stir(t, h->node);
+        linked_recheck(t, h->node);
 }
 
 void covered_delay(struct lock_table *t, const struct path_node *lock, bool add)
 {
     for (struct path_node *d = node_covering(lock); d != NULL; d = d->parent)
         d->directory->covered.n_delays += add ? 1 : (size_t)-1;
-    if (t->n_subtrees > 0 && !add)
-        subtree_stir(t, (struct path_node *)(uintptr_t)lock);
+    if (t->n_tree_locks > 0 && !add)
+        tree_lock_recheck(t, (struct path_node *)(uintptr_t)lock);
 }
 
 void covered_lapsed(const struct session *s, bool add)
@@ -101,7 +101,7 @@ void covered_move(struct lock_table *t,
         d->directory->covered.n_provisional -= m->n_provisional;
         d->directory->covered.n_provisional_exclusive -= m->n_provisional_exclusive;
     }
-    subtree_stir_above(t, from); /* Holds have left the old tree. */
+    tree_lock_recheck_above(t, from); /* Holds have left the old tree. */
 }
 
 /* ---- Conflicts ---- */
@@ -123,7 +123,7 @@ bool around_holds_conflict(const struct around *x, const struct claim *c)
             return true;
     }
     for (const struct path_node *d = x->above; d != NULL; d = d->parent) {
-        if (d->directory->subtree != NULL && node_holds_conflict(d->directory->subtree, &all))
+        if (d->directory->tree_lock != NULL && node_holds_conflict(d->directory->tree_lock, &all))
             return true;
     }
     return (x->below != NULL || x->linked != NULL) && linked_holds_conflict(x, c);
@@ -149,7 +149,7 @@ struct hold *around_first_conflict(const struct around *x, const struct claim *c
 {
     struct claim all = claim_on_all(c);
     for (const struct path_node *d = x->above; d != NULL; d = d->parent) {
-        const struct path_node *n = d->directory->subtree;
+        const struct path_node *n = d->directory->tree_lock;
         struct hold *h = n == NULL ? NULL : node_first_conflict(n, &all);
         if (h != NULL)
             return h;
@@ -166,7 +166,8 @@ bool owner_blocks(const struct path_node *lock, struct bytes owner, const struct
     if (node_owner_blocks(lock, owner, c))
         return true;
     for (const struct path_node *d = node_covering(lock); d != NULL; d = d->parent) {
-        if (d->directory->subtree != NULL && node_owner_blocks(d->directory->subtree, owner, &all))
+        if (d->directory->tree_lock != NULL &&
+            node_owner_blocks(d->directory->tree_lock, owner, &all))
             return true;
     }
     return false;
@@ -177,15 +178,15 @@ static bool visit_entries(const struct path_node *directory,
                           bool (*visit)(void *arg, const struct path_node *n),
                           void *arg)
 {
-    const struct path_node *n = tree_from(directory, bytes_of(NULL, 0), is_top);
-    for (; n != NULL; n = tree_from(directory, node_name(n), true)) {
-        if (is_top && node_is_subtree(n))
+    const struct path_node *n = entry_tree_from(directory, bytes_of(NULL, 0), is_top);
+    for (; n != NULL; n = entry_tree_from(directory, node_name(n), true)) {
+        if (is_top && node_is_tree_lock(n))
             continue;
         if (!visit(arg, n))
             return false;
         if (n->is_directory &&
             (n->directory->covered.n_holds > 0 || !LIST_EMPTY(&n->directory->awaited_in) ||
-             directory_lock(n) != NULL || n->directory->subtree != NULL) &&
+             directory_lock(n) != NULL || n->directory->tree_lock != NULL) &&
             !visit_entries(n, false, visit, arg))
             return false;
     }
@@ -216,8 +217,8 @@ bool around_evict(struct lock_table *t, const struct around *x, const struct cla
     bool any = linked_evict(t, x, c);
     struct session *s, *next;
     for (const struct path_node *d = x->above; d != NULL && t->n_lapsed > 0; d = d->parent) {
-        if (d->directory->subtree != NULL)
-            any |= evict_lapsed(t, d->directory->subtree, &all);
+        if (d->directory->tree_lock != NULL)
+            any |= evict_lapsed(t, d->directory->tree_lock, &all);
     }
     if (x->below == NULL || x->below->directory->covered.n_lapsed == 0)
         return any;
@@ -234,7 +235,8 @@ bool around_evict(struct lock_table *t, const struct around *x, const struct cla
 /* Does a tree lock admit an arriving hold?  Not if it has waiters, because they came first. */
 static bool admits(const struct path_node *lock, const struct claim *c, struct session **ret_lapsed)
 {
-    if (lock->crowd != NULL && (lock->crowd->n_links > 0 || lock->crowd->delay_until_ns != 0))
+    if (lock->contention != NULL &&
+        (lock->contention->n_links > 0 || lock->contention->delay_until_ns != 0))
         return false;
     for (const struct hold *h = lock->holds; h != NULL; h = h->next) {
         struct claim held = hold_claim(h);
@@ -256,7 +258,7 @@ enum lock_code place_admits(const struct place *p,
     struct around x = place_around(p);
     struct claim all = claim_on_all(c);
     for (const struct path_node *d = x.above; d != NULL && !covers(d, from); d = d->parent) {
-        if (d->directory->subtree != NULL && !admits(d->directory->subtree, &all, ret_lapsed))
+        if (d->directory->tree_lock != NULL && !admits(d->directory->tree_lock, &all, ret_lapsed))
             return LOCK_EXISTS;
     }
     return LOCK_OK;
@@ -265,10 +267,10 @@ enum lock_code place_admits(const struct place *p,
 /* ---- Consistency checks ---- */
 
 struct sums {
-    struct covered inside; /* Covered by the directory's tree lock. */
-    struct covered beside; /* The directory's own lock and tree lock, covered from above. */
-    size_t n_awaited;      /* How many of those two locks have waiters. */
-    size_t n_subtrees;
+    struct covered inside;    /* Covered by the directory's tree lock. */
+    struct covered own_locks; /* The directory's own lock and tree lock, covered from above. */
+    size_t n_awaited;         /* How many of those two locks have waiters. */
+    size_t n_tree_locks;
     const char *why;
 };
 
@@ -284,7 +286,8 @@ static void add(struct covered *to, const struct covered *c)
 
 static struct covered sum_lock(const struct path_node *lock)
 {
-    struct covered c = {.n_delays = lock->crowd != NULL && lock->crowd->delay_until_ns != 0};
+    struct covered c = {.n_delays =
+                            lock->contention != NULL && lock->contention->delay_until_ns != 0};
     for (const struct hold *h = lock->holds; h != NULL; h = h->next) {
         c.n_holds++;
         c.n_exclusive += h->exclusive;
@@ -304,7 +307,7 @@ static size_t count_awaited(const struct path_node *directory, const char **ret_
         const struct path_node *at = a->node;
         n++;
         if (at->is_directory ? at->parent != directory || LIST_EMPTY(&at->directory->awaited_in)
-                             : node_covering(at) != directory || at->crowd->n_links == 0)
+                             : node_covering(at) != directory || at->contention->n_links == 0)
             *ret_why = "a lock is called awaited and is not";
     }
     return n;
@@ -315,27 +318,28 @@ static struct sums sum_directory(const struct path_node *directory)
     struct sums s = {0};
     const struct directory *d = directory->directory;
     size_t n_awaited = 0;
-    for (const struct path_node *n = tree_from(directory, bytes_of(NULL, 0), false); n != NULL;
-         n = tree_from(directory, node_name(n), true)) {
+    for (const struct path_node *n = entry_tree_from(directory, bytes_of(NULL, 0), false);
+         n != NULL; n = entry_tree_from(directory, node_name(n), true)) {
         if (n->is_directory) {
             struct sums sub = sum_directory(n);
             add(&s.inside, &sub.inside);
-            add(&s.inside, &sub.beside);
+            add(&s.inside, &sub.own_locks);
             n_awaited += sub.n_awaited + !LIST_EMPTY(&n->directory->awaited_in);
-            s.n_subtrees += sub.n_subtrees;
+            s.n_tree_locks += sub.n_tree_locks;
             s.why = s.why != NULL ? s.why : sub.why;
             continue;
         }
-        bool is_subtree = bytes_equal(node_name(n), bytes_str(LOCK_COMPONENT_RESERVED));
+        bool is_tree_lock = bytes_equal(node_name(n), bytes_str(LOCK_COMPONENT_RESERVED));
         struct covered c = sum_lock(n);
-        s.n_subtrees += is_subtree;
-        add(is_subtree || n->name_size == 0 ? &s.beside : &s.inside, &c);
-        if (is_subtree != node_is_subtree(n))
+        s.n_tree_locks += is_tree_lock;
+        add(is_tree_lock || n->name_size == 0 ? &s.own_locks : &s.inside, &c);
+        if (is_tree_lock != node_is_tree_lock(n))
             s.why = "a directory does not know its tree lock";
-        bool waits = n->crowd != NULL && n->crowd->n_links > 0 && node_covering(n) != NULL;
-        if (n->crowd != NULL && (n->crowd->awaited.node == n) != waits)
+        bool waits =
+            n->contention != NULL && n->contention->n_links > 0 && node_covering(n) != NULL;
+        if (n->contention != NULL && (n->contention->awaited.node == n) != waits)
             s.why = "a lock is awaited and not listed, or the reverse";
-        if (is_subtree || n->name_size == 0)
+        if (is_tree_lock || n->name_size == 0)
             s.n_awaited += waits;
         else
             n_awaited += waits;
@@ -350,7 +354,7 @@ static struct sums sum_directory(const struct path_node *directory)
 const char *covered_check(const struct lock_table *t)
 {
     struct sums s = sum_directory(t->root);
-    if (s.why == NULL && (s.n_subtrees != t->n_subtrees || t->n_stirred != 0))
+    if (s.why == NULL && (s.n_tree_locks != t->n_tree_locks || t->n_recheck != 0))
         return "the count of tree locks is wrong, or one was not settled";
     return s.why;
 }

@@ -24,15 +24,15 @@
 /* ---- tree_lock.c: holds above and below a lock ---- */
 
 /* Is the node a tree lock? */
-static inline bool node_is_subtree(const struct path_node *lock)
+static inline bool node_is_tree_lock(const struct path_node *lock)
 {
-    return lock->parent != NULL && lock->parent->directory->subtree == lock;
+    return lock->parent != NULL && lock->parent->directory->tree_lock == lock;
 }
 
 /* Return the nearest directory whose tree lock would cover this lock, or NULL. */
 static inline struct path_node *node_covering(const struct path_node *lock)
 {
-    return lock->name_size == 0 || node_is_subtree(lock) ? lock->parent->parent : lock->parent;
+    return lock->name_size == 0 || node_is_tree_lock(lock) ? lock->parent->parent : lock->parent;
 }
 
 /* The position of an existing or future lock relative to tree locks and hard links. */
@@ -53,7 +53,7 @@ static inline bool tree_claim_valid(const struct claim *c, enum lock_kind kind)
 }
 
 /* Is either node a tree lock that covers the other? */
-bool subtree_overlaps(const struct path_node *a, const struct path_node *b);
+bool tree_lock_overlaps(const struct path_node *a, const struct path_node *b);
 
 /* Widen a claim to the whole range and drop its limit, for comparison with other paths. */
 static inline struct claim claim_on_all(const struct claim *c)
@@ -77,7 +77,7 @@ bool hold_blocks_tree(const struct hold *h, const struct claim *c);
 /* Does a hold above or below the lock, or on a hard link, conflict with the claim? */
 bool around_holds_conflict(const struct around *x, const struct claim *c);
 
-static inline bool subtree_conflicts(const struct path_node *lock, const struct claim *c)
+static inline bool tree_lock_conflicts(const struct path_node *lock, const struct claim *c)
 {
     struct around x = node_around(lock);
     x.linked = NULL; /* Holds from an older level may conflict across a link. */
@@ -114,14 +114,14 @@ const char *covered_check(const struct lock_table *t);
 
 /* ---- tree_lock_wait.c: queue order and grants across tree locks ---- */
 
-RB_PROTOTYPE(hopeful_tree, waiter, hopeful_entry, numbers_order)
+RB_PROTOTYPE(grant_candidate_tree, waiter, candidate_entry, numbers_order)
 
 /* Call when a lock gets its first waiter or loses its last one. */
 void awaited_enter(struct path_node *lock);
 void awaited_leave(struct path_node *lock);
 
 /* WAITER_F_KNOWN if the request's owner holds or awaits a tree above the place, else 0. */
-uint32_t around_standing(const struct place *p, const struct acquisition *r);
+uint32_t around_priority_flags(const struct place *p, const struct acquisition *r);
 
 /* Does the caller appear to hold another lock in an awaited tree above the place?
  *
@@ -143,7 +143,7 @@ bool waiter_is_passed(const struct link *l, uint32_t flags);
 /* Check a claim against the holds, waiters and lock-delays above and below its lock.
  * Return: LOCK_OK, LOCK_CONFLICT or LOCK_DELAYED. */
 enum lock_code
-around_judge(const struct around *x, const struct claim *c, uint32_t flags, uint64_t number);
+around_check(const struct around *x, const struct claim *c, uint32_t flags, uint64_t number);
 
 /* Callbacks for deadlock detection: the holds and waiters above and below that block a waiter. */
 struct obstacles {
@@ -159,17 +159,17 @@ bool obstacles_visit(const struct obstacles *o, const struct waiter *w, const st
 bool around_awaits(const struct hold *h);
 
 /* Mark the waiters above and below a changed lock for a recheck by settle(). */
-void subtree_stir(struct lock_table *t, struct path_node *lock);
-void subtree_stir_at(struct lock_table *t, struct path_node *lock);
-void subtree_stir_above(struct lock_table *t, const struct path_node *directory);
+void tree_lock_recheck(struct lock_table *t, struct path_node *lock);
+void tree_lock_recheck_at(struct lock_table *t, struct path_node *lock);
+void tree_lock_recheck_above(struct lock_table *t, const struct path_node *directory);
 
-static inline bool subtree_is_stirred(const struct lock_table *t)
+static inline bool tree_lock_needs_recheck(const struct lock_table *t)
 {
-    return t->n_stirred > 0 || !RB_EMPTY(&t->hopeful);
+    return t->n_recheck > 0 || !RB_EMPTY(&t->grant_candidates);
 }
 
 /* Grant the oldest marked waiter that is grantable.  Return: false if there is none. */
-bool subtree_settle(struct lock_table *t);
-void hopeful_remove(struct lock_table *t, struct waiter *w);
+bool tree_lock_settle(struct lock_table *t);
+void grant_candidates_remove(struct lock_table *t, struct waiter *w);
 
 #endif

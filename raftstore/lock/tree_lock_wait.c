@@ -16,13 +16,13 @@ static int numbers_order(const struct waiter *a, const struct waiter *b)
     return (a->queue_number > b->queue_number) - (a->queue_number < b->queue_number);
 }
 
-RB_GENERATE(hopeful_tree, waiter, hopeful_entry, numbers_order)
+RB_GENERATE(grant_candidate_tree, waiter, candidate_entry, numbers_order)
 
 /* ---- Lists of locks with waiters ---- */
 
 void awaited_enter(struct path_node *lock)
 {
-    struct awaited *a = &lock->crowd->awaited;
+    struct awaited *a = &lock->contention->awaited;
     struct path_node *n = lock;
     for (struct path_node *d = node_covering(lock); d != NULL; d = d->parent) {
         bool is_listed = !LIST_EMPTY(&d->directory->awaited_in);
@@ -37,7 +37,7 @@ void awaited_enter(struct path_node *lock)
 
 void awaited_leave(struct path_node *lock)
 {
-    struct awaited *a = &lock->crowd->awaited;
+    struct awaited *a = &lock->contention->awaited;
     for (struct path_node *d = node_covering(lock); d != NULL; d = d->parent) {
         assert(a->node != NULL);
         LIST_REMOVE(a, entry);
@@ -51,8 +51,9 @@ void awaited_leave(struct path_node *lock)
 bool around_is_awaited(const struct around *x)
 {
     const struct path_node *d = x->above;
-    while (d != NULL && (d->directory->subtree == NULL || d->directory->subtree->crowd == NULL ||
-                         d->directory->subtree->crowd->n_links == 0))
+    while (d != NULL &&
+           (d->directory->tree_lock == NULL || d->directory->tree_lock->contention == NULL ||
+            d->directory->tree_lock->contention->n_links == 0))
         d = d->parent;
     return d != NULL;
 }
@@ -78,8 +79,9 @@ any_ahead(const struct path_node *lock,
           uint64_t number,
           bool (*is_ahead)(const struct link *, const struct claim *, uint32_t, uint64_t))
 {
-    for (int i = 0; i < 2 && lock->crowd != NULL; i++) {
-        const struct link *l = TAILQ_FIRST(i == 0 ? &lock->crowd->front : &lock->crowd->line);
+    for (int i = 0; i < 2 && lock->contention != NULL; i++) {
+        const struct link *l =
+            TAILQ_FIRST(i == 0 ? &lock->contention->front : &lock->contention->queue);
         for (; l != NULL && l->waiter->queue_number < number; l = TAILQ_NEXT(l, entry)) {
             if (is_ahead(l, c, flags, number))
                 return true;
@@ -92,8 +94,9 @@ static bool waits_for_tree(const struct link *l)
 {
     struct claim c = waiter_claim(l->waiter);
     for (const struct path_node *d = node_covering(l->node); d != NULL; d = d->parent) {
-        if (d->directory->subtree != NULL && any_ahead(d->directory->subtree, &c, l->waiter->flags,
-                                                       l->waiter->queue_number, above_is_ahead))
+        if (d->directory->tree_lock != NULL &&
+            any_ahead(d->directory->tree_lock, &c, l->waiter->flags, l->waiter->queue_number,
+                      above_is_ahead))
             return true;
     }
     return false;
@@ -130,18 +133,18 @@ static bool any_below_ahead(const struct path_node *directory,
 }
 
 enum lock_code
-around_judge(const struct around *x, const struct claim *c, uint32_t flags, uint64_t number)
+around_check(const struct around *x, const struct claim *c, uint32_t flags, uint64_t number)
 {
     bool delayed = x->below != NULL && x->below->directory->covered.n_delays > 0;
     if (around_holds_conflict(x, c))
         return LOCK_CONFLICT;
     for (const struct path_node *d = x->above; d != NULL; d = d->parent) {
-        const struct path_node *n = d->directory->subtree;
-        if (n == NULL || n->crowd == NULL)
+        const struct path_node *n = d->directory->tree_lock;
+        if (n == NULL || n->contention == NULL)
             continue;
         if (any_ahead(n, c, flags, number, above_is_ahead))
             return LOCK_CONFLICT;
-        delayed |= n->crowd->delay_until_ns != 0;
+        delayed |= n->contention->delay_until_ns != 0;
     }
     if (x->below != NULL && any_below_ahead(x->below, c, flags, number))
         return LOCK_CONFLICT;
@@ -168,8 +171,8 @@ visit_waiters(const struct way *way,
 {
     const struct waiter *w = way->waiter;
     const struct link *l;
-    for (int i = 0; i < 2 && lock->crowd != NULL && way->o->waiter != NULL; i++) {
-        TAILQ_FOREACH(l, i == 0 ? &lock->crowd->front : &lock->crowd->line, entry)
+    for (int i = 0; i < 2 && lock->contention != NULL && way->o->waiter != NULL; i++) {
+        TAILQ_FOREACH(l, i == 0 ? &lock->contention->front : &lock->contention->queue, entry)
         {
             if (!see(way))
                 return false;
@@ -202,7 +205,7 @@ bool obstacles_visit(const struct obstacles *o, const struct waiter *w, const st
     struct way way = {o, w, waiter_claim(w)};
     struct claim all = claim_on_all(&way.claim);
     for (const struct path_node *d = x->above; d != NULL; d = d->parent) {
-        const struct path_node *n = d->directory->subtree;
+        const struct path_node *n = d->directory->tree_lock;
         for (const struct hold *h = n != NULL ? n->holds : NULL; h != NULL; h = h->next) {
             struct claim held = hold_claim(h);
             if (!see(&way))
@@ -226,11 +229,11 @@ static bool is_inside(const struct path_node *directory, const struct acquisitio
     const struct hold *h = first != NULL ? hold_extra(first)->session_prev : NULL;
     for (unsigned i = 0; h != NULL && i < INSIDE_HOLDS_MAX; i++) {
         const struct path_node *d = node_covering(h->node);
-        bool is_his =
+        bool is_own =
             (r->pid != 0 && h->pid == r->pid) || bytes_equal(hold_owner(h), r->claim.owner);
-        while (is_his && d != NULL && d != directory)
+        while (is_own && d != NULL && d != directory)
             d = d->parent;
-        if (is_his && d != NULL)
+        if (is_own && d != NULL)
             return true;
         h = h == first ? NULL : hold_extra(h)->session_prev;
     }
@@ -240,16 +243,17 @@ static bool is_inside(const struct path_node *directory, const struct acquisitio
 /* Is the hold on the directory's tree lock or inside its tree? */
 static bool is_of_tree(const struct path_node *directory, const struct hold *h)
 {
-    const struct path_node *d = node_is_subtree(h->node) ? h->node->parent : node_covering(h->node);
+    const struct path_node *d =
+        node_is_tree_lock(h->node) ? h->node->parent : node_covering(h->node);
     while (d != NULL && d != directory)
         d = d->parent;
     return d != NULL;
 }
 
-uint32_t around_standing(const struct place *p, const struct acquisition *r)
+uint32_t around_priority_flags(const struct place *p, const struct acquisition *r)
 {
     for (const struct path_node *d = place_around(p).above; d != NULL; d = d->parent) {
-        const struct path_node *n = d->directory->subtree;
+        const struct path_node *n = d->directory->tree_lock;
         if (n == NULL)
             continue;
         struct owner_cursor same = owner_holds(n, r->claim.owner);
@@ -263,8 +267,8 @@ bool around_is_inside(const struct place *p, const struct acquisition *r, const 
 {
     const struct path_node *top = NULL; /* The highest directory whose tree lock has waiters. */
     for (const struct path_node *d = place_around(p).above; d != NULL; d = d->parent) {
-        const struct path_node *n = d->directory->subtree;
-        if (n != NULL && n->crowd != NULL && n->crowd->n_links > 0)
+        const struct path_node *n = d->directory->tree_lock;
+        if (n != NULL && n->contention != NULL && n->contention->n_links > 0)
             top = d;
     }
     return top != NULL && (is_inside(top, r) || (own != NULL && is_of_tree(top, own)));
@@ -284,7 +288,8 @@ static bool any_wants(const struct path_node *directory, const struct hold *h)
             continue;
         }
         for (int i = 0; i < 2; i++) {
-            TAILQ_FOREACH(l, i == 0 ? &a->node->crowd->front : &a->node->crowd->line, entry)
+            TAILQ_FOREACH(l, i == 0 ? &a->node->contention->front : &a->node->contention->queue,
+                          entry)
             {
                 struct claim c = waiter_claim(l->waiter), all = claim_on_all(&c);
                 if (claim_wants(&all, h))
@@ -305,105 +310,105 @@ bool around_awaits(const struct hold *h)
 
 static void mark(struct lock_table *t, struct path_node *n, bool below)
 {
-    if (!n->stirred && !n->stirred_below) {
-        ARRAY_RESERVE(t->stirred, t->n_stirred, t->stirred_alloc);
-        t->stirred[t->n_stirred++] = n;
+    if (!n->recheck && !n->recheck_below) {
+        ARRAY_RESERVE(t->recheck, t->n_recheck, t->recheck_alloc);
+        t->recheck[t->n_recheck++] = n;
     }
-    n->stirred |= !below;
-    n->stirred_below |= below;
+    n->recheck |= !below;
+    n->recheck_below |= below;
 }
 
-void subtree_stir_above(struct lock_table *t, const struct path_node *directory)
+void tree_lock_recheck_above(struct lock_table *t, const struct path_node *directory)
 {
     for (const struct path_node *d = directory; d != NULL; d = d->parent) {
-        struct path_node *n = d->directory->subtree;
-        if (n != NULL && n->crowd != NULL && n->crowd->n_links > 0)
+        struct path_node *n = d->directory->tree_lock;
+        if (n != NULL && n->contention != NULL && n->contention->n_links > 0)
             mark(t, n, false);
     }
 }
 
-void subtree_stir_at(struct lock_table *t, struct path_node *lock)
+void tree_lock_recheck_at(struct lock_table *t, struct path_node *lock)
 {
     mark(t, lock, false);
 }
 
-void subtree_stir(struct lock_table *t, struct path_node *lock)
+void tree_lock_recheck(struct lock_table *t, struct path_node *lock)
 {
-    linked_stir(t, lock);
-    subtree_stir_above(t, node_covering(lock));
-    if (!node_is_subtree(lock) || LIST_EMPTY(&lock->parent->directory->awaited_in))
+    linked_recheck(t, lock);
+    tree_lock_recheck_above(t, node_covering(lock));
+    if (!node_is_tree_lock(lock) || LIST_EMPTY(&lock->parent->directory->awaited_in))
         return;
     mark(t, lock, true);
-    if (lock->crowd != NULL && lock->crowd->n_links > 0)
+    if (lock->contention != NULL && lock->contention->n_links > 0)
         mark(t, lock, false); /* A new holder no longer queues behind the waiters below. */
 }
 
-static void hope(struct lock_table *t, struct waiter *w)
+static void add_candidate(struct lock_table *t, struct waiter *w)
 {
-    if (w->is_hopeful)
+    if (w->is_grant_candidate)
         return;
-    w->is_hopeful = true;
-    RB_INSERT(hopeful_tree, &t->hopeful, w);
+    w->is_grant_candidate = true;
+    RB_INSERT(grant_candidate_tree, &t->grant_candidates, w);
 }
 
-void hopeful_remove(struct lock_table *t, struct waiter *w)
+void grant_candidates_remove(struct lock_table *t, struct waiter *w)
 {
-    if (!w->is_hopeful)
+    if (!w->is_grant_candidate)
         return;
-    w->is_hopeful = false;
-    RB_REMOVE(hopeful_tree, &t->hopeful, w);
+    w->is_grant_candidate = false;
+    RB_REMOVE(grant_candidate_tree, &t->grant_candidates, w);
 }
 
-static void hope_at(struct lock_table *t, const struct path_node *lock)
+static void add_candidates_at(struct lock_table *t, const struct path_node *lock)
 {
-    const struct crowd *c = lock->crowd;
+    const struct contention *c = lock->contention;
     const struct link *l;
     if (c == NULL)
         return;
     TAILQ_FOREACH(l, &c->front, entry)
-    hope(t, l->waiter);
-    TAILQ_FOREACH(l, &c->line, entry)
+    add_candidate(t, l->waiter);
+    TAILQ_FOREACH(l, &c->queue, entry)
     {
         const struct waiter *w = l->waiter;
-        hope(t, l->waiter);
+        add_candidate(t, l->waiter);
         if (c->n_known == 0 && w->exclusive && w->limit == 0 && w->start == 0 &&
             w->end == LOCK_RANGE_END && !waiter_yields(w))
             return; /* This waiter blocks all later ones. */
     }
 }
 
-static void hope_below(struct lock_table *t, const struct path_node *directory)
+static void add_candidates_below(struct lock_table *t, const struct path_node *directory)
 {
     const struct awaited *a;
     LIST_FOREACH(a, &directory->directory->awaited_in, entry)
     {
         if (a->node->is_directory)
-            hope_below(t, a->node);
+            add_candidates_below(t, a->node);
         else
-            hope_at(t, a->node);
+            add_candidates_at(t, a->node);
     }
 }
 
-bool subtree_settle(struct lock_table *t)
+bool tree_lock_settle(struct lock_table *t)
 {
     struct waiter *w;
-    for (size_t i = 0; i < t->n_stirred; i++) {
-        struct path_node *n = t->stirred[i];
-        if (n->stirred)
-            hope_at(t, n);
-        if (n->stirred_below)
-            hope_below(t, n->parent);
-        n->stirred = n->stirred_below = 0;
+    for (size_t i = 0; i < t->n_recheck; i++) {
+        struct path_node *n = t->recheck[i];
+        if (n->recheck)
+            add_candidates_at(t, n);
+        if (n->recheck_below)
+            add_candidates_below(t, n->parent);
+        n->recheck = n->recheck_below = 0;
     }
-    t->n_stirred = 0;
-    while ((w = RB_MIN(hopeful_tree, &t->hopeful)) != NULL) {
-        hopeful_remove(t, w);
+    t->n_recheck = 0;
+    while ((w = RB_MIN(grant_candidate_tree, &t->grant_candidates)) != NULL) {
+        grant_candidates_remove(t, w);
         if (!waiter_grantable(t, w))
             continue;
         const struct path_node *slots = w->limit != 0 ? w->links[0].node : NULL;
         settle_waiter(t, w);
         if (slots != NULL)
-            hope_at(t, slots); /* The semaphore may have a slot for the next waiter. */
+            add_candidates_at(t, slots); /* The semaphore may have a slot for the next waiter. */
         return true;
     }
     return false;

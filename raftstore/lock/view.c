@@ -14,7 +14,7 @@ static struct bytes session_host(const struct session *s)
 static struct lock_hold_view view_hold(const struct lock_table *t, const struct hold *h)
 {
     const struct session *bound = hold_session(h);
-    const struct session *asker = session_find(t, h->session_id);
+    const struct session *acquirer = session_find(t, h->session_id);
     return (struct lock_hold_view){
         .token = h->token,
         .fencing_token = token_newest(t, h->token),
@@ -40,7 +40,7 @@ static struct lock_hold_view view_hold(const struct lock_table *t, const struct 
         .perm = h->perm,
         .owner = hold_owner(h),
         .note = hold_note(h),
-        .host = session_host(asker),
+        .host = session_host(acquirer),
     };
 }
 
@@ -95,15 +95,15 @@ struct lock_node_view view_node(const struct path_node *n, struct bytes path)
         }
         return v;
     }
-    if (n->crowd == NULL) {
+    if (n->contention == NULL) {
         v.n_holds = n->holds != NULL;
     } else {
-        const struct crowd *lock = shown_lock(n)->crowd;
+        const struct contention *lock = shown_lock(n)->contention;
         v.n_holds = lock->n_holds;
         v.n_waiters = lock->n_links;
         v.delay_until_ns = lock->delay_until_ns;
-        if (n->crowd->name != NULL)
-            v.file = view_file(n->crowd->name);
+        if (n->contention->name != NULL)
+            v.file = view_file(n->contention->name);
     }
     v.type = v.n_holds + v.n_waiters > 0 || v.file.id != 0 ? LOCK_NODE_LOCK : LOCK_NODE_NONE;
     return v;
@@ -208,12 +208,12 @@ void lock_holds_around(const struct lock_table *t,
 {
     struct holds_visit o = {.t = t, .visit = visit, .arg = arg};
     struct place p;
-    if ((t->n_subtrees == 0 && !lock_name_is_tree(path)) || !path_valid(t, path) ||
+    if ((t->n_tree_locks == 0 && !lock_name_is_tree(path)) || !path_valid(t, path) ||
         place_find(t, path, /* parents= */ true, &p) != LOCK_OK)
         return;
     struct around x = place_around(&p);
     for (const struct path_node *d = x.above; d != NULL; d = d->parent) {
-        if (d->directory->subtree != NULL && !visit_holds_at(&o, d->directory->subtree))
+        if (d->directory->tree_lock != NULL && !visit_holds_at(&o, d->directory->tree_lock))
             return;
     }
     /* Skip trees with only waiters. */
@@ -248,11 +248,11 @@ void lock_node_waiters(const struct lock_table *t,
 {
     (void)t;
     const struct path_node *n = lock_of(node);
-    if (n == NULL || n->crowd == NULL)
+    if (n == NULL || n->contention == NULL)
         return;
     for (int i = 0; i < 2; i++) {
         const struct link *l;
-        TAILQ_FOREACH(l, i == 0 ? &n->crowd->front : &n->crowd->line, entry)
+        TAILQ_FOREACH(l, i == 0 ? &n->contention->front : &n->contention->queue, entry)
         {
             struct lock_waiter_view v = view_waiter(l->waiter);
             if (!visit(arg, &v))

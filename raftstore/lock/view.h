@@ -58,7 +58,7 @@ struct lock_waiter_view {
 
 /* A small file, seen through one of its names. */
 struct lock_file_view {
-    uint64_t id;         /* 0 if there is no file. */
+    uint64_t id;         /* 0 if the path has no file. */
     uint64_t hold_token; /* The lease whose end removes this name; 0 = none. */
     uint64_t mtime_ns;   /* Wall clock time set by the writer; 0 = use written_ns. */
     uint64_t written_ns; /* Cluster time of the last write. */

@@ -95,14 +95,14 @@ struct waiter *waiter_new(const struct acquisition *r, uint64_t convert_token, u
 }
 
 /* Add a waiter to the queue of its i-th path. */
-void waiter_stand(struct lock_table *t, struct waiter *w, unsigned i, struct path_node *n)
+void waiter_join_queue(struct lock_table *t, struct waiter *w, unsigned i, struct path_node *n)
 {
-    bool used = n->holds != NULL || (n->crowd != NULL && n->crowd->n_links > 0);
+    bool used = n->holds != NULL || (n->contention != NULL && n->contention->n_links > 0);
     assert(!n->is_directory && w->links[i].node == NULL);
     t->n_locks += !used;
     w->links[i].node = n;
     w->links[i].waiter = w;
-    crowd_add_link(n, &w->links[i]);
+    contention_add_link(n, &w->links[i]);
 }
 
 static void charge(struct lock_table *t, const struct waiter *w, bool add)
@@ -112,7 +112,7 @@ static void charge(struct lock_table *t, const struct waiter *w, bool add)
 }
 
 /* Add a waiter to every index and queue.  The caller sets its queue number, which must be the
- * highest.  For NULL nodes the caller must call waiter_stand() later. */
+ * highest.  For NULL nodes the caller must call waiter_join_queue() later. */
 void waiter_enqueue(struct lock_table *t, struct waiter *w, struct path_node *const *nodes)
 {
     const struct waiter *last = TAILQ_LAST(&t->waiters, waiter_list);
@@ -134,18 +134,18 @@ void waiter_enqueue(struct lock_table *t, struct waiter *w, struct path_node *co
         heap_add(t, HEAP_WAITER, w);
     for (unsigned i = 0; i < w->n_paths; i++) {
         if (nodes[i] != NULL)
-            waiter_stand(t, w, i, nodes[i]);
+            waiter_join_queue(t, w, i, nodes[i]);
     }
 }
 
 /* Remove a waiter from the queue of its i-th path. */
-void waiter_step_out(struct lock_table *t, struct waiter *w, unsigned i)
+void waiter_leave_queue(struct lock_table *t, struct waiter *w, unsigned i)
 {
     struct path_node *n = w->links[i].node;
-    crowd_remove_link(n, &w->links[i]);
-    if (t->n_subtrees > 0)
-        subtree_stir(t, n);
-    t->n_locks -= n->holds == NULL && n->crowd->n_links == 0;
+    contention_remove_link(n, &w->links[i]);
+    if (t->n_tree_locks > 0)
+        tree_lock_recheck(t, n);
+    t->n_locks -= n->holds == NULL && n->contention->n_links == 0;
 }
 
 /* Remove a waiter from every index.  The caller updates the digest and frees the waiter. */
@@ -153,9 +153,9 @@ void waiter_dequeue(struct lock_table *t, struct waiter *w)
 {
     for (unsigned i = 0; i < w->n_paths; i++) {
         if (w->links[i].node != NULL)
-            waiter_step_out(t, w, i);
+            waiter_leave_queue(t, w, i);
     }
-    hopeful_remove(t, w);
+    grant_candidates_remove(t, w);
     if (w->heap_index != 0)
         heap_remove(t, HEAP_WAITER, w);
     assert(t->n_waiters > 0 && w->session->n_reserved >= waiter_need(w));
@@ -178,8 +178,8 @@ void waiter_touch(struct lock_table *t, const struct waiter *w)
 {
     for (unsigned i = 0; i < w->n_paths; i++) {
         node_touch(t, w->links[i].node, w->start, w->end);
-        if (t->n_subtrees > 0)
-            subtree_stir(t, w->links[i].node);
+        if (t->n_tree_locks > 0)
+            tree_lock_recheck(t, w->links[i].node);
     }
 }
 
@@ -215,10 +215,10 @@ void waiters_refuse_converts(struct lock_table *t,
                              uint64_t token,
                              uint64_t start)
 {
-    if (n->crowd == NULL)
+    if (n->contention == NULL)
         return;
     struct link *l, *next;
-    TAILQ_FOREACH_SAFE(l, &n->crowd->front, entry, next)
+    TAILQ_FOREACH_SAFE(l, &n->contention->front, entry, next)
     {
         if (l->waiter->convert_token == token && l->waiter->start == start)
             waiter_refuse(t, l->waiter, LOCK_NOT_HELD);
@@ -229,10 +229,10 @@ void waiters_refuse_converts(struct lock_table *t,
 void waiters_follow_convert(struct lock_table *t, const struct hold *h, uint64_t token)
 {
     const struct path_node *n = h->node;
-    if (n->crowd == NULL)
+    if (n->contention == NULL)
         return;
     struct link *l;
-    TAILQ_FOREACH(l, &n->crowd->front, entry)
+    TAILQ_FOREACH(l, &n->contention->front, entry)
     {
         if (l->waiter->convert_token != token || l->waiter->start != hold_start(h))
             continue;

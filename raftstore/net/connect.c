@@ -9,11 +9,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define TURN_MS 250u /* Delay before the next address is tried in parallel. */
+#define ATTEMPT_DELAY_MS 250u /* Delay before the next address is tried in parallel. */
 
 enum candidate_state { CANDIDATE_UNTRIED, CANDIDATE_TRYING, CANDIDATE_TAKEN, CANDIDATE_FAILED };
 
-struct reach_try {
+struct connect_attempt {
     uv_poll_t poll;
     struct reach *reach;
     unsigned at; /* Index in the address list. */
@@ -23,15 +23,15 @@ struct reach_try {
 
 struct reach {
     uv_loop_t *loop;
-    uv_timer_t timer;           /* For the next attempt, a timeout, or a deferred error. */
-    struct names_query *query;  /* NULL once the host name is resolved. */
-    struct names_answer answer; /* The addresses, with the port filled in. */
-    enum candidate_state states[NAMES_ADDRESSES_MAX];
-    struct reach_try *tries[NAMES_ADDRESSES_MAX]; /* Non-NULL in state CANDIDATE_TRYING. */
+    uv_timer_t timer;             /* For the next attempt, a timeout, or a deferred error. */
+    struct resolver_query *query; /* NULL once the host name is resolved. */
+    struct names_answer result;   /* The addresses, with the port filled in. */
+    enum candidate_state states[RESOLVER_ADDRESSES_MAX];
+    struct connect_attempt *tries[RESOLVER_ADDRESSES_MAX]; /* Non-NULL in state CANDIDATE_TRYING. */
     uint16_t port;
     unsigned timeout_ms;
-    uint64_t turn_ms; /* When the next parallel attempt may start. */
-    int status;       /* Error of the last failed attempt. */
+    uint64_t next_attempt_ms; /* When the next parallel attempt may start. */
+    int status;               /* Error of the last failed attempt. */
     void (*cb)(void *arg, int status, int fd);
     void *arg;
 };
@@ -43,14 +43,14 @@ static void on_timer(uv_timer_t *timer);
 static unsigned candidate(const struct reach *r, enum candidate_state state)
 {
     unsigned i = 0;
-    while (i < r->answer.n && r->states[i] != state)
+    while (i < r->result.n && r->states[i] != state)
         i++;
     return i;
 }
 
 bool reach_has_next(const struct reach *r)
 {
-    return candidate(r, CANDIDATE_UNTRIED) < r->answer.n;
+    return candidate(r, CANDIDATE_UNTRIED) < r->result.n;
 }
 
 bool reach_is_resolving(const struct reach *r)
@@ -64,7 +64,7 @@ static void on_try_closed(uv_handle_t *handle)
 }
 
 /* Stop polling an attempt.  Return: its socket, which the caller now owns. */
-static int try_end(struct reach_try *t, enum candidate_state state)
+static int try_end(struct connect_attempt *t, enum candidate_state state)
 {
     t->reach->states[t->at] = state;
     t->reach->tries[t->at] = NULL;
@@ -75,12 +75,12 @@ static int try_end(struct reach_try *t, enum candidate_state state)
 /* Abort all attempts in flight.  Their addresses are tried again after reach_next(). */
 static void end_others(struct reach *r)
 {
-    for (unsigned i = 0; i < r->answer.n; i++)
+    for (unsigned i = 0; i < r->result.n; i++)
         if (r->tries[i] != NULL)
             (void)close(try_end(r->tries[i], CANDIDATE_UNTRIED));
 }
 
-static void try_fail(struct reach_try *t, int status)
+static void try_fail(struct connect_attempt *t, int status)
 {
     t->reach->status = status;
     (void)close(try_end(t, CANDIDATE_FAILED));
@@ -88,7 +88,7 @@ static void try_fail(struct reach_try *t, int status)
 
 static void on_writable(uv_poll_t *poll, int status, int events)
 {
-    struct reach_try *t = poll->data;
+    struct connect_attempt *t = poll->data;
     struct reach *r = t->reach;
     int error = 0;
     socklen_t size = sizeof error;
@@ -109,7 +109,7 @@ static void on_writable(uv_poll_t *poll, int status, int events)
 /* Start connecting to one address.  Return: 0, or a libuv error. */
 static int try_start(struct reach *r, unsigned at)
 {
-    const union names_address *to = &r->answer.list[at];
+    const union resolver_address *to = &r->result.list[at];
     socklen_t size = to->any.sa_family == AF_INET ? sizeof to->v4 : sizeof to->v6;
     int fd = socket(to->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
@@ -119,7 +119,7 @@ static int try_start(struct reach *r, unsigned at)
         (void)close(fd);
         return -error;
     }
-    struct reach_try *t = xcalloc(1, sizeof *t);
+    struct connect_attempt *t = xcalloc(1, sizeof *t);
     int rv = uv_poll_init(r->loop, &t->poll, fd);
     if (rv < 0) { /* A kernel limit can cause this. */
         (void)close(fd);
@@ -141,11 +141,11 @@ static void start_next(struct reach *r)
 {
     uint64_t now = uv_now(r->loop);
     unsigned at;
-    while ((at = candidate(r, CANDIDATE_UNTRIED)) < r->answer.n &&
-           (now >= r->turn_ms || candidate(r, CANDIDATE_TRYING) == r->answer.n)) {
+    while ((at = candidate(r, CANDIDATE_UNTRIED)) < r->result.n &&
+           (now >= r->next_attempt_ms || candidate(r, CANDIDATE_TRYING) == r->result.n)) {
         int rv = try_start(r, at);
         if (rv == 0) {
-            r->turn_ms = now + TURN_MS;
+            r->next_attempt_ms = now + ATTEMPT_DELAY_MS;
         } else {
             r->states[at] = CANDIDATE_FAILED;
             r->status = rv;
@@ -156,9 +156,9 @@ static void start_next(struct reach *r)
 /* Arm the timer for the next attempt or the earliest timeout. */
 static void set_timer(struct reach *r)
 {
-    uint64_t now = uv_now(r->loop), due = reach_has_next(r) ? r->turn_ms : UINT64_MAX;
+    uint64_t now = uv_now(r->loop), due = reach_has_next(r) ? r->next_attempt_ms : UINT64_MAX;
     bool trying = false;
-    for (unsigned i = 0; i < r->answer.n; i++) {
+    for (unsigned i = 0; i < r->result.n; i++) {
         if (r->tries[i] == NULL)
             continue;
         trying = true;
@@ -171,11 +171,11 @@ static void on_timer(uv_timer_t *timer)
 {
     struct reach *r = timer->data;
     uint64_t now = uv_now(r->loop);
-    for (unsigned i = 0; i < r->answer.n; i++)
+    for (unsigned i = 0; i < r->result.n; i++)
         if (r->tries[i] != NULL && r->tries[i]->until_ms <= now)
             try_fail(r->tries[i], UV_ETIMEDOUT);
     start_next(r);
-    if (candidate(r, CANDIDATE_TRYING) < r->answer.n) {
+    if (candidate(r, CANDIDATE_TRYING) < r->result.n) {
         set_timer(r);
         return;
     }
@@ -183,24 +183,24 @@ static void on_timer(uv_timer_t *timer)
     r->cb(r->arg, r->status, -1);
 }
 
-static void take_answer(struct reach *r, const struct names_answer *answer)
+static void take_result(struct reach *r, const struct names_answer *result)
 {
-    r->answer = *answer;
-    for (unsigned i = 0; i < r->answer.n; i++) {
-        if (r->answer.list[i].any.sa_family == AF_INET)
-            r->answer.list[i].v4.sin_port = htons(r->port);
+    r->result = *result;
+    for (unsigned i = 0; i < r->result.n; i++) {
+        if (r->result.list[i].any.sa_family == AF_INET)
+            r->result.list[i].v4.sin_port = htons(r->port);
         else
-            r->answer.list[i].v6.sin6_port = htons(r->port);
+            r->result.list[i].v6.sin6_port = htons(r->port);
     }
 }
 
-static void on_resolved(void *arg, int status, const struct names_answer *answer)
+static void on_resolved(void *arg, int status, const struct names_answer *result)
 {
     struct reach *r = arg;
     r->query = NULL;
     r->status = status;
     if (status == 0)
-        take_answer(r, answer);
+        take_result(r, result);
     on_timer(&r->timer);
 }
 
@@ -220,12 +220,12 @@ struct reach *reach_start(uv_loop_t *loop,
     (void)uv_timer_init(loop, &r->timer); /* Cannot fail. */
     r->timer.data = r;
     uv_update_time(loop);
-    if (names_literal(address->host, &literal)) {
-        take_answer(r, &literal);
+    if (resolver_parse_literal(address->host, &literal)) {
+        take_result(r, &literal);
         start_next(r);
         set_timer(r); /* Reports an immediate failure from the loop. */
     } else {
-        r->query = names_ask(loop, address->host, on_resolved, r);
+        r->query = resolver_lookup(loop, address->host, on_resolved, r);
     }
     return r;
 }
@@ -233,10 +233,10 @@ struct reach *reach_start(uv_loop_t *loop,
 void reach_next(struct reach *r, int status)
 {
     unsigned taken = candidate(r, CANDIDATE_TAKEN);
-    if (taken < r->answer.n)
+    if (taken < r->result.n)
         r->states[taken] = CANDIDATE_FAILED;
     r->status = status;
-    r->turn_ms = 0;
+    r->next_attempt_ms = 0;
     (void)uv_timer_start(&r->timer, on_timer, 0, 0);
 }
 
@@ -249,7 +249,7 @@ void reach_close(struct reach *r)
 {
     if (r == NULL)
         return;
-    names_leave(r->query);
+    resolver_cancel(r->query);
     end_others(r);
     uv_close((uv_handle_t *)&r->timer, on_closed);
 }

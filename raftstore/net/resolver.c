@@ -14,28 +14,28 @@
 #include <string.h>
 
 #define NAMES_MAX   128u /* Cache size; the least recently used name is evicted. */
-#define PATIENCE_MS 100u /* Wait for a lookup before using cached addresses. */
+#define FALLBACK_MS 100u /* Wait for a lookup before using cached addresses. */
 #define FRESH_MS    30000u
 
 struct name {
     TAILQ_ENTRY(name) link;                /* In LRU order, most recent last. */
-    TAILQ_HEAD(, names_query) queries;     /* Queries that wait for the lookup. */
+    TAILQ_HEAD(, resolver_query) queries;  /* Queries that wait for the lookup. */
     char host[ADDRESS_HOST_BYTES_MAX + 1]; /* Immutable. */
     struct names_answer good;              /* Last successful result; n = 0 if none. */
-    uint64_t asked_mono_ns;                /* Start of the lookup in flight; 0 = none. */
-    uint64_t answered_mono_ns;             /* When the last lookup finished. */
+    uint64_t started_mono_ns;              /* Start of the lookup in flight; 0 = none. */
+    uint64_t finished_mono_ns;             /* When the last lookup finished. */
 };
 
 /* A pending query.  The event loop owns its handles; the mutex protects the other fields. */
-struct names_query {
-    TAILQ_ENTRY(names_query) link; /* In name.queries. */
-    struct name *name;             /* NULL once the result is available. */
+struct resolver_query {
+    TAILQ_ENTRY(resolver_query) link; /* In name.queries. */
+    struct name *name;                /* NULL once the result is available. */
     int status;
-    struct names_answer answer;
-    uv_async_t answered;
-    uv_timer_t patience;
+    struct names_answer result;
+    uv_async_t done;
+    uv_timer_t fallback_timer;
     unsigned n_open; /* Handles not yet closed. */
-    void (*cb)(void *arg, int status, const struct names_answer *answer);
+    void (*cb)(void *arg, int status, const struct names_answer *result);
     void *arg;
 };
 
@@ -43,7 +43,7 @@ static struct {
     pthread_mutex_t mutex;
     TAILQ_HEAD(name_list, name) list;
     unsigned n;
-    names_resolver resolver;
+    resolver_backend resolver;
 } names = {.mutex = PTHREAD_MUTEX_INITIALIZER, .list = TAILQ_HEAD_INITIALIZER(names.list)};
 
 /* ---- System resolver ---- */
@@ -87,7 +87,7 @@ const char *names_error_text(int status)
     }
 }
 
-static int ask_system(const char *host, struct names_answer *ret)
+static int system_lookup(const char *host, struct names_answer *ret)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_ADDRCONFIG};
     struct addrinfo *list = NULL;
@@ -98,7 +98,8 @@ static int ask_system(const char *host, struct names_answer *ret)
     }
     if (rv != 0)
         return error_of(rv);
-    for (const struct addrinfo *i = list; i != NULL && ret->n < NAMES_ADDRESSES_MAX; i = i->ai_next)
+    for (const struct addrinfo *i = list; i != NULL && ret->n < RESOLVER_ADDRESSES_MAX;
+         i = i->ai_next)
         if ((i->ai_family == AF_INET || i->ai_family == AF_INET6) &&
             i->ai_addrlen <= sizeof ret->list[0])
             memcpy(&ret->list[ret->n++], i->ai_addr, i->ai_addrlen);
@@ -106,7 +107,7 @@ static int ask_system(const char *host, struct names_answer *ret)
     return ret->n > 0 ? 0 : UV_EAI_NONAME;
 }
 
-void names_set_resolver(names_resolver resolver)
+void names_set_resolver(resolver_backend resolver)
 {
     (void)pthread_mutex_lock(&names.mutex);
     names.resolver = resolver;
@@ -115,12 +116,12 @@ void names_set_resolver(names_resolver resolver)
 
 /* ---- Cache (requires the mutex) ---- */
 
-static void name_forget_one(void)
+static void name_evict_one(void)
 {
     struct name *n;
     TAILQ_FOREACH(n, &names.list, link)
     {
-        if (n->asked_mono_ns != 0) /* A lookup thread is using the entry. */
+        if (n->started_mono_ns != 0) /* A lookup thread is using the entry. */
             continue;
         TAILQ_REMOVE(&names.list, n, link);
         names.n--;
@@ -141,7 +142,7 @@ static struct name *name_of(const char *host)
         return n;
     }
     if (names.n >= NAMES_MAX)
-        name_forget_one();
+        name_evict_one();
     n = xcalloc(1, sizeof *n);
     (void)snprintf(n->host, sizeof n->host, "%s", host);
     TAILQ_INIT(&n->queries);
@@ -152,44 +153,44 @@ static struct name *name_of(const char *host)
 
 /* Record the outcome of a lookup and wake its queries.  On failure they get the cached addresses,
  * if any. */
-static void name_answered(struct name *n, int status, const struct names_answer *answer)
+static void name_finish_lookup(struct name *n, int status, const struct names_answer *result)
 {
-    struct names_query *q;
-    n->asked_mono_ns = 0;
-    n->answered_mono_ns = clock_mono_ns(clock_system());
+    struct resolver_query *q;
+    n->started_mono_ns = 0;
+    n->finished_mono_ns = clock_mono_ns(clock_system());
     if (status == 0)
-        n->good = *answer;
+        n->good = *result;
     while ((q = TAILQ_FIRST(&n->queries)) != NULL) {
         TAILQ_REMOVE(&n->queries, q, link);
         q->name = NULL;
         q->status = n->good.n > 0 ? 0 : status;
-        q->answer = n->good;
-        (void)uv_async_send(&q->answered); /* Cannot fail: closing detaches the query first. */
+        q->result = n->good;
+        (void)uv_async_send(&q->done); /* Cannot fail: closing detaches the query first. */
     }
 }
 
 static void *run(void *arg)
 {
     struct name *n = arg;
-    struct names_answer answer = {.n = 0};
+    struct names_answer result = {.n = 0};
     (void)pthread_mutex_lock(&names.mutex);
-    names_resolver resolver = names.resolver != NULL ? names.resolver : ask_system;
+    resolver_backend resolver = names.resolver != NULL ? names.resolver : system_lookup;
     (void)pthread_mutex_unlock(&names.mutex);
-    int status = resolver(n->host, &answer);
+    int status = resolver(n->host, &result);
     (void)pthread_mutex_lock(&names.mutex);
-    name_answered(n, status, &answer);
+    name_finish_lookup(n, status, &result);
     (void)pthread_mutex_unlock(&names.mutex);
     return NULL;
 }
 
-static void name_ask(struct name *n)
+static void name_start_lookup(struct name *n)
 {
     pthread_attr_t attributes;
     pthread_t thread;
     sigset_t all, old;
-    if (n->asked_mono_ns != 0)
+    if (n->started_mono_ns != 0)
         return;
-    n->asked_mono_ns = clock_mono_ns(clock_system());
+    n->started_mono_ns = clock_mono_ns(clock_system());
     (void)pthread_attr_init(&attributes); /* These never fail. */
     (void)pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
     (void)sigfillset(&all); /* Only the event loop's thread handles signals. */
@@ -198,25 +199,25 @@ static void name_ask(struct name *n)
     (void)pthread_sigmask(SIG_SETMASK, &old, NULL);
     (void)pthread_attr_destroy(&attributes);
     if (rv < 0)
-        name_answered(n, rv, NULL);
+        name_finish_lookup(n, rv, NULL);
 }
 
 void names_foresee(const char *host)
 {
     struct names_answer literal;
-    if (names_literal(host, &literal))
+    if (resolver_parse_literal(host, &literal))
         return;
     (void)pthread_mutex_lock(&names.mutex);
     struct name *n = name_of(host);
     uint64_t now = clock_mono_ns(clock_system());
-    if (n->answered_mono_ns == 0 || now - n->answered_mono_ns > FRESH_MS * NS_PER_MS)
-        name_ask(n);
+    if (n->finished_mono_ns == 0 || now - n->finished_mono_ns > FRESH_MS * NS_PER_MS)
+        name_start_lookup(n);
     (void)pthread_mutex_unlock(&names.mutex);
 }
 
 /* ---- Queries ---- */
 
-bool names_literal(const char *host, struct names_answer *ret)
+bool resolver_parse_literal(const char *host, struct names_answer *ret)
 {
     struct names_answer found = {.n = 1};
     if (uv_ip4_addr(host, 0, &found.list[0].v4) != 0 &&
@@ -228,32 +229,32 @@ bool names_literal(const char *host, struct names_answer *ret)
 
 static void on_closed(uv_handle_t *handle)
 {
-    struct names_query *q = handle->data;
+    struct resolver_query *q = handle->data;
     if (--q->n_open == 0)
         free(q);
 }
 
-static void query_close(struct names_query *q)
+static void query_close(struct resolver_query *q)
 {
-    uv_close((uv_handle_t *)&q->answered, on_closed);
-    uv_close((uv_handle_t *)&q->patience, on_closed);
+    uv_close((uv_handle_t *)&q->done, on_closed);
+    uv_close((uv_handle_t *)&q->fallback_timer, on_closed);
 }
 
 /* Detach a query so that no lookup thread can access it.  Requires the mutex. */
-static void query_detach(struct names_query *q)
+static void query_detach(struct resolver_query *q)
 {
     if (q->name != NULL)
         TAILQ_REMOVE(&q->name->queries, q, link);
     q->name = NULL;
 }
 
-static void query_report(struct names_query *q)
+static void query_report(struct resolver_query *q)
 {
     query_close(q);
-    q->cb(q->arg, q->status, q->status == 0 ? &q->answer : NULL);
+    q->cb(q->arg, q->status, q->status == 0 ? &q->result : NULL);
 }
 
-static void on_answered(uv_async_t *async)
+static void on_lookup_done(uv_async_t *async)
 {
     /* Wait until the lookup thread is done with the handle. */
     (void)pthread_mutex_lock(&names.mutex);
@@ -262,48 +263,49 @@ static void on_answered(uv_async_t *async)
 }
 
 /* Complete a slow query from the cache.  The timer runs only if the name has cached addresses. */
-static void on_patience_over(uv_timer_t *timer)
+static void on_fallback_timeout(uv_timer_t *timer)
 {
-    struct names_query *q = timer->data;
+    struct resolver_query *q = timer->data;
     (void)pthread_mutex_lock(&names.mutex);
     if (q->name != NULL) {
         q->status = 0;
-        q->answer = q->name->good;
+        q->result = q->name->good;
         query_detach(q);
     }
     (void)pthread_mutex_unlock(&names.mutex);
     query_report(q);
 }
 
-struct names_query *names_ask(uv_loop_t *loop,
-                              const char *host,
-                              void (*cb)(void *arg, int status, const struct names_answer *answer),
-                              void *arg)
+struct resolver_query *
+resolver_lookup(uv_loop_t *loop,
+                const char *host,
+                void (*cb)(void *arg, int status, const struct names_answer *result),
+                void *arg)
 {
-    struct names_query *q = xcalloc(1, sizeof *q);
+    struct resolver_query *q = xcalloc(1, sizeof *q);
     q->cb = cb;
     q->arg = arg;
     q->n_open = 2;
-    if (uv_async_init(loop, &q->answered, on_answered) < 0)
+    if (uv_async_init(loop, &q->done, on_lookup_done) < 0)
         abort(); /* Only a loop's first async handle can fail, and libuv creates that one. */
-    (void)uv_timer_init(loop, &q->patience); /* Cannot fail. */
-    q->answered.data = q->patience.data = q;
+    (void)uv_timer_init(loop, &q->fallback_timer); /* Cannot fail. */
+    q->done.data = q->fallback_timer.data = q;
     (void)pthread_mutex_lock(&names.mutex);
     struct name *n = name_of(host);
     q->name = n;
     TAILQ_INSERT_TAIL(&n->queries, q, link);
-    name_ask(n);
+    name_start_lookup(n);
     uint64_t now = clock_mono_ns(clock_system());
-    uint64_t waited_ms = n->asked_mono_ns != 0 ? (now - n->asked_mono_ns) / NS_PER_MS : 0;
+    uint64_t waited_ms = n->started_mono_ns != 0 ? (now - n->started_mono_ns) / NS_PER_MS : 0;
     bool known = n->good.n > 0;
     (void)pthread_mutex_unlock(&names.mutex);
     if (known)
-        (void)uv_timer_start(&q->patience, on_patience_over,
-                             waited_ms < PATIENCE_MS ? PATIENCE_MS - waited_ms : 0, 0);
+        (void)uv_timer_start(&q->fallback_timer, on_fallback_timeout,
+                             waited_ms < FALLBACK_MS ? FALLBACK_MS - waited_ms : 0, 0);
     return q;
 }
 
-void names_leave(struct names_query *q)
+void resolver_cancel(struct resolver_query *q)
 {
     if (q == NULL)
         return;

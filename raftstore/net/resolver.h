@@ -6,7 +6,7 @@
  * dead DNS server costs five seconds (resolv.conf(5)), and a few such delays would let locks
  * expire.
  *
- * The cache is process-wide.  Call names_ask() and names_leave() on the event loop's thread; the
+ * The cache is process-wide.  Call resolver_lookup() and resolver_cancel() on the event loop's thread; the
  * other functions are thread-safe. */
 #ifndef HOLDFAST_NET_RESOLVER_H
 #define HOLDFAST_NET_RESOLVER_H
@@ -16,35 +16,37 @@
 #include <stdint.h>
 #include <uv.h>
 
-#define NAMES_ADDRESSES_MAX 8u /* Addresses kept per name; the rest are ignored. */
+#define RESOLVER_ADDRESSES_MAX 8u /* Addresses kept per name; the rest are ignored. */
 
-union names_address {
+union resolver_address {
     struct sockaddr any;
     struct sockaddr_in v4;
     struct sockaddr_in6 v6;
 };
 
 struct names_answer {
-    union names_address list[NAMES_ADDRESSES_MAX]; /* In the resolver's order; without a port. */
+    union resolver_address
+        list[RESOLVER_ADDRESSES_MAX]; /* In the resolver's order; without a port. */
     unsigned n;
 };
 
-struct names_query;
+struct resolver_query;
 
 /* Parse `host` as an IPv4 or IPv6 literal into *ret.  Return: false if it is not one. */
-bool names_literal(const char *host, struct names_answer *ret);
+bool resolver_parse_literal(const char *host, struct names_answer *ret);
 
 /* Start resolving a host name.
  * @cb: called once from the event loop, with 0 and at least one address, or with a libuv error and
  * NULL.
- * Return: never NULL; valid until `cb` is called or names_leave(). */
-struct names_query *names_ask(uv_loop_t *loop,
-                              const char *host,
-                              void (*cb)(void *arg, int status, const struct names_answer *answer),
-                              void *arg);
+ * Return: never NULL; valid until `cb` is called or resolver_cancel(). */
+struct resolver_query *
+resolver_lookup(uv_loop_t *loop,
+                const char *host,
+                void (*cb)(void *arg, int status, const struct names_answer *result),
+                void *arg);
 
 /* Cancel a query.  Its callback is not called.  NULL is accepted. */
-void names_leave(struct names_query *q);
+void resolver_cancel(struct resolver_query *q);
 
 /* Resolve a name in the background to fill the cache, unless a lookup finished recently. */
 void names_foresee(const char *host);
@@ -55,7 +57,7 @@ const char *names_error_text(int status);
 
 /* Test hook that replaces getaddrinfo().  It runs on a lookup thread and returns 0 or a libuv
  * error.  NULL restores getaddrinfo(). */
-typedef int (*names_resolver)(const char *host, struct names_answer *ret);
-void names_set_resolver(names_resolver resolver);
+typedef int (*resolver_backend)(const char *host, struct names_answer *ret);
+void names_set_resolver(resolver_backend resolver);
 
 #endif

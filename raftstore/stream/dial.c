@@ -49,7 +49,7 @@ static void dial_report(struct dial *d, int status, struct stream *s)
 
 /* ---- TCP ------------------------------------------------------------------------------- */
 
-static void reached(void *arg, int status, int fd)
+static void on_tcp_connected(void *arg, int status, int fd)
 {
     struct dial *d = arg;
     struct stream *s = NULL;
@@ -109,7 +109,7 @@ struct dial *dial_start(struct stream_hub *hub,
     if (address->is_unix)
         (void)uv_timer_start(&d->timer, dial_unix, 0, 0);
     else
-        d->reach = reach_start(hub->loop, address, timeout_ms, reached, d);
+        d->reach = reach_start(hub->loop, address, timeout_ms, on_tcp_connected, d);
     return d;
 }
 

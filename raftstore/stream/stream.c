@@ -13,16 +13,16 @@
 #include "raftstore/telemetry/audit.h"
 #include "raftstore/wire/frame.h"
 
-#define READ_BUFFER_BYTES (64u * 1024u)
-#define READ_AHEAD_MAX    (256u * 1024u) /* Largest allocation for the rest of a partial frame. */
-#define TLS_TELL_MS       1000
-#define HANDSHAKES_MAX    4u /* TLS handshake steps per loop iteration; each takes up to 2 ms. */
+#define READ_BUFFER_BYTES   (64u * 1024u)
+#define READ_AHEAD_MAX      (256u * 1024u) /* Largest allocation for the rest of a partial frame. */
+#define TLS_LOG_INTERVAL_MS 1000
+#define HANDSHAKES_MAX      4u /* TLS handshake steps per loop iteration; each takes up to 2 ms. */
 
 void stream_hub_init(struct stream_hub *hub, uv_loop_t *loop)
 {
     *hub = (struct stream_hub){.loop = loop, .turn = 1, .read_buffer = xmalloc(READ_BUFFER_BYTES)};
     TAILQ_INIT(&hub->dirty);
-    TAILQ_INIT(&hub->rested);
+    TAILQ_INIT(&hub->throttled);
     TAILQ_INIT(&hub->waiting);
     TAILQ_INIT(&hub->queued);
     LIST_INIT(&hub->streams);
@@ -80,16 +80,16 @@ static void stream_closed(uv_handle_t *handle)
         hub->emptied(hub->arg);
 }
 
-static struct stream_list *rest_list(const struct stream *s)
+static struct stream_list *throttle_list(const struct stream *s)
 {
-    return s->shares ? &s->hub->waiting : &s->hub->rested;
+    return s->shares ? &s->hub->waiting : &s->hub->throttled;
 }
 
-static void end_rest(struct stream *s)
+static void unthrottle(struct stream *s)
 {
-    if (s->rested)
-        TAILQ_REMOVE(rest_list(s), s, rested_link);
-    s->rested = false;
+    if (s->throttled)
+        TAILQ_REMOVE(throttle_list(s), s, throttled_link);
+    s->throttled = false;
 }
 
 void stream_close(struct stream *s)
@@ -97,11 +97,11 @@ void stream_close(struct stream *s)
     if (s == NULL || s->closing)
         return;
     if (s->ops != NULL && !s->write_busy)
-        stream_last_words(s);
+        stream_final_write(s);
     s->closing = true;
     if (s->dirty)
         TAILQ_REMOVE(&s->hub->dirty, s, dirty_link);
-    end_rest(s);
+    unthrottle(s);
     if (s->queued)
         TAILQ_REMOVE(&s->hub->queued, s, queued_link);
     uv_close(&s->uv.handle, stream_closed);
@@ -116,22 +116,22 @@ static void tls_audit(const struct stream *s)
     audit_text(line, "what", "connect");
     audit_text(line, "client", stream_peer_name(s, name, sizeof name));
     audit_text(line, "reason", tls_session_error(s->tls));
-    audit_u64(line, "untold", hub->tls_untold);
+    audit_u64(line, "untold", hub->tls_suppressed);
     audit_end(hub->audit);
-    hub->tls_untold = 0;
+    hub->tls_suppressed = 0;
 }
 
 /* Log and audit a failed TLS handshake or an invalid TLS record. */
-static void tls_tell(struct stream *s)
+static void log_tls_failure(struct stream *s)
 {
     struct stream_hub *hub = s->hub;
     char name[64];
     uint64_t now_ms = uv_now(hub->loop);
-    if (hub->tls_told_ms != 0 && now_ms - hub->tls_told_ms < TLS_TELL_MS) {
-        hub->tls_untold++;
+    if (hub->tls_logged_ms != 0 && now_ms - hub->tls_logged_ms < TLS_LOG_INTERVAL_MS) {
+        hub->tls_suppressed++;
         return; /* Rate-limited, because unauthenticated clients can cause these. */
     }
-    hub->tls_told_ms = now_ms;
+    hub->tls_logged_ms = now_ms;
     if (hub->audit != NULL)
         tls_audit(s);
     LOG_WARN("TLS connection failed", "from=%s why=%s", stream_peer_name(s, name, sizeof name),
@@ -219,8 +219,8 @@ static void stream_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
     struct stream *s = handle->data;
     (void)suggested;
     size_t limit = read_limit(s);
-    s->put_off = limit == 0;
-    if (s->put_off || (s->secure && !may_shake(s))) {
+    s->read_deferred = limit == 0;
+    if (s->read_deferred || (s->secure && !may_shake(s))) {
         *ret = uv_buf_init(NULL, 0); /* Defers the read: libuv reports UV_ENOBUFS. */
         return;
     }
@@ -261,13 +261,13 @@ static int deliver(struct stream *s, struct bytes data, size_t *ret_used)
     return rv;
 }
 
-static void rest(struct stream *s)
+static void throttle(struct stream *s)
 {
-    if (s->rested || s->closing || s->paused)
+    if (s->throttled || s->closing || s->paused)
         return;
     (void)uv_read_stop(&s->uv.stream); /* Cannot fail. */
-    s->rested = true;
-    TAILQ_INSERT_TAIL(rest_list(s), s, rested_link);
+    s->throttled = true;
+    TAILQ_INSERT_TAIL(throttle_list(s), s, throttled_link);
 }
 
 /* Deliver the complete frames in s->in, and then any pending end of stream. */
@@ -294,14 +294,14 @@ static void tls_read(struct stream *s, struct bytes wire)
         s->tls = tls_session_new(s->hub->tls, s->role);
     int rv = tls_input(s->tls, wire, &s->in);
     if (rv < 0 && rv != -EPIPE)
-        tls_tell(s);
+        log_tls_failure(s);
     if (stream_has_wire(s))
         (void)stream_out(s); /* Schedule a flush for handshake or pending output. */
     /* Map TLS errors to codes that differ from those of the frame handler. */
     s->end_status = rv == -EPIPE ? UV_EOF : rv == -EPROTO ? UV_ECONNABORTED : rv;
     deliver_in(s);
     if (!s->closing && wire.size == READ_BUFFER_BYTES)
-        rest(s);
+        throttle(s);
 }
 
 static void stream_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf)
@@ -311,9 +311,9 @@ static void stream_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf)
     spend_allowance(s, n > 0 ? (size_t)n : 0, n > 0 && (size_t)n == buf->len);
     if (n == 0 || s->closing)
         return;
-    if (n == UV_ENOBUFS && s->put_off) {
+    if (n == UV_ENOBUFS && s->read_deferred) {
         s->hub->n_rests++;
-        rest(s);
+        throttle(s);
         return;
     }
     if (n == UV_ENOBUFS) {
@@ -346,7 +346,7 @@ static void stream_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf)
     if (s->in.size == 0 && s->in.size_alloc > 0)
         buf_deinit(&s->in);
     if ((size_t)n == buf->len && shared)
-        rest(s); /* More input is likely: let other streams read first. */
+        throttle(s); /* More input is likely: let other streams read first. */
 }
 
 void stream_pause(struct stream *s)
@@ -355,7 +355,7 @@ void stream_pause(struct stream *s)
         return;
     s->paused = true;
     (void)uv_read_stop(&s->uv.stream); /* Cannot fail. */
-    end_rest(s);
+    unthrottle(s);
 }
 
 void stream_share(struct stream *s)
@@ -363,7 +363,7 @@ void stream_share(struct stream *s)
     s->shares = true;
 }
 
-void stream_read_on(struct stream *s)
+void stream_restart_reading(struct stream *s)
 {
     int rv = uv_read_start(&s->uv.stream, stream_alloc, stream_read);
     if (rv < 0 && rv != UV_EALREADY)
@@ -378,7 +378,7 @@ void stream_resume(struct stream *s)
     if (!s->in_frames) /* Inside a frame handler, deliver() continues by itself. */
         deliver_in(s);
     if (!s->paused && !s->closing && s->end_status == 0)
-        stream_read_on(s);
+        stream_restart_reading(s);
 }
 
 /* Resume the throttled streams and reserve an equal read allowance for each.  The kernel reports
@@ -389,38 +389,38 @@ static void resume_waiting(struct stream_hub *hub)
     struct stream *s;
     unsigned n = 0;
     for (s = TAILQ_FIRST(&hub->waiting); s != NULL && n < STREAM_TURN_WAITERS;
-         s = TAILQ_NEXT(s, rested_link))
+         s = TAILQ_NEXT(s, throttled_link))
         n++;
     for (unsigned i = 0; i < n && (s = TAILQ_FIRST(&hub->waiting)) != NULL; i++) {
-        end_rest(s);
+        unthrottle(s);
         reserve_allowance(s, STREAM_TURN_BYTES / n);
-        stream_read_on(s);
+        stream_restart_reading(s);
     }
 }
 
-static void hub_read_on(struct stream_hub *hub)
+static void hub_restart_reading(struct stream_hub *hub)
 {
     struct stream *s;
     hub->n_handshakes = 0;
     hub->turn++;
     hub->turn_bytes = 0;
     resume_waiting(hub);
-    while ((s = TAILQ_FIRST(&hub->rested)) != NULL) {
-        end_rest(s);
-        stream_read_on(s);
+    while ((s = TAILQ_FIRST(&hub->throttled)) != NULL) {
+        unthrottle(s);
+        stream_restart_reading(s);
     }
     while (hub->n_handshakes < HANDSHAKES_MAX && (s = TAILQ_FIRST(&hub->queued)) != NULL) {
         TAILQ_REMOVE(&hub->queued, s, queued_link);
         s->queued = false;
         s->turn = true;
         hub->n_handshakes++;
-        stream_read_on(s); /* Input is pending, so the next poll returns immediately. */
+        stream_restart_reading(s); /* Input is pending, so the next poll returns immediately. */
     }
 }
 
 void stream_hub_flush(struct stream_hub *hub)
 {
-    hub_read_on(hub);
+    hub_restart_reading(hub);
     stream_hub_write(hub);
 }
 
@@ -494,8 +494,8 @@ char *stream_peer_name(const struct stream *s, char *out, size_t size)
 
 const struct identity *stream_identity(const struct stream *s)
 {
-    static const struct identity nobody = {IDENTITY_NONE, 0, ""};
+    static const struct identity anonymous = {IDENTITY_NONE, 0, ""};
     if (!s->secure)
         return NULL;
-    return s->tls != NULL ? tls_session_peer(s->tls) : &nobody;
+    return s->tls != NULL ? tls_session_peer(s->tls) : &anonymous;
 }

@@ -41,15 +41,15 @@ TAILQ_HEAD(stream_list, stream);
 
 struct stream_hub {
     uv_loop_t *loop;
-    uint8_t *read_buffer;       /* Owned; shared by all streams. */
-    struct tls_context *tls;    /* Referenced context for new streams; NULL = plaintext. */
-    struct audit *audit;        /* Audit log for failed handshakes; may be NULL. */
-    uint64_t tls_untold;        /* TLS failures suppressed since the last audit record. */
-    uint64_t tls_told_ms;       /* When a TLS failure was last logged. */
-    struct stream_list dirty;   /* Streams with output to flush. */
-    struct stream_list rested;  /* Streams that yielded until the next turn. */
-    struct stream_list waiting; /* Throttled streams that share the read budget. */
-    struct stream_list queued;  /* Streams whose TLS handshake is deferred. */
+    uint8_t *read_buffer;         /* Owned; shared by all streams. */
+    struct tls_context *tls;      /* Referenced context for new streams; NULL = plaintext. */
+    struct audit *audit;          /* Audit log for failed handshakes; may be NULL. */
+    uint64_t tls_suppressed;      /* TLS failures suppressed since the last audit record. */
+    uint64_t tls_logged_ms;       /* When a TLS failure was last logged. */
+    struct stream_list dirty;     /* Streams with output to flush. */
+    struct stream_list throttled; /* Streams that yielded until the next turn. */
+    struct stream_list waiting;   /* Throttled streams that share the read budget. */
+    struct stream_list queued;    /* Streams whose TLS handshake is deferred. */
     LIST_HEAD(, stream) streams;
     unsigned n_handshakes;      /* Handshake steps in this turn. */
     uint64_t turn;              /* Counts the iterations of the event loop. */

@@ -26,7 +26,7 @@ struct stream {
     int end_status;          /* Error or EOF to report once delivery resumes; 0 = none. */
     LIST_ENTRY(stream) hub_link;
     TAILQ_ENTRY(stream) dirty_link;
-    TAILQ_ENTRY(stream) rested_link;
+    TAILQ_ENTRY(stream) throttled_link;
     TAILQ_ENTRY(stream) queued_link;
     uint64_t allowance_turn; /* The hub's turn for which `allowance` was reserved. */
     size_t allowance;        /* Bytes that a sharing stream may still read in that turn. */
@@ -35,11 +35,11 @@ struct stream {
     bool is_unix;
     bool write_busy; /* libuv is writing `writing`. */
     bool dirty;
-    bool rested;
-    bool queued;  /* The TLS handshake is deferred. */
-    bool turn;    /* The next read may advance the handshake. */
-    bool shares;  /* Uses the shared read budget (stream_share()). */
-    bool put_off; /* Has no allowance left in this turn. */
+    bool throttled;
+    bool queued;        /* The TLS handshake is deferred. */
+    bool turn;          /* The next read may advance the handshake. */
+    bool shares;        /* Uses the shared read budget (stream_share()). */
+    bool read_deferred; /* Has no allowance left in this turn. */
     bool paused;
     bool in_frames; /* Inside ops->frame; prevents recursion. */
     bool closing;
@@ -49,10 +49,10 @@ struct stream {
 void stream_end(struct stream *s, int status);
 
 /* Write as much pending output as possible without blocking, before closing. */
-void stream_last_words(struct stream *s);
+void stream_final_write(struct stream *s);
 
 /* Restart reading after throttling or a pause. */
-void stream_read_on(struct stream *s);
+void stream_restart_reading(struct stream *s);
 
 /* Does the stream have output that can be written to the socket now? */
 bool stream_has_wire(const struct stream *s);

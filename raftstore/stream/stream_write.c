@@ -32,7 +32,7 @@ static int encrypt(struct stream *s)
     return rv;
 }
 
-void stream_last_words(struct stream *s)
+void stream_final_write(struct stream *s)
 {
     if (s->tls != NULL && encrypt(s) == 0)
         tls_session_close(s->tls);

@@ -124,24 +124,24 @@ static void test_holds(void **state)
     struct path_node *sem = at("sem");
     FLIP(sem->holds->exclusive, "semaphore|exclusive");
     SPOIL(hold_extra(sem->holds)->limit, 1, "semaphore");
-    SPOIL(sem->crowd->n_semaphores, 1, "count|semaphores");
+    SPOIL(sem->contention->n_semaphores, 1, "count|semaphores");
 }
 
-static void test_crowds(void **state)
+static void test_contention(void **state)
 {
     (void)state;
     struct path_node *busy = at("busy"), *many = at("many");
-    struct member *m = many->crowd->index->ranges;
-    SPOIL(busy->crowd->n_exclusive, 2, "count|holds");
-    SPOIL(busy->crowd->n_links, 3, "count|waiters");
+    struct index_entry *m = many->contention->index->ranges;
+    SPOIL(busy->contention->n_exclusive, 2, "count|holds");
+    SPOIL(busy->contention->n_links, 3, "count|waiters");
     SPOIL(m->hold, many->holds, "owner");
     SPOIL(m->reach, 0, "ranges");
     SPOIL(m->child[0]->height, 9, "ranges");
     SPOIL(m->child[0], NULL, "ranges");
-    SPOIL(busy->crowd->dirty_start, 0, "lock|settled");
-    SPOIL(at("late")->crowd->delay_until_ns, 1, "delay");
-    SPOIL(at("late")->crowd->delay_until_ns, 0, "busy");
-    struct link *l = TAILQ_FIRST(&busy->crowd->line);
+    SPOIL(busy->contention->dirty_start, 0, "lock|settled");
+    SPOIL(at("late")->contention->delay_until_ns, 1, "delay");
+    SPOIL(at("late")->contention->delay_until_ns, 0, "busy");
+    struct link *l = TAILQ_FIRST(&busy->contention->queue);
     SPOIL(l->node, many, "waiter|queue");
     SPOIL(l->waiter->queue_number, 100, "queue|order");
     struct session *s = session_find(t, 1);
@@ -150,11 +150,11 @@ static void test_crowds(void **state)
     l = TAILQ_NEXT(l, entry);
     SPOIL(l->waiter->queue_number, 0, "queue|order");
     SPOIL(at("lease")->holds, NULL, "lock");
-    SPOIL(at("pair")->crowd, NULL, "holds|busy");
-    struct member *side = m->child[0];
+    SPOIL(at("pair")->contention, NULL, "holds|busy");
+    struct index_entry *side = m->child[0];
     SPOIL(side->child[0]->height, 3, "ranges");
     SPOIL(hold_extra(m->hold)->start, 0, "ranges|order");
-    SPOIL(many->crowd->index->ranges, side, "ranges|hold");
+    SPOIL(many->contention->index->ranges, side, "ranges|hold");
 }
 
 static void test_directories(void **state)
@@ -243,8 +243,8 @@ int main(void)
 {
 #define CASE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
-        CASE(test_holds),   CASE(test_crowds), CASE(test_directories), CASE(test_sessions),
-        CASE(test_waiters), CASE(test_totals), CASE(test_ids_used_up),
+        CASE(test_holds),   CASE(test_contention), CASE(test_directories), CASE(test_sessions),
+        CASE(test_waiters), CASE(test_totals),     CASE(test_ids_used_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
