@@ -81,7 +81,7 @@ static struct hold *linked_lease(const struct lock_table *t, const struct hold *
     return name != NULL ? name->node->holds : NULL;
 }
 
-/* A file is ordinary under all of its names or under none: a second lease would be a second lock. */
+/* A file is ordinary under all of its names or none: a second lease would be a second lock. */
 static void linked_leases_leave(struct lock_table *t, const struct hold *h)
 {
     struct hold *twin;

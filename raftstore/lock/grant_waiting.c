@@ -1,7 +1,7 @@
 /* settle(): after a change, grant the unblocked waiters, notify holders, and free unused nodes.
  *
- * On each touched lock, the first grantable waiter is granted (`front` before `queue`, each by queue
- * number) until none is left.  Two facts keep this cheap.  Only waiters that overlap the changed
+ * On each touched lock, the first grantable waiter is granted (`front` before `queue`, each in
+ * order) until none is left.  Two facts keep this cheap.  Only waiters that overlap the changed
  * range can have become grantable.  No waiter behind an exclusive one in `queue` that covers this
  * range can be granted, unless it has WAITER_F_KNOWN (as all later waiters of the same owner do).
  *

@@ -2,8 +2,8 @@
  *
  * Holds of one owner never conflict, and `holdfast acquire --owner` lets a user choose the name.
  * A request that comes from a process therefore also counts as a different owner if its uid
- * differs.  Gateways send no pid and are exempt: they may run under different uids, and they put the
- * authenticated subject into the owner name. */
+ * differs.  Gateways send no pid and are exempt: they may run under different uids, and they put
+ * the authenticated subject into the owner name. */
 #include "raftstore/lock/identity.h"
 
 static bool is_same_user(void *arg, struct hold *h)

@@ -108,7 +108,7 @@ static enum lock_code pass_lock(struct path_node *lock, bool parents, struct pla
     return parents || ret->n_missing == 1 ? LOCK_OK : LOCK_NO_PARENT;
 }
 
-/* An import adds names in order, so one comparison with the last entry usually replaces a search. */
+/* An import adds names in order, so comparing with the last entry usually replaces a search. */
 static struct path_node *
 find_entry(const struct lock_table *t, const struct path_node *directory, struct bytes name)
 {

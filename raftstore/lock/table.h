@@ -1009,7 +1009,7 @@ size_t info_position(const struct lock_table *t, uint64_t node_id);
 void pool_show_conflict(struct op *o);
 /* Return: false if the hold with this token is not on one of the command's paths. */
 bool pool_find_grant(const struct op *o, uint64_t token, uint32_t *ret_index);
-/* Choose the path to grant to a grantable waiter.  Return: LOCK_OK, or the code to refuse it with. */
+/* Choose the path to grant to a grantable waiter.  Return: LOCK_OK, or a refusal code. */
 enum lock_code pool_choose(const struct lock_table *t, const struct waiter *w, unsigned *ret_index);
 
 /* view.c */

@@ -6,8 +6,8 @@
  * dead DNS server costs five seconds (resolv.conf(5)), and a few such delays would let locks
  * expire.
  *
- * The cache is process-wide.  Call resolver_lookup() and resolver_cancel() on the event loop's thread; the
- * other functions are thread-safe. */
+ * The cache is process-wide.  Call resolver_lookup() and resolver_cancel() on the event loop's
+ * thread; the other functions are thread-safe. */
 #ifndef HOLDFAST_NET_RESOLVER_H
 #define HOLDFAST_NET_RESOLVER_H
 
