@@ -38,8 +38,8 @@ static mode_t type_of(enum control_file file)
     return file == CONTROL_DIRECTORY || file == CONTROL_LOCKS ? S_IFDIR : S_IFREG;
 }
 
-/* The open file that a request is about.  Return: NULL: it is not known (any more), and the request was
- * answered. */
+/* Look up the control file handle of a FUSE request. Return: NULL if it is unknown; the request has
+ * then been failed with ESTALE. */
 static struct control_handle *handle_from(fuse_req_t req, const struct fuse_file_info *fi)
 {
     struct control_handle *h;
@@ -58,14 +58,15 @@ static void stat_of(const struct control *c, enum control_file file, struct stat
                   : file == CONTROL_EVENTS ? c->events.time_ms
                                            : control_wall_ms();
     st.st_mode = type_of(file) | (type_of(file) == S_IFDIR ? 0555 : 0444);
-    if (file == CONTROL_LOCKS) { /* Who may not list the locks there can't do it here. */
+    /* Listing `locks` needs the same permission as listing the root. */
+    if (file == CONTROL_LOCKS) {
         const struct inode *root = inode_get(&c->fs->inodes, INODE_ROOT);
         st.st_mode = S_IFDIR | (root->perm & 0555u);
         st.st_uid = root->uid;
         st.st_gid = root->gid;
     }
     if (file == CONTROL_EVENTS)
-        st.st_size = (off_t)c->events.log.end; /* tail -f looks at it. */
+        st.st_size = (off_t)c->events.log.end; /* `tail -f` watches the size. */
     st.st_mtim.tv_sec = (time_t)(ms / 1000);
     st.st_mtim.tv_nsec = (long)(ms % 1000 * NS_PER_MS);
     st.st_atim = st.st_ctim = st.st_mtim;
@@ -77,7 +78,7 @@ static void reply_entry(fuse_req_t req, enum control_file file)
     struct fuse_entry_param e = {.ino = CONTROL_NUMBER(file)};
     stat_of(fuse_request_fs(req)->control, file, &e.attr);
     snapshot_on_lookup(&fuse_request_fs(req)->control->snapshots[file], &e);
-    (void)fuse_reply_entry(req, &e); /* These inodes are always there: lookups are not counted. */
+    (void)fuse_reply_entry(req, &e); /* These inodes are permanent, so lookups are not counted. */
 }
 
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -138,7 +139,7 @@ static void on_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_dat
 {
     for (size_t i = 0; i < count; i++)
         control_locks_forget(fuse_request_fs(req)->control, forgets[i].ino, forgets[i].nlookup);
-    fs_ops.forget_multi(req, count, forgets); /* What is ours is nothing to it. */
+    fs_ops.forget_multi(req, count, forgets); /* Ignores the control directory's inode numbers. */
 }
 
 /* Open a lock's report, or a directory below `locks`. */
@@ -177,8 +178,8 @@ on_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_f
             control_locks_readdir(req, h, size, off);
         return;
     }
-    /* Some read all that is listed there: who holds a lock is among it only where locks do not tell that
-     * themselves. */
+    /* Some programs read every listed entry, so `locks` is listed only with -o files, where the
+     * lock files do not show their holders. */
     unsigned n_listed = fuse_request_fs(req)->options->files ? CONTROL_FILES : CONTROL_LOCKS;
     size = size < sizeof out ? size : sizeof out;
     for (unsigned i = off > 0 && off < 64 ? (unsigned)off
@@ -271,7 +272,7 @@ static void on_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
         fs_ops.release(req, ino, fi);
 }
 
-/* A text never changes under its reader, so it is always ready. */
+/* Every control file except `events` is always readable. */
 static void
 on_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct fuse_pollhandle *poll)
 {
@@ -308,9 +309,9 @@ static void on_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
         (void)fuse_reply_buf(req, NULL, 0);
 }
 
-/* ---- What would change something -------------------------------------------------------- */
+/* ---- Modifying operations ---- */
 
-/* Return: true when it was refused. */
+/* Fail the request with `error` if `number` is a control inode. Return: true if it was failed. */
 static bool refuse(fuse_req_t req, fuse_ino_t number, int error)
 {
     if (is_ours(number))
@@ -411,7 +412,7 @@ on_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock
         fs_ops.setlk(req, ino, fi, lock, sleep);
 }
 
-/* What is not here names no inode of ours, or does the same for all. */
+/* Handlers that are not overridden never see a control inode, or treat all inodes alike. */
 void control_operations(struct fuse_lowlevel_ops *ret_ops)
 {
     *ret_ops = fs_ops;
@@ -446,7 +447,7 @@ void control_operations(struct fuse_lowlevel_ops *ret_ops)
     ret_ops->setlk = on_setlk;
 }
 
-/* ---- The mount as a whole --------------------------------------------------------------- */
+/* ---- Shared helpers and lifetime ---- */
 
 uint64_t control_wall_ms(void)
 {
@@ -488,7 +489,7 @@ void control_close(struct control *c)
 void control_free(struct control *c)
 {
     while (c->handles != NULL)
-        control_handle_unref(c->handles); /* Requests are all answered: the kernel's is the last. */
+        control_handle_unref(c->handles); /* Only the kernel's reference remains. */
     saved_end(&c->fs->saved, &c->events.saved);
     event_log_clear(&c->events.log);
     control_locks_free(c);

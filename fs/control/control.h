@@ -1,21 +1,22 @@
-/* `.holdfast/` in the mount's root: files about the mount and its cluster, read-only.
+/* The read-only control directory `.holdfast/` in the mount's root, which describes the mount and
+ * its cluster.
  *
- *     status    this mount and the node that it talks to: key=value lines
- *     metrics   this mount, as Prometheus wants it
- *     events    what happens in the cluster: grows for as long as somebody has it open
- *     sessions  of the cluster, a line each
- *     members   likewise
- *     locks/    a directory with the names of all locks: who holds each of them
+ *     status    key=value lines about this mount and the node that it is connected to
+ *     metrics   this mount's metrics in Prometheus format
+ *     events    the cluster's events; grows while the file is open
+ *     sessions  one line for each session of the cluster
+ *     members   one line for each member of the cluster
+ *     locks/    a mirror of the lock tree that shows each lock's holders
  *
- * The directory is not listed in the root, so that find, rm -r and backups pass it by; whoever
- * knows the name finds it.  It belongs to this mount alone and nothing of it is replicated.
+ * The root does not list the directory, so find, rm -r and backups skip it, but it can be opened by
+ * name. It is local to the mount and is not replicated.
  *
- * Attempts to change: what changes entries (create, mkdir, unlink, rename, ...) is EPERM, what
- * changes a file (open for writing, chmod, touch, ...) EROFS, locking one ENOLCK.  Requests that
- * concern it are recognised by the inode's number, before anything else looks at them.
+ * Changing entries (create, mkdir, unlink, rename, ...) fails with EPERM, changing a file (open for
+ * writing, chmod, touch, ...) with EROFS, and locking with ENOLCK. Its requests are recognized by
+ * inode number before the ordinary handlers run.
  *
- * Without a majority `status`, `metrics` and `members` tell what the mount itself knows; `sessions`
- * and what is below `locks` are ETIMEDOUT after timeout=. */
+ * Without a quorum, `status`, `metrics` and `members` report the mount's local state. `sessions`
+ * and `locks/` fail with ETIMEDOUT after timeout=. */
 #ifndef HOLDFAST_FS_CONTROL_CONTROL_H
 #define HOLDFAST_FS_CONTROL_CONTROL_H
 
@@ -25,27 +26,28 @@ struct locker;
 
 struct control *control_new(struct fs *fs);
 
-/* The mount ends; before the client is closed. */
+/* Shut down at unmount. Call this before closing the client. */
 void control_close(struct control *c);
 void control_free(struct control *c);
 
-/* In another daemon, behind path_events: what the kernel knows of it.  And once the mount is served: who waits in
- * poll(2) asks again.  Return: 0. */
+/* After a daemon restart, control_restore() loads the saved inodes and handles and returns 0;
+ * restore the subscriptions first. Once the mount is serving, control_restored() wakes blocked
+ * pollers. */
 int control_restore(struct fs *fs);
 void control_restored(struct fs *fs);
 
-/* libfuse's table of operations: fs_ops, with the directory put in front of them. */
+/* Build the libfuse handler table: fs_ops, wrapped by the control directory's handlers. */
 void control_operations(struct fuse_lowlevel_ops *ret_ops);
 
-/* Append what `metrics` shows, but for the figures of the process. */
+/* Append the content of `metrics`, except for the build and process metrics. */
 void control_metrics(struct fs *fs, struct buf *out);
 
-/* ---- What the mount tells of itself, for `events` and `metrics` ---- */
+/* ---- Local events for `events` and `metrics` ---- */
 
-/* What became of its session. */
+/* Record a change of the mount's session state. */
 void control_session(struct fs *fs, enum client_session_event event);
 
-/* A lease was lost, or all that a locker holds. */
+/* Record the loss of a lease, or of all ranges of a lock owner. */
 void control_lease_lost(struct fs *fs, const struct lease *h);
 void control_lock_lost(struct fs *fs, const struct locker *l);
 

@@ -1,12 +1,12 @@
-/* The parts of `.holdfast/`; for control*.c only.
+/* Declarations shared by the files that implement the control directory `.holdfast/`.
  *
- *     control.c          the directory: numbers, attributes, what is refused
- *     file.c     open files: reading a text
- *     status.c      texts for which the cluster is asked: status, sessions, members
- *     locks.c    the directory `locks`, and what is below it
- *     events.c   the event file
- *     control_record.c    what another daemon finds of it
- *     metrics.c  the metrics */
+ *     control.c         inode numbers, attributes, and rejected operations
+ *     file.c            opening and reading files
+ *     status.c          files that need a query: status, sessions, members, lock reports
+ *     locks.c           the `locks` subtree
+ *     events.c          the `events` file
+ *     control_record.c  state saved for a restarted daemon
+ *     metrics.c         the `metrics` file */
 #ifndef HOLDFAST_FS_CONTROL_CONTROL_INTERNAL_H
 #define HOLDFAST_FS_CONTROL_CONTROL_INTERNAL_H
 
@@ -18,11 +18,12 @@
 
 #define CONTROL_SESSION_EVENTS (CLIENT_SESSION_ENDED + 1)
 
-/* Inodes of ours have bit 61 and neither of the two above it.  Directory ids count up from 1, holds and
- * free locks have bits 63 and 62: none of them is ever among these.  Bit 60: it is below `locks`. */
+/* Control inodes have bit 61 set and bits 62 and 63 clear. They cannot collide with directories,
+ * which count up from 1, holds (bit 63) or free locks (bit 62). Bit 60 marks inodes below `locks`.
+ */
 #define CONTROL_BIT       (UINT64_C(1) << 61)
 #define CONTROL_VIEW_BIT  (UINT64_C(1) << 60)
-#define CONTROL_NUMBER(f) (CONTROL_BIT + (uint64_t)(f)) /* Of the directory and its entries. */
+#define CONTROL_NUMBER(f) (CONTROL_BIT + (uint64_t)(f)) /* The directory or an entry. */
 
 /* The numbers above are FUSE node IDs.  st_ino and d_ino use the last 2^50 numbers below 2^53
  * instead, because JavaScript stores them as doubles.  That range has three parts: the entries of
@@ -36,7 +37,8 @@
 
 struct control_page;
 
-/* The kernel has numbers that are made of these, whichever version the daemon is of: they never change. */
+/* The kernel keeps inode numbers derived from these values across live upgrades, so they must never
+ * change. */
 enum control_file {
     CONTROL_DIRECTORY,
     CONTROL_STATUS,
@@ -44,50 +46,50 @@ enum control_file {
     CONTROL_EVENTS,
     CONTROL_SESSIONS,
     CONTROL_MEMBERS,
-    CONTROL_LOCKS, /* The directory, and all below it. */
+    CONTROL_LOCKS, /* The `locks` directory and everything below it. */
     CONTROL_FILES,
 };
 
-/* An open file. */
+/* An open file or directory in `.holdfast/`. */
 struct control_handle {
-    struct saved saved; /* The first: see control_record.c. */
-    uint64_t number;    /* Key, and the kernel's `fh`: `unique` of the request that opened it. */
-    unsigned n_refs;    /* The kernel's, and one of each request under way. */
+    struct saved saved; /* Must be first: control_record.c casts it to the handle. */
+    uint64_t number;    /* Hash key and FUSE `fh`: the `unique` ID of the opening request. */
+    unsigned n_refs;    /* One for the kernel, and one for each request in flight. */
     struct control *control;
     enum control_file file;
-    char *path;                /* LOCKS: of the lock or the directory; owned.  Else NULL. */
-    struct control_page *page; /* LOCKS: of a directory, once it was read; owned. */
-    struct buf text;           /* What reads at offsets behind 0 see: taken by the read at 0. */
-    bool has_text;             /* It was taken. */
-    uint64_t node;             /* FUSE node ID; 0 if the handle was opened by version 0.2.0. */
+    char *path;                /* CONTROL_LOCKS: the mirrored path (owned); otherwise NULL. */
+    struct control_page *page; /* CONTROL_LOCKS: a directory's current page, or NULL. Owned. */
+    struct buf text; /* Content captured by the read at offset 0, and served to later offsets. */
+    bool has_text;   /* `text` is valid. */
+    uint64_t node;   /* FUSE node ID; 0 if the handle was opened by version 0.2.0. */
     struct snapshot *snapshot; /* NULL unless the handle is one of its readers. */
     fuse_req_t open_request;   /* Valid only while OPEN waits for snapshot_publish(). */
     int open_error; /* errno of the query in OPEN, until read(2) has returned it.  Not saved. */
-    struct event_reader reader;   /* EVENTS. */
-    struct fuse_pollhandle *poll; /* EVENTS: wants to be woken; NULL: nobody does. Owned. */
-    uint64_t poll_number;         /* The kernel's, of the last that did. */
-    UT_hash_handle hh;            /* Of control.handles. */
+    struct event_reader reader;   /* CONTROL_EVENTS: the read position. */
+    struct fuse_pollhandle *poll; /* CONTROL_EVENTS: the poller to wake, or NULL. Owned. */
+    uint64_t poll_number;         /* The kernel's handle of the most recent poller. */
+    UT_hash_handle hh;            /* In control.handles. */
 };
 
 struct control_events {
-    struct saved saved; /* The first.  While it is active. */
+    struct saved saved; /* Must be first. Saved only while `active`. */
     struct event_log log;
-    unsigned n_open; /* Handles. */
-    bool active;     /* Somebody has it open, or had a moment ago: the log is kept. */
+    unsigned n_open; /* Number of open handles. */
+    bool active;     /* The log is being recorded: the file is open, or was recently. */
     struct follower follower;
-    uv_timer_t linger; /* Runs between the last close and the end of the log. */
-    uint64_t time_ms;  /* Wall clock, of the last line. */
-    uint64_t n_lines;  /* All that there were. */
+    uv_timer_t linger; /* Runs from the last close until the log is discarded. */
+    uint64_t time_ms;  /* Wall-clock time of the last line. */
+    uint64_t n_lines;  /* Total number of lines written. */
 };
 
 /* An inode below `locks`. */
 struct control_view {
-    struct saved saved; /* The first. */
-    uint64_t number;    /* Key. */
-    char *key;        /* Owned: its path, with a slash behind that of a directory; the other key. */
-    struct stat attr; /* As last told. */
+    struct saved saved; /* Must be first. */
+    uint64_t number;    /* FUSE node ID; the key of control.views. */
+    char *key;          /* The path, with a trailing slash for a directory. Owned. */
+    struct stat attr;   /* Attributes from the last lookup. */
     struct snapshot snapshot;
-    uint64_t n_lookups; /* What the kernel will forget in the end. */
+    uint64_t n_lookups; /* The kernel's lookup count. */
     UT_hash_handle hh;
     UT_hash_handle hh_key;
 };
@@ -95,40 +97,41 @@ struct control_view {
 struct control {
     struct fs *fs;
     uint64_t begin_wall_ms;
-    struct process_stats process;      /* As last written down. */
-    struct control_handle *handles;    /* uthash, by number. */
-    struct control_view *views;        /* What the kernel knows below `locks`: uthash, by number, */
-    struct control_view *views_by_key; /* and by path. */
+    struct process_stats process;      /* The most recent sample. */
+    struct control_handle *handles;    /* Hash table by number. */
+    struct control_view *views;        /* The inodes below `locks`: hash table by number. */
+    struct control_view *views_by_key; /* The inodes below `locks`: hash table by `key`. */
     uint64_t n_views_made;
     struct snapshot snapshots[CONTROL_FILES];
     struct control_events events;
-    uint64_t session_id; /* Our last one; 0 = there was none. */
-    uint64_t term;       /* Of the node that we asked last; 0 = none has answered. */
-    uint64_t index;      /* Applied there. */
+    uint64_t session_id; /* The mount's most recent session; 0 if none. */
+    uint64_t term;       /* Raft term in the last status response; 0 if none. */
+    uint64_t index;      /* Applied index in the last status response. */
     uint64_t n_session_events[CONTROL_SESSION_EVENTS];
     uint64_t n_leases_lost;
-    uint64_t n_locks_lost[2]; /* By enum locker_kind. */
+    uint64_t n_locks_lost[2]; /* Indexed by enum locker_kind. */
     bool closed;
 };
 
-/* What this mount holds and waits for. */
+/* The numbers of this mount's holds and waiters. */
 struct control_counts {
     uint64_t leases;
-    uint64_t locks[2]; /* By enum locker_kind: owners with holds. */
+    uint64_t locks[2]; /* Lock owners with ranges, indexed by enum locker_kind. */
     uint64_t waiting;
 };
 struct control_counts control_count(struct fs *fs);
 
-/* "none", "open", "jeopardy" or "lost". */
+/* Session state names, indexed by control_session_state(). */
 extern const char *const control_session_states[4];
 unsigned control_session_state(const struct client_info *info);
 
-/* Time left until an own deadline. */
+/* Return the time until a CLOCK_BOOTTIME deadline, or 0 if it has passed. */
 uint64_t control_left_ns(uint64_t deadline_boot_ns);
 
 uint64_t control_wall_ms(void);
 
-/* file.c.  @path: of a lock or a directory below `locks`, taken over; else NULL. */
+/* Handle OPEN of a control file (file.c).
+ * @path: the mirrored path below `locks`, or NULL. The function takes ownership. */
 void control_open(fuse_req_t req, fuse_ino_t node, enum control_file file, char *path);
 /* Complete an OPEN that waits for the file's text.  @req is NULL if the request was interrupted.
  * @error: 0, or a positive errno. */
@@ -136,14 +139,14 @@ void control_open_done(fuse_req_t req, struct control_handle *h, const struct bu
 void control_read(fuse_req_t req, struct control_handle *h, size_t size, off_t off);
 void control_release(fuse_req_t req, struct control_handle *h);
 void control_handle_unref(struct control_handle *h);
-/* Something of it was changed. */
+/* Mark the handle's saved record as modified. */
 void control_handle_changed(struct control_handle *h);
-/* @path: taken over. */
+/* Create a handle with one reference. Takes ownership of `path`. */
 struct control_handle *
 control_handle_new(struct control *c, uint64_t number, enum control_file file, char *path);
 void control_reply_text(fuse_req_t req, const struct buf *text, size_t size, off_t off);
 
-/* status.c: make the text of a file, answer the read from it. */
+/* Generate the text of a file, and reply to a READ from it (status.c). */
 void control_ask(fuse_req_t req, struct control_handle *h, size_t size, off_t off);
 
 /* Generate the text of a file and pass it to control_open_done(). */
@@ -157,12 +160,14 @@ void control_locks_forget(struct control *c, fuse_ino_t number, uint64_t n_looku
 void control_locks_free(struct control *c);
 void control_locks_readdir(fuse_req_t req, struct control_handle *h, size_t size, off_t off);
 void control_locks_page_free(struct control_page *p);
-/* The path that an inode stands for, to be freed; NULL: the kernel knows none of that number. */
+/* Return the mirrored path of an inode below `locks`, or NULL if the inode is unknown. The caller
+ * frees it. */
 char *control_locks_path(const struct control *c, fuse_ino_t number);
-/* Its attributes as last looked up.  Return: false: likewise. */
+/* Get the attributes of an inode below `locks` from its last lookup. Return: false if the inode is
+ * unknown. */
 bool control_locks_stat(const struct control *c, fuse_ino_t number, struct stat *ret_stat);
 
-/* @key: taken over. */
+/* Create an inode below `locks`. Takes ownership of `key`. */
 struct control_view *control_view_new(struct control *c, uint64_t number, char *key);
 
 /* control_record.c */
@@ -174,7 +179,7 @@ extern const struct saved_type control_events_saved_type;
 void control_events_init(struct control *c);
 void control_events_close(struct control *c);
 void control_events_opened(struct control *c);
-/* Follow what happens, until LINGER_MS behind the last close. */
+/* Start recording the cluster's events. Recording stops LINGER_MS after the last close. */
 void control_events_begin(struct control *c);
 void control_events_closed(struct control *c, struct control_handle *h);
 void control_events_read(fuse_req_t req, struct control_handle *h, size_t size, off_t off);

@@ -1,5 +1,8 @@
-/* What another daemon finds of `.holdfast`: inodes and open files that the kernel knows by number, and the end of
- * the events, so that their readers miss none.  A directory below `locks` is read from its beginning again. */
+/* Saves and restores the state of `.holdfast/` across a daemon restart.
+ *
+ * The records cover the inodes and open files that the kernel knows by number, and the tail of the
+ * event log, so that its readers miss nothing. A listing below `locks` restarts from the beginning.
+ */
 #include "fs/control/control_internal.h"
 
 #include "fs/watch/poller.h"
@@ -9,9 +12,9 @@
 
 #include <stdlib.h>
 
-#define LAST_BYTES 8192u /* Of events; whoever has not read more than that is told of a gap. */
+#define LAST_BYTES 8192u /* Saved tail of the event log; a reader further behind sees a gap. */
 
-/* ---- Writing ---- */
+/* ---- Saving ---- */
 
 static void pack_view(const struct saved *s, struct buf *out)
 {
@@ -68,7 +71,7 @@ const struct saved_type control_handle_saved_type = {.kind = SAVED_CONTROL_FILE,
 const struct saved_type control_events_saved_type = {.kind = SAVED_CONTROL_EVENTS,
                                                      .pack = pack_events};
 
-/* ---- Reading ---- */
+/* ---- Restoring ---- */
 
 static bool take_view(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
@@ -122,7 +125,7 @@ static bool take_handle(void *arg, const ProtobufCMessage *message, uint64_t pla
     return true;
 }
 
-/* The file is open, or was a moment ago: the next one may want to read on. */
+/* Restore the event log, so that current and returning readers can continue. */
 static bool take_events(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
     struct control *c = arg;

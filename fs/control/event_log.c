@@ -45,7 +45,7 @@ void event_log_add(struct event_log *l, struct bytes lines)
     l->end += lines.size;
 }
 
-/* What is kept from a position on, up to the end of its chunk. */
+/* Return the retained bytes from `position` to the end of its chunk. */
 static struct bytes piece(const struct event_log *l, uint64_t position)
 {
     const struct event_chunk *c;
@@ -58,14 +58,14 @@ static struct bytes piece(const struct event_log *l, uint64_t position)
     return (struct bytes){0};
 }
 
-/* Where the next line begins, at `position` or behind it. */
+/* Return the start of the first line at or after `position`. */
 static uint64_t line_from(const struct event_log *l, uint64_t position)
 {
     if (position <= l->begin)
         return l->begin;
     for (uint64_t at = position - 1; at < l->end;) {
         struct bytes kept = piece(l, at);
-        assert(kept.size > 0); /* Everything from the log's beginning to its end is kept. */
+        assert(kept.size > 0); /* The chunks cover begin..end without holes. */
         const char *end = memchr(kept.data, '\n', kept.size);
         if (end != NULL)
             return at + (uint64_t)(end - (const char *)kept.data) + 1;
@@ -74,8 +74,8 @@ static uint64_t line_from(const struct event_log *l, uint64_t position)
     return l->end;
 }
 
-/* The reader stands at `position`, which is kept no more.  At least as much is left out as the
- * gap's line is long: an offset never lies behind the end of the stream. */
+/* Create the gap line for a reader whose `position` has been discarded. The gap skips at least as
+ * many bytes as that line has, so an offset never exceeds the end of the stream. */
 static void make_gap(const struct event_log *l,
                      struct event_reader *r,
                      uint64_t offset,
@@ -100,7 +100,7 @@ static void make_gap(const struct event_log *l,
     r->shift = start - (offset + r->gap.size);
 }
 
-/* Append the bytes at one place. */
+/* Append up to *left bytes of `from`, starting at `at`, and reduce *left. */
 static void add_from(struct bytes from, size_t at, size_t *left, struct buf *out)
 {
     size_t n = from.size - at < *left ? from.size - at : *left;

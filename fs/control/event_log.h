@@ -1,10 +1,10 @@
-/* A stream of lines that grows for ever, of which the last megabyte is kept; and readers of it,
- * each at its own place.  Pure.
+/* An append-only stream of lines that retains its last megabyte, with independent readers. Performs
+ * no I/O.
  *
- * Offsets that a reader asks for are positions in the stream.  A reader whose position is kept no
- * more (it fell behind, or began at 0 late) is told so by a line "... event=gap bytes=N", and goes
- * on behind the gap at the next whole line; from then on its offsets are `shift` below the
- * positions, until it seeks (asks for an offset that is not the end of its last read). */
+ * A reader's file offsets are positions in the stream. If its position has been discarded, because
+ * it fell behind or started late at 0, it gets a line "... event=gap bytes=N" and continues at the
+ * next whole line after the gap. Its offsets are then `shift` below the positions until it seeks,
+ * that is, reads at an offset other than the end of its last read. */
 #ifndef HOLDFAST_FS_CONTROL_EVENT_LOG_H
 #define HOLDFAST_FS_CONTROL_EVENT_LOG_H
 
@@ -14,11 +14,11 @@
 
 #define EVENT_LOG_CHUNK_BYTES (64u * 1024u)
 #define EVENT_LOG_CHUNKS_MAX  16u
-#define EVENT_LOG_GAP_BYTES   128u /* A gap's line is shorter. */
+#define EVENT_LOG_GAP_BYTES   128u /* Upper bound on the length of a gap line. */
 
 struct event_chunk {
     TAILQ_ENTRY(event_chunk) link;
-    uint64_t begin; /* Position of its first byte, which begins a line. */
+    uint64_t begin; /* Position of the first byte, which starts a line. */
     size_t size;
     char data[EVENT_LOG_CHUNK_BYTES];
 };
@@ -27,36 +27,36 @@ TAILQ_HEAD(event_chunk_list, event_chunk);
 struct event_log {
     struct event_chunk_list chunks; /* Oldest first. */
     unsigned n_chunks;
-    uint64_t begin; /* Position of the first byte that is kept. */
-    uint64_t end;   /* Behind the last one. */
+    uint64_t begin; /* Position of the first retained byte. */
+    uint64_t end;   /* Position after the last byte. */
 };
 
-/* Zeroed: at the beginning. */
+/* A reader's position. A zeroed struct reads from the beginning. */
 struct event_reader {
-    uint64_t next;   /* Offset behind what was read last. */
+    uint64_t next;   /* Offset after the last read. */
     uint64_t shift;  /* Position minus offset. */
-    bool mid_line;   /* What was read last did not end a line. */
-    struct buf gap;  /* The line that tells of the last gap; empty: there was none. */
-    uint64_t gap_at; /* Its offset. */
+    bool mid_line;   /* The last read ended inside a line. */
+    struct buf gap;  /* The line that reports the latest gap; empty if none. */
+    uint64_t gap_at; /* File offset of `gap`. */
 };
 
 void event_log_init(struct event_log *l);
 
-/* Forget everything; positions begin at 0 again.  No reader may be left. */
+/* Discard all lines and restart positions at 0. The log must have no readers. */
 void event_log_clear(struct event_log *l);
 
-/* Go on with another one's stream at a position, behind event_log_init(). */
+/* Make an empty log continue the previous daemon's stream at `position`. */
 void event_log_go_on(struct event_log *l, uint64_t position);
 
 /* Append the last whole lines to `out`, at most `size` bytes. */
 void event_log_last(const struct event_log *l, size_t size, struct buf *out);
 
-/* Append whole lines, ended by a newline; at most EVENT_LOG_CHUNK_BYTES at once. */
+/* Append newline-terminated lines, at most EVENT_LOG_CHUNK_BYTES per call. */
 void event_log_add(struct event_log *l, struct bytes lines);
 
-/* Read; at the end of the stream nothing.
+/* Read from `offset`. Appends nothing at the end of the stream.
  *
- * @wall_ms: time for a gap's line.
+ * @wall_ms: the timestamp for a gap line.
  * @out: at most `size` bytes are appended. */
 void event_log_read(const struct event_log *l,
                     struct event_reader *r,
@@ -65,7 +65,7 @@ void event_log_read(const struct event_log *l,
                     uint64_t wall_ms,
                     struct buf *out);
 
-/* Is there more than it has read? */
+/* Return true if the reader has unread data. */
 bool event_log_has_more(const struct event_log *l, const struct event_reader *r);
 
 void event_reader_deinit(struct event_reader *r);

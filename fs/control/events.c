@@ -1,10 +1,10 @@
-/* The event file.
+/* The file `.holdfast/events`.
  *
- * While somebody has it open, the mount follows everything in the cluster, and each event becomes a
- * line of the log (event_log.h), as does what the mount itself knows of its session and its holds.
- * The log begins when the file is opened, and ends a little after the last close: a script that
- * reads it again and again misses nothing.  st_size is the end of the log and only grows in
- * between, which is what tail -f looks at; poll(2) wakes at once. */
+ * While the file is open, the mount subscribes to all events of the cluster. Each event becomes a
+ * line of the log (event_log.h), as do local changes to the session and lost holds. The log starts
+ * at the first open and is discarded LINGER_MS after the last close, so a script that reopens the
+ * file misses nothing. Until then st_size, which `tail -f` watches, is the end of the log and only
+ * grows. poll(2) wakes immediately. */
 #include "fs/control/control_internal.h"
 
 #include "fs/flock/lock_owner.h"
@@ -27,9 +27,9 @@ static void wake(struct control_handle *h)
 {
     if (h->poll == NULL)
         return;
-    (void)fuse_lowlevel_notify_poll(h->poll); /* Fails only when the mount is gone. */
+    (void)fuse_lowlevel_notify_poll(h->poll); /* Fails only after unmount. */
     fuse_pollhandle_destroy(h->poll);
-    h->poll = NULL; /* The kernel asks again, with another one. */
+    h->poll = NULL; /* The kernel polls again with a new handle. */
 }
 
 static void add_line(struct control *c, const struct buf *line)
@@ -49,7 +49,7 @@ static void begin_line(struct buf *line, const char *event)
     field_text(line, "event", event);
 }
 
-/* End a line of the mount's own. */
+/* Finish and append a line that this mount generated, and free the buffer. */
 static void end_line(struct control *c, struct buf *line)
 {
     field_text(line, "from", "mount");

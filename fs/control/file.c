@@ -1,4 +1,4 @@
-/* Open files of `.holdfast/`. */
+/* Opens and reads the files of the control directory `.holdfast/`. */
 #include "fs/control/control_internal.h"
 
 #include "fs/core/fuse_request.h"
@@ -54,7 +54,7 @@ void control_open_done(fuse_req_t req, struct control_handle *h, const struct bu
         return;
     }
     h->open_request = req;
-    h->open_error = error; /* Callers expect it from read. */
+    h->open_error = error; /* Programs expect the error from read(2), not open(2). */
     if (error == 0) {
         snapshot_attach(snapshot, &h->snapshot, bytes_of(text->data, text->size));
     } else if (snapshot->n_readers == 0) {
@@ -122,8 +122,8 @@ void control_reply_text(fuse_req_t req, const struct buf *text, size_t size, off
     (void)fuse_reply_buf(req, data, rest < size ? rest : size);
 }
 
-/* A text is taken at offset 0 and read on from there, so that a reader with a small buffer sees
- * one moment. */
+/* The text is captured at offset 0, and later offsets are served from that copy, so a reader with a
+ * small buffer sees a consistent state. */
 void control_read(fuse_req_t req, struct control_handle *h, size_t size, off_t off)
 {
     if (h->open_error != 0) {

@@ -1,12 +1,12 @@
-/* `.holdfast/locks/`: who holds what.
+/* The directory `.holdfast/locks/`, a mirror of the mount's tree that shows who holds each lock.
  *
- * The names are those of the mount itself.  A directory is a directory; all else, be it a lock that
- * looks like an empty one, is a file in which the report can be read that a lock file gives on a
- * mount without -o files, and which is empty while nobody holds the lock.  Owners and modes are the
- * real ones', without the right to write: who can't read a lock file can't read its report, either.
+ * Directories appear as directories. Everything else, including a lock directory, appears as a file
+ * that contains the lock's report (as on a mount without -o files) and is empty while the lock is
+ * free. Owners and modes are those of the originals without write permission, so reading a report
+ * needs read access to the lock file.
  *
- * An inode stands for a path and lives as long as the kernel knows it; there is nothing else behind
- * it, and each lookup asks the cluster. */
+ * An inode represents only a path, and exists while the kernel references it. Every lookup queries
+ * the cluster. */
 #include "fs/control/control_internal.h"
 
 #include "fs/core/cluster_rpc.h"
@@ -23,7 +23,7 @@
 #include <stdlib.h>
 
 #define PAGE_MAX   1024u
-#define FIRST_NAME UINT64_C(2) /* Offset of the first name in a directory: behind "." and "..". */
+#define FIRST_NAME UINT64_C(2) /* Offset of the first name, after "." and "..". */
 
 static struct control_view *view_find(const struct control *c, fuse_ino_t number)
 {
@@ -61,7 +61,7 @@ static struct control_view *view_need(struct control *c, const char *path, bool 
 
 static void view_free(struct control *c, struct control_view *v)
 {
-    assert(c->views != NULL && c->views_by_key != NULL); /* It is in there. */
+    assert(c->views != NULL && c->views_by_key != NULL); /* Both tables contain `v`. */
     HASH_DELETE(hh, c->views, v);
     HASH_DELETE(hh_key, c->views_by_key, v);
     saved_end(&c->fs->saved, &v->saved);
@@ -125,7 +125,7 @@ struct snapshot *control_snapshot(struct control *c, fuse_ino_t node)
     return is_text ? &c->snapshots[file] : NULL;
 }
 
-/* What stands there, as it is shown here.  Return: false: nothing does. */
+/* Get the attributes of a node's mirror entry. Return: false if the node does not exist. */
 static bool attr_of(const struct fs *fs, const Hf__Node *node, struct stat *ret)
 {
     const Hf__Hold *hold = attr_hold(fs, node);
@@ -225,13 +225,13 @@ struct control_entry {
     char *name; /* Owned. */
 };
 
-/* Part of a directory, as it was read last. */
+/* The most recently fetched page of a directory listing. */
 struct control_page {
-    uint64_t first; /* Offset of its first name; 0: nothing was read. */
+    uint64_t first; /* Offset of the first name; 0 if no page was fetched. */
     struct control_entry *entries;
     size_t n;
-    char *last; /* Owned: the name that the next page begins behind. */
-    bool more;  /* There is one. */
+    char *last; /* The next page starts after this name. Owned. */
+    bool more;  /* Another page follows. */
 };
 
 static void page_clear(struct control_page *p)
@@ -252,10 +252,10 @@ void control_locks_page_free(struct control_page *p)
 
 struct reading {
     struct fuse_request request;
-    struct control_handle *handle; /* With a reference. */
+    struct control_handle *handle; /* Holds a reference. */
     size_t size;
     uint64_t off;
-    char *out; /* Owned: `size` bytes. */
+    char *out; /* Reply buffer of `size` bytes. Owned. */
     size_t used;
 };
 
@@ -271,7 +271,7 @@ static void reading_done(struct reading *r, int error)
     free(r);
 }
 
-/* Return: false: the caller's buffer is full. */
+/* Append an entry to the reply. Return: false if the buffer is full. */
 static bool add_entry(struct reading *r, const char *name, const struct stat *attr)
 {
     size_t n = fuse_add_direntry(r->request.req, r->out + r->used, r->size - r->used, name, attr,
@@ -341,7 +341,8 @@ static void ask_page(struct reading *r)
         reading_done(r, error);
 }
 
-/* Fill the buffer; comes back after each page.  Whoever goes back reads from the beginning. */
+/* Fill the reply buffer; called again after each page is fetched. Seeking back before the current
+ * page restarts the listing. */
 static void read_on(struct reading *r)
 {
     struct control_page *p = r->handle->page;
@@ -393,7 +394,7 @@ void control_locks_readdir(fuse_req_t req, struct control_handle *h, size_t size
     if (h->page == NULL)
         h->page = xcalloc(1, sizeof *h->page);
     if (r->off == 0)
-        page_clear(h->page); /* Read afresh. */
+        page_clear(h->page); /* A rewind fetches a fresh listing. */
     if ((r->off == 0 && !add_entry(r, ".", &directory)) ||
         (r->off == 1 && !add_entry(r, "..", &parent)))
         reading_done(r, 0);

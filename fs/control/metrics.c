@@ -1,4 +1,4 @@
-/* The metrics of a mount.  Everything is counted where it happens; here it is only written down. */
+/* Formats the mount's Prometheus metrics. Other modules maintain the counters. */
 #include "fs/control/control_internal.h"
 
 #include "fs/flock/lock_owner.h"
@@ -19,7 +19,7 @@ struct control_counts control_count(struct fs *fs)
     };
 }
 
-/* ---- Requests of the kernel ------------------------------------------------------------- */
+/* ---- FUSE requests ---- */
 
 static void add_operation(struct prometheus *p, uint32_t opcode, int error, uint64_t n)
 {
@@ -30,7 +30,8 @@ static void add_operation(struct prometheus *p, uint32_t opcode, int error, uint
     prometheus_u64(p, n);
 }
 
-/* A kind that came once is shown with its successes, be they none: a rate needs a beginning. */
+/* An operation that has occurred always gets an "ok" sample, even if 0, because rate() needs a
+ * starting value. */
 static void add_operations(const struct fuse_stats *t, struct buf *out)
 {
     struct prometheus p =
@@ -103,7 +104,7 @@ static void add_events(const struct control_events *e, struct buf *out)
                       e->n_open);
 }
 
-/* ---- All of it -------------------------------------------------------------------------- */
+/* ---- All metrics ---- */
 
 static void add_info(const struct fs *fs, struct buf *out)
 {

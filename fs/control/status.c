@@ -1,8 +1,8 @@
-/* Texts for which the cluster is asked.
+/* Generates the files of `.holdfast/` that need a query to the cluster.
  *
- * `sessions` and the reports below `locks` need a majority, as every read does.  `status` asks the node that we are connected to
- * about itself, and `members` the leader; what does not come within QUICK_MS, or would not come
- * because nobody leads, is told from what the mount knows. */
+ * `sessions` and the reports below `locks` need a quorum, like every read. `status` queries the
+ * connected node, and `members` the leader. These two fall back to the mount's local state if there
+ * is no response within QUICK_MS or none can be expected. */
 #include "fs/control/control_internal.h"
 
 #include "fs/core/cluster_rpc.h"
@@ -17,19 +17,19 @@
 #include <stdlib.h>
 
 #define QUICK_MS  500u
-#define PAGE_MAX  1024u /* Sessions asked for at once. */
-#define NODES_MAX 64u   /* Nodes that the mount knows of itself. */
+#define PAGE_MAX  1024u /* Sessions per query. */
+#define NODES_MAX 64u   /* Maximum number of locally known nodes to list. */
 
 struct asking {
     struct fuse_request request;
-    struct control_handle *handle; /* With a reference. */
+    struct control_handle *handle; /* Holds a reference. */
     size_t size;
     off_t off;
     bool is_open; /* The request is OPEN, not READ. */
     struct buf text;
 };
 
-/* Answer the read from the text, or with a positive errno. */
+/* Reply with the generated text, or with a positive errno, and free the request. */
 static void asking_done(struct asking *a, int error)
 {
     struct control_handle *h = a->handle;
@@ -51,7 +51,7 @@ static void asking_done(struct asking *a, int error)
     free(a);
 }
 
-/* Return: 0; positive errno: `cb` does not come. */
+/* Send a query. Return: 0; a positive errno, in which case `cb` is not called. */
 static int
 ask(struct asking *a, const Hf__Query *query, bool quick, bool on_leader, client_reply_cb cb)
 {
@@ -108,7 +108,7 @@ static void add_session(const struct client_info *info, struct buf *out)
     line_text(out, "jeopardy", info->jeopardy ? "yes" : "no");
 }
 
-/* @status: of the node; NULL: it has not answered. */
+/* Append the content of `status`. `status` is the node's response, or NULL if there is none. */
 static void status_text(struct control *c, const Hf__Status *status, struct buf *out)
 {
     struct fs *fs = c->fs;
@@ -173,7 +173,7 @@ static void member_line(const Hf__Member *m, uint64_t leader_id, struct buf *out
     field_end(out);
 }
 
-/* What the mount itself has heard of. */
+/* Append the members that the client library knows, without a query. */
 static void members_known(struct client *client, struct buf *out)
 {
     struct client_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
@@ -249,7 +249,7 @@ static void on_sessions(void *arg, const struct client_reply *reply)
         asking_done(a, 0);
 }
 
-/* One page after the other. */
+/* Query the page of sessions that follows session `after`. */
 static void ask_sessions(struct asking *a, uint64_t after)
 {
     Hf__Query query = HF__QUERY__INIT;

@@ -74,11 +74,11 @@ void dir_handle_loaded(
     changed(fs, d);
 }
 
-/* ---- The record ---- */
+/* ---- Saved record ---- */
 
 static void pack(const struct saved *s, struct buf *out)
 {
-    const struct dir_handle *d = (const struct dir_handle *)s; /* Its first member. */
+    const struct dir_handle *d = (const struct dir_handle *)s; /* `saved` is the first member. */
     Saved__Directory m = SAVED__DIRECTORY__INIT;
     Saved__DirectoryPage *pages = xcalloc(d->n_pages + 1, sizeof *pages);
     Saved__DirectoryEntry *entries = xcalloc(d->n_entries + 1, sizeof *entries);
@@ -144,7 +144,7 @@ int dir_handles_restore(struct fs *fs)
     return 0;
 }
 
-/* ---- Its life ---- */
+/* ---- Lifetime ---- */
 
 struct dir_handle *dir_handle_new(struct fs *fs, uint64_t number, struct inode *inode)
 {
@@ -182,7 +182,7 @@ struct dir_handle *dir_handle_of(fuse_req_t req, const struct fuse_file_info *fi
     struct dir_handle *d;
     HASH_FIND(hh, fs->dir_handles, &fi->fh, sizeof fi->fh, d);
     if (d == NULL)
-        (void)fuse_reply_err(req, ESTALE); /* Fails only when the mount is gone. */
+        (void)fuse_reply_err(req, ESTALE); /* Fails only after unmount. */
     return d;
 }
 

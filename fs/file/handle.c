@@ -38,7 +38,7 @@ struct handle *handle_of(fuse_req_t req, const struct fuse_file_info *fi)
 {
     struct handle *h = handle_find(fuse_req_userdata(req), fi->fh);
     if (h == NULL)
-        (void)fuse_reply_err(req, ESTALE); /* Fails only when the mount is gone. */
+        (void)fuse_reply_err(req, ESTALE); /* Fails only after unmount. */
     return h;
 }
 

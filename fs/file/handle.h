@@ -1,5 +1,7 @@
-/* Open files.  Each has a record (fs/state/record.h) until the kernel closes it: whoever changes it says so by
- * handle_changed(). */
+/* Open files of the mount.
+ *
+ * Each handle has a saved record (fs/state/record.h) until the kernel closes the file. Code that
+ * modifies a saved field must call handle_changed(). */
 #ifndef HOLDFAST_FS_FILE_HANDLE_H
 #define HOLDFAST_FS_FILE_HANDLE_H
 
@@ -14,72 +16,76 @@ enum poll_reading {
 };
 
 struct handle {
-    struct saved saved; /* The first: see handle_record.c. */
-    uint64_t number;    /* Key, and the kernel's `fh`: `unique` of the request that opened it. */
+    struct saved saved; /* Must be first: handle_record.c casts it to the handle. */
+    uint64_t number;    /* Hash key and FUSE `fh`: the `unique` ID of the opening request. */
     unsigned n_refs;
     struct fs *fs;
-    struct inode *inode; /* With a reference. */
+    struct inode *inode; /* Holds a reference. */
     struct lease
-        *lease;        /* That this open acquired (with a reference); NULL: none: handle_lease(). */
-    struct buf report; /* What reads at offsets behind 0 see: taken by the read at 0. */
-    bool has_report;   /* It was taken. */
-    bool closed;       /* RELEASE has come. */
-    bool is_new;       /* It made a name that is to be a file, unless it is locked. */
-    uint32_t
-        maker; /* Likewise: the process that did.  0: not known, as by another daemon.  Not saved. */
-    bool is_making;      /* That is on its way to the cluster. */
-    bool is_of_file;     /* Its locks belong to the file; otherwise to the name (LOCK_F_OR_NAME). */
-    bool was_locked;     /* A lock was asked for through it. */
-    bool lost;           /* A lock that was taken through it was lost: ESTALE for ever. */
-    uint64_t seen;       /* poll_state() as it was last read, or when it was opened (0: free). */
-    uint64_t seen_index; /* Log index of that; 0 = unknown. */
-    bool has_news;       /* For poll(2): something has changed since, */
-    uint64_t news_index; /*   the last time at this log index. */
-    bool wanted;         /* Likewise: the held lock has a waiter. */
+        /* The lease that this open acquired (holds a reference), or NULL. See handle_lease(). */
+        *lease;
+    struct buf report; /* Content captured by the read at offset 0, and served to later offsets. */
+    bool has_report;   /* `report` is valid. */
+    bool closed;       /* The kernel has sent RELEASE. */
+    bool is_new;       /* The open created a name that becomes a small file unless it is locked. */
+    uint32_t maker;    /* PID of the creator if `is_new`; 0 if unknown. Not saved. */
+    bool is_making;    /* The command that creates the small file is in flight. */
+    bool is_of_file;   /* Locks apply to the file; if false, to the name (LOCK_F_OR_NAME). */
+    bool was_locked;   /* A lock was requested through this handle. */
+    bool lost;         /* A lock taken through this handle was lost: ESTALE from then on. */
+    uint64_t seen;     /* attr_lock_state() at the last read, or at open (0: free). */
+    uint64_t seen_index; /* Log index of `seen`; 0 if unknown. */
+    bool has_news;       /* For poll(2): the lock has changed since `seen`. */
+    uint64_t news_index; /* Log index of the latest such change. */
+    bool wanted;         /* For poll(2): the lock held through this handle has a waiter. */
     enum poll_reading reading;
     /* The inode's snapshot, if this handle is one of its readers; otherwise NULL. */
     struct snapshot *snapshot;
     void (*free_poller)(struct handle *h); /* Set together with `poller`. */
-    struct poller *poller;      /* Once it was polled; NULL before.  Not saved, but for: */
+    struct poller *poller;                 /* NULL until the first poll. Not saved. */
     uint64_t poll_number;       /* The kernel's poll handle; 0 if the file was never polled. */
-    struct locker_list lockers; /* flock and fcntl locks that were taken through it first. */
-    LIST_ENTRY(handle) link;    /* Of fs.handles. */
-    UT_hash_handle hh;          /* Of fs.handles_by_number. */
+    struct locker_list lockers; /* Lock owners that first locked through this handle. */
+    LIST_ENTRY(handle) link;    /* In fs.handles. */
+    UT_hash_handle hh;          /* In fs.handles_by_number. */
 };
 
-/* @number: of the request that opens it.  Another daemon may have got so far with it: then it is the same.
- * @inode, @lease (may be NULL): take a reference each. */
+/* Create a handle with one reference, which belongs to the kernel's open file.
+ *
+ * @number: the `unique` ID of the opening request. If the previous daemon already created a handle
+ * for that request, that handle is returned.
+ * @inode: the handle takes a reference, also to `lease` unless it is NULL. */
 struct handle *handle_new(struct fs *fs, uint64_t number, struct inode *inode, struct lease *lease);
 
-/* The kernel's open file is one reference (handle_new()), a request under way another: after an
- * interrupt the file may be closed before the cluster has answered. */
+/* Take or drop a reference. Each request in flight holds one, because after an interrupt the file
+ * can be closed before the cluster responds. */
 void handle_ref(struct handle *h);
 void handle_unref(struct fs *fs, struct handle *h);
 
-/* Something of it was changed. */
+/* Mark the handle's saved record as modified. */
 static inline void handle_changed(struct handle *h)
 {
     saved_changed(&h->fs->saved, &h->saved);
 }
 
-/* The kernel has closed it, and its locks are given back; requests may still refer to it. */
+/* Mark a handle as closed once its locks are released. Requests may still refer to it. */
 void handle_closed(struct handle *h);
 
-/* Return: NULL: none of that number is open. */
+/* Return the handle with this number, or NULL. */
 struct handle *handle_find(const struct fs *fs, uint64_t number);
 
-/* The open file that a request is about.
+/* Look up the handle of a FUSE request.
  *
- * Return: NULL: it is not known (any more), and the request was answered: ESTALE. */
+ * Return: NULL if the handle is unknown; the request has then been failed with ESTALE. */
 struct handle *handle_of(fuse_req_t req, const struct fuse_file_info *fi);
 
-/* The lease that this open acquired, unless it gave way to something else. */
+/* Return the lease that this open acquired, or NULL if there is none or a lock or small file has
+ * replaced it. */
 static inline struct lease *handle_lease(const struct handle *h)
 {
     return h != NULL && h->lease != NULL && !h->lease->left ? h->lease : NULL;
 }
 
-/* In another daemon, behind inodes and leases: those of the records.  Return: 0. */
+/* Restore the previous daemon's handles. Restore inodes and leases first. Return: 0. */
 int handles_restore(struct fs *fs);
 
 extern const struct saved_type handle_saved_type; /* handle_record.c */

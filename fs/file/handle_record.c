@@ -1,4 +1,4 @@
-/* The records of open files. */
+/* Saves and restores open file handles, so that they survive a daemon restart. */
 #include "fs/file/handle.h"
 #include "raftstore/wire/pack.h"
 
@@ -6,12 +6,12 @@
 
 static void pack(const struct saved *s, struct buf *out)
 {
-    const struct handle *h = (const struct handle *)s; /* Its first member. */
+    const struct handle *h = (const struct handle *)s; /* `saved` is the first member. */
     Saved__Handle m = SAVED__HANDLE__INIT;
     m.number = h->number;
     m.inode = h->inode->number;
     m.lease = h->lease != NULL ? h->lease->token : 0;
-    m.makes = h->is_new || h->is_making; /* Who is asked for the same again makes it. */
+    m.makes = h->is_new || h->is_making; /* A replayed request creates the file. */
     m.was_locked = h->was_locked;
     m.lost = h->lost;
     m.of_file = h->is_of_file;
@@ -30,7 +30,8 @@ static void pack(const struct saved *s, struct buf *out)
 
 const struct saved_type handle_saved_type = {.kind = SAVED_HANDLE, .pack = pack};
 
-/* Without its inode it would be of nothing: what comes through it answers ESTALE. */
+/* Restore one handle. A handle whose inode is missing is dropped, so its requests fail with ESTALE.
+ */
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
     struct fs *fs = arg;
@@ -44,8 +45,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     h->is_new = m->makes;
     h->was_locked = m->was_locked;
     h->is_of_file = m->of_file;
-    h->lost =
-        m->lost || (m->lease != 0 && lease == NULL); /* It can't be told what became of that. */
+    h->lost = m->lost || (m->lease != 0 && lease == NULL); /* A missing lease counts as lost. */
     h->seen = m->seen;
     h->seen_index = m->seen_index;
     buf_add(&h->report, m->report.data, m->report.len);

@@ -9,9 +9,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define LEVEL_TREES 3u /* raftstore/wire/level.h: the first that has them. */
+#define LEVEL_TREES 3u /* The first feature level with tree locks (raftstore/wire/level.h). */
 
-/* As with fs_has_files(), before the first session nobody knows. */
+/* The feature level is unknown before the first session, so assume support until then. */
 static bool has_trees(const struct fs *fs)
 {
     return client_level(fs->client) >= LEVEL_TREES || !fs->had_session;
@@ -35,7 +35,7 @@ int tree_lock_child(struct fs *fs,
     int r = path_join_any(directory->path, name, ret_path);
     if (r == 0 && ret_directory != NULL)
         *ret_directory = directory;
-    return r == -EPERM ? -ENAMETOOLONG : r; /* It is reserved only where it can't be a lock. */
+    return r == -EPERM ? -ENAMETOOLONG : r; /* -EPERM: no room for a tree lock here. */
 }
 
 int tree_lock_refusal(fuse_req_t req, const struct inode *directory)

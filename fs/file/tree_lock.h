@@ -1,28 +1,30 @@
-/* Tree locks as files: DIRECTORY/.holdfast is the lock of all that is in the directory
+/* Tree locks as files: DIRECTORY/.holdfast locks everything below DIRECTORY
  * (raftstore/lock/tree_lock.h).
  *
- * It is shown while it is held, and is taken and released like any lock.  But no file ever stands there that
- * nobody holds, and it has no other name.  So text is its holder's note, with `-o files`, too.  Not in the root:
- * there fs/control/control.c has the name.  With older nodes the name is refused everywhere. */
+ * The file exists while the lock is held, and is acquired and released like any other lock file. It
+ * never becomes a small file and never has a second name, so text written to it is the holder's
+ * note, even with `-o files`. The mount's root has no tree lock, because the control directory uses
+ * the name there. Below feature level 3 the name is rejected everywhere. */
 #ifndef HOLDFAST_FS_FILE_TREE_LOCK_H
 #define HOLDFAST_FS_FILE_TREE_LOCK_H
 
 #include "fs/core/fs.h"
 
-/* Is it the path of such a lock? */
+/* Return true if `path` names a tree lock. */
 bool tree_lock_is_at(const char *path);
 
-/* As inode_child(), where the name may be that of the directory's tree lock. */
+/* Like inode_child(), but also accepts the name of the directory's tree lock. */
 int tree_lock_child(struct fs *fs,
                     fuse_ino_t parent,
                     const char *name,
                     struct inode **ret_directory,
                     char **ret_path);
 
-/* May the caller lock all that is in the directory?  Who may only read the lock's file must not keep others out
- * by locking that.
+/* Check that the caller may take the tree lock of a directory. Read access to the lock file is not
+ * enough, because the lock excludes other users from the whole directory.
  *
- * Return: 0; EACCES: it is not writable for him; EPERM: it has the sticky bit, and is somebody else's. */
+ * Return: 0; EACCES if the caller cannot write to the directory; EPERM if the directory is sticky
+ * and belongs to another user. */
 int tree_lock_refusal(fuse_req_t req, const struct inode *directory);
 
 #endif

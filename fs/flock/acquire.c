@@ -1,4 +1,5 @@
-/* The steps of a request for a lock: see request.h. */
+/* The state machine of a flock or fcntl request: sends its commands to the cluster and handles the
+ * responses. The states are described in request.h. */
 
 #include "fs/core/errno_table.h"
 #include "fs/core/quota_log.h"
@@ -15,11 +16,11 @@
 
 static void on_answer(void *arg, const struct client_result *result);
 
-/* ---- Asking ---- */
+/* ---- Commands ---- */
 
-/* A program that makes a file with O_EXCL and locks it then has two things: the file, which stays, and
- * the lock, which takes the place of the lease.  So it never stands in its own way, and its lock lasts
- * as long as it is locked. */
+/* If the caller created the file with O_EXCL, make the command replace that lease with the
+ * requested lock. The file remains, the program does not conflict with its own lease, and the lock
+ * lasts until it is unlocked. */
 static void take_lease(struct lock_request *r, Hf__Command *command)
 {
     struct fs *fs = lock_request_fs(r);
@@ -28,7 +29,7 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     if (lease == NULL) {
         struct target target = target_of_inode(r->handle->inode);
         lease = target_lease(fs, &target);
-        if (lease == NULL || lease->is_open || /* Who has it in hand means to hold it. */
+        if (lease == NULL || lease->is_open || /* The lease's own descriptor is open. */
             !process_lineage(fs->processes, r->process, &caller) ||
             !leases_authorised(&fs->leases, lease, r->request.caller.uid, &caller))
             return;
@@ -44,7 +45,8 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     command->flags |= WIRE_F_LEAVE;
 }
 
-/* The answer to that: it has given way, or is what it was. */
+/* Finish the replacement begun by take_lease(): end the lease if the lock was granted or the
+ * outcome is unknown, and otherwise keep it. */
 static void settle_lease(struct lock_request *r, bool granted, bool unknown)
 {
     struct lease *lease = r->lease;
@@ -59,7 +61,7 @@ static void settle_lease(struct lock_request *r, bool granted, bool unknown)
         leases_not_released(lease);
     struct inode *i = inode_get(&lock_request_fs(r)->inodes, inode_hold_number(lease->token));
     if (granted && i != NULL && tree_lock_is_at(i->path)) {
-        /* No file stays: what stat(2) shows from now on is the lock, which has another number. */
+        /* A tree lock leaves no file: stat(2) now shows the lock, under another inode number. */
         (void)fuse_lowlevel_notify_inval_inode(lock_request_fs(r)->session, i->number, -1, 0);
     } else if (granted && i != NULL) {
         bind_inode_to_file(lock_request_fs(r), i, lease->file_id);
@@ -69,17 +71,17 @@ static void settle_lease(struct lock_request *r, bool granted, bool unknown)
     lease_unref(lease);
 }
 
-/* Who would sit waiting, for the search for deadlocks: the thread that calls.  Neither the process
- * nor the open file is one: their owner may have a lock by one thread while it waits by another,
- * which is no circle, as the first can still unlock.  flock takes no part (nor on Linux). */
+/* The calling thread identifies the waiter for deadlock detection. A process or open file would not
+ * do: it can hold a lock in one thread and wait in another, which is not a deadlock because the
+ * first thread can still unlock. As on Linux, flock is excluded. */
 uint64_t lock_request_agent(const struct lock_request *r)
 {
     uint32_t thread = (uint32_t)r->request.caller.pid;
     if (r->want.kind == LOCKER_FLOCK)
         return 0;
-    if (thread == 0) /* Outside our pid name space. */
+    if (thread == 0) /* The caller is outside the daemon's PID namespace. */
         return r->locker->kernel_owner;
-    return r->process.start << 32 | thread; /* The numbers of threads come again. */
+    return r->process.start << 32 | thread; /* Thread IDs are reused. */
 }
 
 bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command *command)
@@ -120,7 +122,7 @@ void lock_request_ask(struct lock_request *r, enum step step)
         if (command.token == 0 && !may_overtake)
             command.token = lock_beside(lock_request_fs(r), l->path, command.uid, r->process);
     }
-    if (lock_request_send(r, step, &command) && !releases) /* While the commit is under way. */
+    if (lock_request_send(r, step, &command) && !releases) /* Overlaps with the Raft commit. */
         locker_set_process(l, r->request.caller.uid, r->process);
 }
 
@@ -138,8 +140,8 @@ void lock_request_join(struct lock_request *r, struct locker *l)
     TAILQ_INSERT_TAIL(&l->requests, r, link);
 }
 
-/* Is what it wants covered by what it leans on, or can lean on, or by a hold of its own that must
- * stay? */
+/* Return true if the request needs no command, because the lock owner is covered by another owner's
+ * hold or covers another owner. Sets up the covering if a suitable owner exists. */
 static bool is_covered(struct lock_request *r, bool alone)
 {
     struct locker *l = r->locker;
@@ -156,7 +158,7 @@ static bool is_covered(struct lock_request *r, bool alone)
     return true;
 }
 
-/* Neither here nor, perhaps, at the cluster. */
+/* Return true if the lock owner holds nothing, locally or possibly in the cluster. */
 static bool has_nothing(const struct locker *l)
 {
     return l->ranges.n == 0 && l->adopted == NULL && l->leans == NULL && l->leaner == NULL &&
@@ -171,10 +173,10 @@ void lock_request_begin(struct lock_request *r)
     enum range_mode mode = byte_ranges_piece(&l->ranges, want->start, want->end, &end);
     bool alone = TAILQ_FIRST(&l->requests) == r && TAILQ_NEXT(r, link) == NULL;
     if (has_nothing(l) &&
-        !lock_request_was_begun(r)) /* Its file may have got another name since it had. */
+        !lock_request_was_begun(r)) /* The file may have been renamed since the last lock. */
         locker_go_to(l, r->handle);
-    /* An unlock that ended in line: it counts as done, so the cluster must be told, also if the
-     * session is in doubt: it may go on. */
+    /* A queued unlock that was interrupted or timed out counts as done. It must therefore be sent
+     * even if the session is in doubt, because the session may resume. */
     bool late = !fuse_request_waiting(&r->request);
     if (late) {
         r->orphan = true;
@@ -188,7 +190,7 @@ void lock_request_begin(struct lock_request *r)
         lock_request_finish(r, 0);
     } else if (alone && !late && mode == want->mode && end == want->end &&
                !lock_request_was_begun(r)) {
-        lock_request_finish(r, 0); /* It is so already. */
+        lock_request_finish(r, 0); /* The range already has this mode. */
     } else if (is_covered(r, alone)) {
         locker_set(l, want->start, want->end, want->mode);
         if (l->leans != NULL && l->ranges.n == 0)
@@ -207,7 +209,7 @@ void lock_request_granted(struct lock_request *r)
 {
     struct locker *l = r->locker;
     if (lock_request_fs(r)->closed) {
-        lock_request_finish(r, EIO); /* It goes with the session. */
+        lock_request_finish(r, EIO); /* Closing the session releases the lock. */
     } else if (r->orphan && r->in_place) {
         r->step = STEP_KEPT;
         locker_changed(l);
@@ -229,7 +231,7 @@ void lock_request_granted(struct lock_request *r)
 static void on_undone(void *arg, const struct client_result *result)
 {
     struct lock_request *r = arg;
-    (void)result; /* Whatever it is, there is nothing better to do. */
+    (void)result; /* A failed undo has no remedy. */
     if (--r->n_undo == 0)
         lock_request_finish(r, 0);
 }
@@ -239,7 +241,7 @@ void lock_request_undo(struct lock_request *r)
     struct locker *l = r->locker;
     uint64_t at = r->want.start, end;
     r->step = STEP_UNDO;
-    r->in_place = false; /* Who asks for the same again must not take this for a grant. */
+    r->in_place = false; /* A restarted call must not mistake this request for a grant. */
     locker_changed(l);
     r->n_undo = 1;
     for (;; at = end + 1) {
@@ -259,16 +261,16 @@ void lock_request_undo(struct lock_request *r)
         lock_request_finish(r, 0);
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
-/* Refused because somebody holds it. */
+/* Handle a request that was rejected because of a conflicting hold. */
 static void request_conflict(struct lock_request *r)
 {
     struct lock_file *f = r->locker->file;
     if (r->orphan) {
         lock_request_finish(r, 0);
     } else if (!LIST_EMPTY(&f->releases) && !r->retried) {
-        /* A close that came first may be answered last, and must not be in the way. */
+        /* The conflicting hold may belong to a closed file whose release is still in flight. */
         r->retried = true;
         r->step = STEP_RETRY;
         r->retry_file = f;
@@ -284,7 +286,7 @@ static void answer_try(struct lock_request *r, uint32_t code)
         lock_request_finish(r, errno_of_code(ERRNO_LOCK, code));
     } else if (r->orphan) {
         lock_request_finish(r, 0);
-    } else { /* Linux drops the old lock before it looks for a new one: flock(2). */
+    } else { /* Like Linux, drop the old lock before acquiring the new one: see flock(2). */
         locker_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
         lock_request_ask(r, STEP_YIELD);
     }
@@ -300,10 +302,10 @@ static void answer_yield(struct lock_request *r)
         lock_request_ask(r, STEP_ASK);
 }
 
-/* The session ended, and all that hung on it. */
+/* Handle a response that reports the end of the session, and so of all its locks. */
 static void answer_no_session(struct lock_request *r)
 {
-    if (r->step == STEP_UNLOCK) /* So that this is not lost with the rest. */
+    if (r->step == STEP_UNLOCK) /* An unlocked range must not be reported as lost. */
         locker_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
     if (r->orphan)
         lock_request_finish(r, 0);
@@ -327,8 +329,8 @@ static void invalidate_attributes(const struct lock_request *r)
         (void)fuse_lowlevel_notify_inval_inode(lock_request_fs(r)->session, i->number, -1, 0);
 }
 
-/* Below level 4 the cluster locks a path.  That is the lock of the open file only if the file has
- * no other name, which cannot change while the lock is held. */
+/* Below feature level 4 the cluster locks a path. That is the lock of the open file only if the
+ * file has no other name, which cannot change while the lock is held. */
 static void on_file_checked(void *arg, const struct client_reply *reply)
 {
     struct lock_request *r = arg;
@@ -390,7 +392,7 @@ static void answer_granted(struct lock_request *r, const Hf__Result *result)
     struct fs *fs = lock_request_fs(r);
     struct locker *l = r->locker;
     struct inode *inode = r->handle->inode;
-    /* The inode was bound while the request was on its way, and the file has left the name. */
+    /* The inode was bound while the request was in flight, and its file has left the name. */
     bool has_left = r->by_name && inode->file_id != 0 && result->file_id != inode->file_id &&
                     !r->orphan && l->ranges.n == 0 &&
                     (l->is_of_file || strcmp(l->path, inode->path) != 0);
@@ -428,7 +430,7 @@ static void on_answer(void *arg, const struct client_result *result)
     bool locks = r->step == STEP_TRY || r->step == STEP_ASK;
     quota_log(lock_request_fs(r), result);
     r->sent = false;
-    /* A lease gives way only to a lock of its own file. */
+    /* Only a lock on the lease's own file replaces the lease. */
     bool has_left = code == WIRE_CODE_OK && r->lease != NULL &&
                     (result->result->file_id == 0 || result->result->file_id == r->lease->file_id);
     settle_lease(r, has_left, result->status != 0);

@@ -10,9 +10,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define RANGE_END UINT64_MAX /* End of the whole range. */
+#define RANGE_END UINT64_MAX /* Last byte of a whole-file range. */
 
-enum range_mode { RANGE_NONE = 0, RANGE_SHARED = 1, RANGE_EXCLUSIVE = 2 }; /* As enum wire_mode. */
+/* The values match enum wire_mode. */
+enum range_mode { RANGE_NONE = 0, RANGE_SHARED = 1, RANGE_EXCLUSIVE = 2 };
 
 /* The bounds and the mode never change: byte_ranges_set() replaces the range instead. */
 struct byte_range {
@@ -46,13 +47,13 @@ struct byte_range *byte_ranges_from(const struct byte_ranges *h, uint64_t offset
 /* Return the range that follows `r`, or NULL. */
 struct byte_range *byte_ranges_next(struct byte_range *r);
 
-/* The mode at `start`, and how far it reaches.
+/* Return the mode of the byte at `start`.
  *
- * @ret_end: last byte of the piece, at most `end`. */
+ * @ret_end: last byte of the run that has this mode, at most `end`. */
 enum range_mode
 byte_ranges_piece(const struct byte_ranges *h, uint64_t start, uint64_t end, uint64_t *ret_end);
 
-/* Is everything held, exclusively? */
+/* Return true if the whole file is held exclusively. */
 bool byte_ranges_all(const struct byte_ranges *h);
 
 /* Is any byte of start..end held? */

@@ -1,5 +1,7 @@
-/* The end of a request for a lock; time-outs and interrupts: the kernel has its answer then, and
- * the cluster's is still to come.  See request.c for the events. */
+/* Completion, timeouts and interrupts of flock and fcntl requests.
+ *
+ * After a timeout or interrupt the kernel has its reply while the cluster's response is still
+ * pending. request.c has the table of events. */
 #include "fs/flock/request_internal.h"
 
 #include "fs/flock/tree_deadlock.h"
@@ -9,7 +11,7 @@
 
 #define TREE_CHECK_MS 1000u /* The first interval; each one is twice as long as the last. */
 
-/* ---- The end of a request ---- */
+/* ---- Completion ---- */
 
 static void on_timer_closed(uv_handle_t *timer)
 {
@@ -85,7 +87,7 @@ void lock_request_finish(struct lock_request *r, int error)
     locker_unref(l);
 }
 
-/* ---- Time-outs and interrupts ---- */
+/* ---- Timeouts and interrupts ---- */
 
 static void on_timer(uv_timer_t *timer);
 
@@ -105,7 +107,7 @@ static void stop_timer(struct lock_request *r)
         (void)uv_timer_stop(&r->timer);
 }
 
-/* What the program gave up is given up, told or not: that is never canceled. */
+/* Return true if the request releases a range. Such a request is never canceled. */
 static bool gives_back(const struct lock_request *r)
 {
     return r->step == STEP_UNLOCK || r->step == STEP_YIELD || r->step == STEP_UNDO;
@@ -124,7 +126,7 @@ void lock_request_cancel_orphan(struct lock_request *r)
         client_cancel(lock_request_fs(r)->client, r->command);
 }
 
-/* What was asked to become less counts as less, done or not. */
+/* Apply the request's unlock or downgrade to the local ranges, whether or not the cluster has. */
 static void give_up(struct lock_request *r)
 {
     const struct byte_ranges *held = &r->locker->ranges;
@@ -139,13 +141,13 @@ static void give_up(struct lock_request *r)
     }
 }
 
-/* The kernel has its answer; the cluster's is still to come.
+/* Turn a request into an orphan: the kernel has its reply, but the cluster's response is pending.
  *
- * Return: false: there is nothing to cancel, and the request may be gone. */
+ * Return: false if there is no command to cancel; the request may have been freed. */
 static bool become_orphan(struct lock_request *r)
 {
     if (r->step == STEP_LINE && r->want.mode == RANGE_NONE) {
-        give_up(r); /* And in its turn the cluster is told. */
+        give_up(r); /* The unlock is sent when its turn comes. */
         locker_changed(r->locker);
         return false;
     }
@@ -154,7 +156,7 @@ static bool become_orphan(struct lock_request *r)
         return false;
     }
     if (r->restart)
-        return false; /* lock_request_start_anew() sees that nobody waits. */
+        return false; /* lock_request_start_anew() will finish the request. */
     r->orphan = true;
     r->locker->n_orphans++;
     locker_changed(r->locker);
@@ -266,8 +268,8 @@ void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *
     r->process = fuse_request_process(&r->request);
     lock_request_watch_tree(r);
     locker_set_process(l, r->request.caller.uid, r->process);
-    /* Perhaps that was broken since, which nobody was told as nobody held it yet.  What is there still is granted once
-     * more. */
+    /* The grant may have been broken unnoticed, because no program held it yet. Acquire again: the
+     * cluster grants a surviving hold a second time. */
     if (r->step == STEP_KEPT)
         lock_request_ask(r, STEP_ASK);
 }

@@ -9,7 +9,7 @@
 
 #define KEY_BYTES (LOCK_COMPONENT_BYTES_MAX + 2 * sizeof(uint64_t))
 
-/* Return: the size of the key. */
+/* Write the hash key of a target to `key`, and return its size. */
 static size_t key_of(const struct target *target, char *key)
 {
     uint64_t ids[2] = {target->file_id, target->file_id != 0 ? 0 : target->parent_id};

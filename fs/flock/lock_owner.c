@@ -43,7 +43,7 @@ void locker_set_text(struct locker *l, char *text)
     l->text = text;
     if (text != NULL)
         HASH_FIND(hh, fs->lockers_by_text, text, strlen(text), other);
-    /* A locker that leans shares the text, and is found through the one that it leans on. */
+    /* A covered owner shares the text of the covering owner, and is found through that owner. */
     l->by_text = text != NULL && other == NULL && l->leans == NULL;
     if (l->by_text)
         HASH_ADD_KEYPTR(hh, fs->lockers_by_text, l->text, strlen(l->text), l);
@@ -117,8 +117,8 @@ static char *make_text(struct fs *fs, enum locker_kind kind)
     return (char *)text.data;
 }
 
-/* May a new locker of this handle rely on the handle's lease?  One open file is one owner of
- * flock; of several processes that use fcntl, only the first is as good as the lease. */
+/* Return true if a new lock owner of this handle may rely on the handle's lease. An open file has
+ * only one flock owner; among processes that use fcntl, only the first adopts the lease. */
 static bool may_adopt(const struct handle *h, enum locker_kind kind)
 {
     const struct locker *l;
@@ -133,7 +133,7 @@ static bool may_adopt(const struct handle *h, enum locker_kind kind)
     return true;
 }
 
-/* Into and out of its file's lists. */
+/* Add a lock owner to the lists of its file. */
 static void file_join(struct locker *l)
 {
     LIST_INSERT_HEAD(&l->file->lockers, l, in_file);
@@ -212,7 +212,7 @@ bool locker_move(struct locker *l)
     l->handle = h;
     l->latest = NULL;
     locker_changed(l);
-    handle_unref(l->file->fs, h); /* The kernel has one. */
+    handle_unref(l->file->fs, h); /* The kernel's reference keeps `h` alive. */
     return true;
 }
 
@@ -237,7 +237,7 @@ void locker_lean(struct locker *l, struct locker *on)
     on->leaner = l;
     bool has_text = l->by_text;
     locker_set_text(l, xstrdup(on->text));
-    if (has_text && !on->by_text) /* It was restored first. */
+    if (has_text && !on->by_text) /* The covered owner was restored first. */
         locker_set_text(on, xstrdup(on->text));
     free(l->path);
     l->path = xstrdup(on->path);
@@ -341,7 +341,7 @@ bool locker_check(struct locker *l)
 {
     if (l->adopted != NULL)
         return lease_is_live(l->adopted);
-    if (l->ranges.n == 0) /* What it would lock is covered by what its leaner has. */
+    if (l->ranges.n == 0) /* An owner without ranges is as valid as the owner that it covers. */
         return !l->lost && (l->leaner == NULL || locker_check(l->leaner));
     if (!l->lost && client_session_live(l->file->fs->client))
         return true;
@@ -389,7 +389,7 @@ struct locker *locker_of_handle(const struct handle *h)
     return NULL;
 }
 
-/* Move a locker to another record.  (One that was dropped is in no list.) */
+/* Move a lock owner to the lock_file of `target`. A detached owner is in no list. */
 static void follow(struct locker *l, const struct target *target)
 {
     struct lock_file *old = l->file;
@@ -417,7 +417,7 @@ void lockers_bind(struct fs *fs,
     {
         if (l->handle->inode != inode && !(f->is_moving && locker_holds(l)))
             continue;
-        if (l->handle->inode->file_id == 0) /* Its holds have moved with the file. */
+        if (l->handle->inode->file_id == 0) /* The owner's holds moved with the file. */
             inode_bind(&fs->inodes, l->handle->inode, file->file_id);
         follow(l, file);
         if (l->leans != NULL && l->leans->handle == NULL)

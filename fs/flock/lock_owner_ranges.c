@@ -124,7 +124,7 @@ int range_records_load(struct fs *fs, struct range_records *ret)
     return error;
 }
 
-/* Return the index of the first record whose locker number is at least `locker`. */
+/* Return the index of the first record whose lock owner number is at least `locker`. */
 static size_t lower_bound(const struct range_records *all, uint64_t locker)
 {
     size_t low = 0, high = all->n;

@@ -1,8 +1,8 @@
-/* Changes a locker's byte ranges and keeps their saved records (fs/state/record.h) up to date.
+/* Changes a lock owner's byte ranges and keeps their saved records (fs/state/record.h) up to date.
  *
- * A few ranges are saved in the locker's own record, which is rewritten on every change.  Above
+ * A few ranges are saved in the owner's own record, which is rewritten on every change. Above
  * LOCKER_RANGES_INLINE_MAX each range has a SAVED_RANGE record instead, so that the cost of a
- * change does not grow with the number of ranges.  Version 0.2.0 saved all ranges inline. */
+ * change does not grow with the number of ranges. Version 0.2.0 saved all ranges inline. */
 #ifndef HOLDFAST_FS_FLOCK_LOCK_OWNER_RANGES_H
 #define HOLDFAST_FS_FLOCK_LOCK_OWNER_RANGES_H
 
@@ -16,10 +16,10 @@
 #define LOCKER_RANGES_INLINE_MAX 32u
 #endif
 
-/* Prepare the empty set of a new locker. */
+/* Initialize the empty range set of a new lock owner. */
 void locker_ranges_init(struct locker *l);
 
-/* Set the mode of the bytes start..end.  The caller marks the locker's own record as changed. */
+/* Set the mode of the bytes start..end. The caller marks the lock owner's record as changed. */
 void locker_ranges_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode);
 
 /* Memory that a Saved__Locker refers to after locker_ranges_fill(). */
@@ -30,7 +30,7 @@ struct inline_ranges {
 
 void locker_ranges_fill(const struct locker *l, struct inline_ranges *memory, Saved__Locker *out);
 
-/* The SAVED_RANGE records of the previous daemon, sorted by locker and offset. */
+/* The SAVED_RANGE records of the previous daemon, sorted by lock owner and offset. */
 struct range_records {
     struct range_record *list; /* Owned. */
     size_t n;
@@ -39,7 +39,7 @@ struct range_records {
 /* Return: 0; -EBADMSG if a record is corrupt.  In either case the caller frees `ret->list`. */
 int range_records_load(struct fs *fs, struct range_records *ret);
 
-/* Restore the ranges of a locker, which already has its number.
+/* Restore the ranges of a lock owner whose `number` is already set.
  *
  * Return: 0; -EBADMSG if ranges are missing, overlap or are invalid. */
 int locker_ranges_restore(struct locker *l, const Saved__Locker *m, struct range_records *all);

@@ -6,16 +6,16 @@
 
 #include <string.h>
 
-#define LOOKS_MAX 256u /* Locks of each sort that are looked at, the newest first. */
+#define LOOKS_MAX 256u /* Maximum number of locks, and of leases, to examine, newest first. */
 
 struct search {
     struct fs *fs;
     const char *path;
     uid_t uid;
     struct process_id process;
-    struct lineage caller; /* Read when it is needed. */
+    struct lineage caller; /* Read on first use. */
     bool is_read;
-    size_t common; /* Bytes of the directory that the best one is in as well. */
+    size_t common; /* Length of the directory prefix shared with the best match. */
     uint64_t token;
 };
 
@@ -27,7 +27,7 @@ static size_t common_with(const struct search *s, const char *path)
 static const struct lineage *caller_of(struct search *s)
 {
     if (!s->is_read)
-        (void)process_lineage(s->fs->processes, s->process, &s->caller); /* Else it is empty. */
+        (void)process_lineage(s->fs->processes, s->process, &s->caller); /* Empty on failure. */
     s->is_read = true;
     return &s->caller;
 }
@@ -38,7 +38,8 @@ static void found(struct search *s, const char *path, uint64_t token)
     s->token = token;
 }
 
-/* Can it be the caller's?  That takes no system call, as the whole answer does. */
+/* Return true if the lock may belong to the caller. Unlike the full authorization check, this
+ * filter needs no system call for each lock. */
 static bool is_related(struct search *s, const struct process_id *heirs, unsigned n_heirs)
 {
     const struct lineage *caller = caller_of(s);
@@ -54,7 +55,8 @@ static void search_lockers(struct search *s)
     f = f != NULL ? ELMT_FROM_HH(f->hh.tbl, f->hh.tbl->tail) : NULL;
     for (unsigned n = 0; f != NULL && n < LOOKS_MAX; f = f->hh.prev, n++) {
         const struct locker *l = LIST_FIRST(&f->lockers);
-        if (strcmp(f->path, s->path) == 0) /* Many may want this one, and it has no part in that. */
+        /* Skip the requested lock, which may have many waiters. */
+        if (strcmp(f->path, s->path) == 0)
             continue;
         for (; l != NULL && n < LOOKS_MAX && common_with(s, f->path) > s->common; n++) {
             if (locker_holds(l) && l->token != 0 && is_related(s, l->heirs, l->n_heirs) &&
@@ -80,7 +82,7 @@ static void search_leases(struct search *s)
 uint64_t lock_beside(struct fs *fs, const char *path, uid_t uid, struct process_id process)
 {
     struct search s = {.fs = fs, .path = path, .uid = uid, .process = process};
-    if (strchr(path, '/') == NULL) /* The mount's root has no such lock. */
+    if (strchr(path, '/') == NULL) /* The mount's root has no tree lock. */
         return 0;
     search_lockers(&s);
     search_leases(&s);

@@ -10,8 +10,8 @@
 #include "fs/core/fs.h"
 #include "fs/sys/process.h"
 
-/* Return: the token of that which shares most directories with the path; 0: there is none, or it is not among the
- * newest. */
+/* Return the token of the caller's lock that shares the most directories with `path`, or 0 if none
+ * is found. Only the most recent locks are searched. */
 uint64_t lock_beside(struct fs *fs, const char *path, uid_t uid, struct process_id process);
 
 #endif

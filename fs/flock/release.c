@@ -1,4 +1,4 @@
-/* What is given back: releases that nobody waits for, and at the close of a file. */
+/* Releases flock and fcntl locks asynchronously, in particular when a file is closed. */
 #include "fs/flock/request_internal.h"
 
 #include "fs/core/errno_table.h"
@@ -106,7 +106,7 @@ void locking_send_release(const struct locker *l, uint64_t start, uint64_t end)
     if (error != 0) {
         free(release);
         LOG_WARN("release not sent", "path=%s error=%d", log_quote(bytes_str(f->path)), error);
-        return; /* It goes with the session. */
+        return; /* The lock is released when the session ends. */
     }
 
     release->text = start == 0 && end == RANGE_END ? xstrdup(l->text) : NULL;
@@ -118,7 +118,7 @@ void locking_release_again(struct fs *fs, const char *path, const Hf__Command *c
     struct lock_release *release = xcalloc(1, sizeof *release);
     bool is_whole = command->start == 0 && command->end_inverted == 0;
     if (lock_command_give_back(fs, command, on_released, release) != 0) {
-        free(release); /* It goes with the session. */
+        free(release); /* The lock is released when the session ends. */
         return;
     }
 
@@ -141,9 +141,10 @@ bool locking_unlocks(const struct locker *l)
     return false;
 }
 
-/* ---- Lockers that lean ---- */
+/* ---- Covering ---- */
 
-/* Nobody leans on it any more: the cluster is told how little it holds meanwhile. */
+/* Reduce the cluster's hold to the ranges that `l` still holds, now that it covers no other owner.
+ */
 static void reconcile(struct locker *l)
 {
     if (byte_ranges_all(&l->ranges))
@@ -194,7 +195,7 @@ static void drop(struct locker *l)
         locker_set(l, 0, RANGE_END, RANGE_NONE);
     if (l->leans != NULL)
         locking_unlean(l);
-    else if (any && l->leaner == NULL) /* Else it goes with that one. */
+    else if (any && l->leaner == NULL) /* Otherwise the covered owner needs the hold. */
         locking_send_release(l, 0, RANGE_END);
     TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
     {
@@ -226,7 +227,7 @@ void locking_release_handle(struct handle *h)
     h->closed = true;
     LIST_FOREACH_SAFE(l, &h->lockers, in_handle, next)
     {
-        (void)locker_move(l); /* If it can't be, it goes below. */
+        (void)locker_move(l); /* Owners that cannot move are dropped below. */
     }
     while ((l = LIST_FIRST(&h->lockers)) != NULL)
         drop(l);
@@ -241,7 +242,7 @@ void locking_release(struct locker *l)
     }
     locking_stand_alone(l);
     if (!TAILQ_EMPTY(&l->requests)) {
-        drop(l); /* What is under way must not be met by the release. */
+        drop(l); /* The release must not hit a request in flight. */
         return;
     }
     locking_send_release(l, 0, RANGE_END);

@@ -1,19 +1,20 @@
-/* Beginning, session and end.  See request.h for the steps.
+/* Starts flock and fcntl requests, and handles session changes and shutdown. The states are
+ * described in request.h.
  *
- * | event                | no command under way  | command under way                              |
- * |----------------------|-----------------------|------------------------------------------------|
- * | cluster's answer     | -                     | next step, or reply                            |
- * | interrupt of a wait  | EINTR, free           | EINTR, orphan; canceled after LOCKING_PLACE_MS |
- * | other interrupt      | EINTR, free           | EINTR, orphan; canceled, if it wants more      |
- * | either, of an unlock | answered; sent in turn| orphan, never canceled                         |
- * | time-out (not waits) | ETIMEDOUT, free       | ETIMEDOUT, orphan; canceled, if it wants more  |
- * | same call again      | -                     | an orphan in its place takes the new request   |
- * | other call of locker | -                     | orphans are canceled; it waits in LINE         |
- * | close                | starts on a new locker| canceled, then starts on a new locker          |
- * | name is renamed      | it waits in LINE      | then its holder's file can't be (EBUSY)        |
+ * | event                | no command in flight   | command in flight                            |
+ * |----------------------|------------------------|----------------------------------------------|
+ * | cluster response     | -                      | next state, or reply                         |
+ * | interrupt of a wait  | EINTR, free            | EINTR, orphan; cancel after a short delay    |
+ * | other interrupt      | EINTR, free            | EINTR, orphan; cancel if it acquires         |
+ * | either, of an unlock | reply; send in turn    | orphan, never canceled                       |
+ * | timeout (not waits)  | ETIMEDOUT, free        | ETIMEDOUT, orphan; cancel if it acquires     |
+ * | restarted call       | -                      | an orphan still queued takes the new request |
+ * | owner's next call    | -                      | cancel orphans; the call waits for them      |
+ * | close                | restart on a new owner | cancel, then restart on a new owner          |
+ * | rename of the name   | wait for the rename    | a holder's rename fails with EBUSY           |
  *
- * A grant to an orphan is undone against locker.ranges, which orphans never change upwards: what the
- * program was not told it does not get, what it had before it keeps. */
+ * A grant to an orphan is rolled back to the owner's `ranges`, which an orphan never extends. The
+ * program keeps what it held before, and gains nothing that was not reported to it. */
 #include "fs/flock/request_internal.h"
 
 #include <errno.h>
@@ -24,7 +25,7 @@ struct fs *lock_request_fs(const struct lock_request *r)
     return r->locker->file->fs;
 }
 
-/* ---- Beginning ---- */
+/* ---- Start ---- */
 
 static struct locker *locker_get(struct handle *h, enum locker_kind kind, uint64_t owner)
 {
@@ -50,7 +51,8 @@ void lock_request_start_anew(struct lock_request *r)
         lock_request_begin(r);
 }
 
-/* The program goes on to something else: nothing keeps its place. */
+/* Cancel the owner's interrupted waits that still keep their queue positions, because the program
+ * has made a different call. */
 static void cancel_places(struct locker *l)
 {
     struct lock_request *r;
@@ -61,7 +63,7 @@ static void cancel_places(struct locker *l)
                 break;
         }
         if (r != NULL)
-            lock_request_cancel_orphan(r); /* May free it. */
+            lock_request_cancel_orphan(r); /* May free `r`. */
     } while (r != NULL);
 }
 
@@ -95,7 +97,7 @@ void locking_start(fuse_req_t req, struct handle *h, uint64_t owner, const struc
         handle_changed(h);
     }
     r->want = *want;
-    if (want->mode != RANGE_NONE) /* Who unlocks need not be known. */
+    if (want->mode != RANGE_NONE) /* An unlock does not need the process. */
         r->process = fuse_request_process(&r->request);
     if (r->want.pid == 0)
         r->want.pid = r->process.pid;
@@ -123,9 +125,9 @@ void locking_go_on(struct lock_file *f)
     lock_file_unref(f);
 }
 
-/* ---- Session and end ---- */
+/* ---- Session changes and shutdown ---- */
 
-/* All requests of the mount, one after the other; `visit` may free the one that it is given. */
+/* Call `visit` for every lock request of the mount. `visit` may free its argument. */
 static void visit_all(struct fs *fs, void (*visit)(struct lock_request *r))
 {
     struct lock_file *f, *next_file;
@@ -151,9 +153,8 @@ static void visit_all(struct fs *fs, void (*visit)(struct lock_request *r))
     }
 }
 
-/* The cluster has kept the session, but perhaps not what the request was granted: that may have
- * been broken, which nobody was told as nobody held it yet.  What is there still is granted once
- * more. */
+/* After the session resumes, acquire again. The earlier grant may have been broken unnoticed,
+ * because no program held it yet; the cluster grants a surviving hold a second time. */
 static void on_kept(struct lock_request *r)
 {
     if (r->step == STEP_SESSION)

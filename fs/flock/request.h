@@ -1,16 +1,16 @@
-/* Requests for flock and fcntl locks: asking the cluster, waiting in its queue, giving back.
+/* Requests for flock and fcntl locks: acquiring, waiting in the cluster's queue, and releasing.
  *
- * One request goes through these steps (see request.c for what happens at an interrupt):
+ * A request passes through these states (request.c describes interrupts):
  *
- *     flock, holds the other mode, wants more: TRY --conflict--> YIELD --> ASK   (as Linux does it)
- *     everything else that locks:              ASK
- *     unlock:                                  UNLOCK
- *     granted while the session is in doubt:   SESSION --resumed, ended--> ASK
+ *     flock upgrade:      TRY_UPGRADE --conflict--> DROP_SHARED --> ACQUIRE   (as on Linux)
+ *     any other lock:     ACQUIRE
+ *     unlock:             UNLOCK
+ *     granted while the session is in doubt:   SESSION --resumed or ended--> ACQUIRE
  *
- * The kernel's request is answered once; a request that was answered before the cluster did
- * (EINTR, ETIMEDOUT) becomes an orphan.  It is canceled, and what it was granted all the same is
- * given back; until that is settled its locker asks for nothing else.  An interrupted wait keeps
- * its place in the queue for a moment: the kernel restarts the call after a handled signal. */
+ * The kernel gets exactly one reply. A request that is replied to before the cluster responds
+ * (EINTR, ETIMEDOUT) becomes an orphan. An orphan is canceled, and any grant that it still receives
+ * is released; until then its lock owner sends no other request. An interrupted wait briefly keeps
+ * its queue position, because the kernel restarts the call after a handled signal. */
 #ifndef HOLDFAST_FS_FLOCK_REQUEST_H
 #define HOLDFAST_FS_FLOCK_REQUEST_H
 
@@ -18,61 +18,63 @@
 #include "fs/flock/lock_owner.h"
 #include "saved_locks.pb-c.h"
 
-#define LOCKING_PLACE_MS 40u /* An interrupted wait keeps its place for so long. */
+#define LOCKING_PLACE_MS 40u /* How long an interrupted wait keeps its queue position. */
 
-/* What the kernel asks for. */
+/* The parameters of a flock or fcntl request. */
 struct lock_want {
     enum locker_kind kind;
     enum range_mode mode; /* RANGE_NONE: unlock. */
     bool sleep;
-    uint64_t start; /* Whole range for flock. */
+    uint64_t start; /* flock always uses the whole range. */
     uint64_t end;
-    uint32_t pid; /* 0: to be looked up. */
+    uint32_t pid; /* 0: look up the caller's PID. */
 };
 
-/* Begin; answers the request. */
+/* Start a lock or unlock request. The FUSE reply is sent now or later. */
 void locking_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want);
 
-/* Is this the restart of an interrupted call that still has its place in the cluster's queue? */
+/* Return true if this call restarts an interrupted wait that still has its queue position. */
 bool locking_has_place(const struct handle *h,
                        uint64_t owner,
                        const struct lock_want *want,
                        pid_t thread);
 
-/* A process closed a descriptor: its fcntl locks on that file go, answered by nobody. */
+/* Release a process's fcntl locks on a file, asynchronously, because it closed a descriptor. */
 void locking_flush(const struct handle *h, uint64_t owner);
 
-/* The open file is gone, with its locks. */
+/* Release all locks of an open file after its last close. */
 void locking_release_handle(struct handle *h);
 
-/* Give back all that a locker holds, with what leans on it, by the will of somebody who may.  Its
- * requests start anew, on another locker: this one may be gone. */
+/* Release all ranges of a lock owner and of the owner that it covers. The caller checks
+ * authorization. Pending requests restart on a new lock owner, and `l` may be freed. */
 void locking_release(struct locker *l);
 
-/* In the place of another daemon, which had sent this release and had no answer.  @path: it has no other. */
+/* Track and resend a release that the previous daemon left in flight.
+ * @path: the command's only path. */
 void locking_release_again(struct fs *fs, const char *path, const Hf__Command *command);
 
-/* What leans on this locker has nothing from now on.  The caller has a reference to it. */
+/* Clear the ranges of the owner that `l` covers, and end the covering. The caller must hold a
+ * reference to `l`. */
 void locking_stand_alone(struct locker *l);
 
-/* Another client tries to lock what is locked here: the leader asks whether it still is.  (It may
- * be closed, and the kernel has told us, but we have not told the cluster.) */
+/* Respond to the leader's probe whether a lock that another client requests is still in use. The
+ * file may be closed already while its release has not been sent yet. */
 void locking_on_inquiry(struct fs *fs, const Hf__Event *event);
 
-/* A rename has ended: start the requests in this record (NULL: none) that waited for it. */
+/* Start the requests on `f` (may be NULL) that waited for a rename to finish. */
 void locking_go_on(struct lock_file *f);
 
-/* Is an unlock of this locker's on its way?  The cluster may have done it already. */
+/* Return true if an unlock of this owner is in flight. The cluster may have applied it already. */
 bool locking_unlocks(const struct locker *l);
 
-/* The session was resumed, or ended: who waits for that goes on. */
+/* Continue the requests that wait for the session to resume or end. */
 void locking_session_kept(struct fs *fs);
 void locking_session_ended(struct fs *fs);
 
-/* Calls that wait for a lock, as the kernel sees it. */
+/* Return the number of blocking lock calls that await a reply. */
 uint64_t locking_n_waiting(const struct fs *fs);
 
-/* The requests of a locker that outlive their answers, for its record, and those of its record. */
+/* A lock owner's orphaned requests, in the form that its saved record uses. */
 struct saved_orphans {
     size_t n;
     Saved__Orphan **list;
@@ -81,12 +83,12 @@ struct saved_orphans {
         Saved__Range want;
     } all[];
 };
-struct saved_orphans *locking_orphans_pack(const struct locker *l); /* NULL: there are none. */
+struct saved_orphans *locking_orphans_pack(const struct locker *l); /* NULL if there are none. */
 void locking_orphans_free(struct saved_orphans *o);
 void locking_orphan_restore(struct locker *l, const Saved__Orphan *m);
 
-/* The mount ends: what has no command under way is answered now, the others when the client is
- * closed.  From now on nothing waits for a timer: the client may be gone before it fires. */
+/* Shut down: fail the requests that have no command in flight. The others finish when the client
+ * closes. No request may wait for a timer afterward, because the client may be freed first. */
 void locking_close(struct fs *fs);
 
 #endif

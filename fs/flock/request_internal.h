@@ -1,11 +1,11 @@
-/* The parts of the requests for locks; for locking*.c only.
+/* Declarations shared by the files that implement flock and fcntl requests.
  *
- *     request.c          beginning, and what the session brings about: see there for the events
- *     acquire.c  the steps of a request
- *     interrupt_timeout.c   its end, time-outs, interrupts, and what outlives its answer
- *     release.c  what is given back
- *     holder_probe.c  what is said to the cluster when it asks for a lock
- *     request_record.c    what another daemon must know of them, and how it goes on */
+ *     request.c            start, session changes, and the table of events
+ *     acquire.c            the state machine
+ *     interrupt_timeout.c  completion, timeouts, interrupts and orphans
+ *     release.c            asynchronous releases
+ *     holder_probe.c       responses to the leader's holder probes
+ *     request_record.c     saving and restoring requests across a daemon restart */
 #ifndef HOLDFAST_FS_FLOCK_REQUEST_INTERNAL_H
 #define HOLDFAST_FS_FLOCK_REQUEST_INTERNAL_H
 
@@ -13,115 +13,119 @@
 #include "holdfast.pb-c.h"
 
 enum step {
-    STEP_LINE,    /* Waits for orphans of its locker. */
-    STEP_TRY,     /* flock, from shared to exclusive at once. */
-    STEP_YIELD,   /* It could not; gives up what it had. */
-    STEP_ASK,     /* Acquires, and waits in the cluster's queue if it may. */
-    STEP_RETRY,   /* Refused, but a release of our own was on its way. */
-    STEP_SESSION, /* Granted, but whether the session lives is in doubt. */
+    STEP_LINE,    /* Waits for the owner's orphans to finish, or for a rename. */
+    STEP_TRY,     /* Tries a non-blocking flock upgrade from shared to exclusive. */
+    STEP_YIELD,   /* The upgrade failed; releases the shared lock. */
+    STEP_ASK,     /* Acquires the lock; a blocking request waits in the cluster's queue. */
+    STEP_RETRY,   /* Was rejected; retries after this mount's releases complete. */
+    STEP_SESSION, /* Was granted while the session is in doubt. */
     STEP_UNLOCK,
-    STEP_KEPT, /* An orphan in its place that was granted. */
-    STEP_UNDO, /* Gives back what an orphan was granted. */
+    STEP_KEPT, /* An interrupted wait was granted; waits for the call to restart. */
+    STEP_UNDO, /* Rolls back a grant to an orphan. */
 };
 
 struct lock_request {
     struct fuse_request request;
-    struct handle *handle; /* With a reference. */
-    struct locker *locker; /* Likewise. */
+    struct handle *handle; /* Holds a reference. */
+    struct locker *locker; /* Holds a reference. */
     struct lock_want want;
     enum step step;
     bool sent;     /* A command is awaiting its response. */
-    bool orphan;   /* The kernel has its answer. */
-    bool in_place; /* ORPHAN: `timer` runs, nothing is canceled yet. */
-    bool restart;  /* Its locker was closed under it. */
-    bool retried;  /* It was in RETRY once. */
+    bool orphan;   /* The kernel has already received its reply. */
+    bool in_place; /* An orphan that keeps its queue position until `timer` fires. */
+    bool restart;  /* The owner was dropped by a close; restart on a new owner. */
+    bool retried;  /* The request has used its one STEP_RETRY. */
     bool by_name;  /* Its last command named no file, and the result tells which one it locked. */
     uint64_t doubted_file_id;     /* The file of a grant that was released: see may_have_moved(). */
-    struct lock_file *retry_file; /* RETRY: in whose list it is. */
-    unsigned n_undo;              /* UNDO: pending commands. */
+    struct lock_file *retry_file; /* STEP_RETRY: the file whose `retry` list has the request. */
+    unsigned n_undo;              /* STEP_UNDO: number of commands in flight. */
     uint64_t command;             /* For client_cancel(). */
-    struct process_id process;    /* Who asks. */
-    struct lease *lease;          /* That gives way to the lock, with a reference; NULL: none. */
+    struct process_id process;    /* The calling process. */
+    struct lease *lease; /* The lease that the lock replaces (holds a reference), or NULL. */
     bool has_timer;
-    uv_timer_t timer;        /* The timeout, the next deadlock check, or the end of IN_PLACE. */
+    uv_timer_t timer;        /* The timeout, the next deadlock check, or the end of `in_place`. */
     uint64_t check_after_ms; /* The interval before the next deadlock check. */
-    LIST_ENTRY(lock_request) in_fs;       /* Of fs.lock_requests. */
-    TAILQ_ENTRY(lock_request) link;       /* Of locker.requests. */
-    TAILQ_ENTRY(lock_request) retry_link; /* Of lock_file.retry. */
+    LIST_ENTRY(lock_request) in_fs;       /* In fs.lock_requests. */
+    TAILQ_ENTRY(lock_request) link;       /* In the lock owner's `requests`. */
+    TAILQ_ENTRY(lock_request) retry_link; /* In lock_file.retry. */
 };
 
 struct fs *lock_request_fs(const struct lock_request *r);
 
 /* ---- request.c ---- */
 
-/* Its locker was closed under it (fcntl: by another thread): the request is a new locker's. */
+/* Restart a request on a new lock owner after a close (for fcntl, by another thread) dropped its
+ * owner. */
 void lock_request_start_anew(struct lock_request *r);
 
 /* ---- acquire.c ---- */
 
-/* A zeroed one, in the mount's list; lock_request_finish() frees it. */
+/* Allocate a zeroed request and add it to the mount's list. lock_request_finish() frees it. */
 struct lock_request *lock_request_new(struct fs *fs);
 
-/* One more of this locker's; with a reference. */
+/* Append a request to a lock owner's list. The request takes a reference to the owner. */
 void lock_request_join(struct lock_request *r, struct locker *l);
 
-/* The locker is free to ask. */
+/* Run a request. Its lock owner must be free to send commands: see locking_may_begin(). */
 void lock_request_begin(struct lock_request *r);
 
-/* Who would sit waiting. */
+/* Return the ID of the waiter for deadlock detection, or 0 for none. */
 uint64_t lock_request_agent(const struct lock_request *r);
 
-/* Send what this step asks for. */
+/* Enter state `step` and send its command. */
 void lock_request_ask(struct lock_request *r, enum step step);
 
-/* The same with a command of the caller's.  Return: false: it could not be, and the request is over. */
+/* Enter state `step` and send `command`. Return: false if sending failed and the request was freed.
+ */
 bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command *command);
 
-/* The lock is there. */
+/* Complete a request that the cluster has granted. */
 void lock_request_granted(struct lock_request *r);
 
-/* Give back what the program was not told it has; what it had before it keeps. */
+/* Roll the cluster's hold back to the ranges that the program was told it holds. */
 void lock_request_undo(struct lock_request *r);
 
 /* ---- interrupt_timeout.c ---- */
 
-/* Over, with an errno (0: success); an orphan has had its answer. */
+/* Reply with a positive errno or 0, and free the request. An orphan gets no second reply. */
 void lock_request_finish(struct lock_request *r, int error);
 
-/* Was a command given for one of its requests? */
+/* Return true if a request of this lock owner has already sent a command. */
 bool locking_is_asking(const struct locker *l);
 
-/* Not while there are orphans; nor while its file is getting another name, unless it has asked by the old one before:
- * else nobody knows by which name to ask. */
+/* Return true if the owner may start a request. It may not while it has orphans, or while its file
+ * is being renamed and the right name is unknown, unless it already sent a command under the old
+ * name. */
 bool locking_may_begin(const struct locker *l);
 
-/* Whoever waited for that goes on, if he may. */
+/* Start the owner's queued requests, as far as locking_may_begin() allows. */
 void locking_run_line(struct locker *l);
 
-/* Its time-out, or the end of its place. */
+/* Start the request's timer: its timeout, next deadlock check, or the end of `in_place`. */
 void lock_request_set_timer(struct lock_request *r, uint64_t ms);
 
 /* Start checking a blocking request for a deadlock with the caller's own tree lock. */
 void lock_request_watch_tree(struct lock_request *r);
 
-/* EINTR was answered. */
+/* Handle an interrupt after EINTR has been sent to the kernel. */
 void lock_request_interrupted(struct fuse_request *request);
 
-/* An orphan loses its place.  May free it. */
+/* Cancel an orphan and give up its queue position. May free `r`. */
 void lock_request_cancel_orphan(struct lock_request *r);
 
-/* Does the same call come again, in whose place an orphan stands?  It takes the new request.
+/* Find the orphan that keeps the queue position for a restarted call, or return NULL.
+ * lock_request_resume() attaches the new FUSE request to it.
  *
- * @thread: that calls; another one's call is another wait. */
+ * @thread: the calling thread; a call from another thread is a separate wait. */
 struct lock_request *
 lock_request_find_place(struct locker *l, const struct lock_want *want, pid_t thread);
 void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *h);
 
 /* ---- release.c ---- */
 
-/* A command of this locker's on its path.
+/* Initialize a command for the bytes start..end of a lock owner's target.
  *
- * @path: what it refers to. */
+ * @path: storage that the command points to. */
 void lock_command_fill(Hf__Command *command,
                        ProtobufCBinaryData *path,
                        const struct locker *l,
@@ -129,32 +133,33 @@ void lock_command_fill(Hf__Command *command,
                        uint64_t start,
                        uint64_t end);
 
-/* Return: 0: `cb` comes; a positive errno. */
+/* Send a lock command without a timeout. Return: 0 if `cb` will be called; a positive errno. */
 int lock_command_send(struct fs *fs,
                       const Hf__Command *command,
                       client_result_cb cb,
                       void *arg,
                       uint64_t *ret_handle);
 
-/* The same for what is given back: a release, or less than was held.  Never refused for load. */
+/* Like lock_command_send(), for a release or downgrade. Never rejected because of overload. */
 int lock_command_give_back(struct fs *fs,
                            const Hf__Command *command,
                            client_result_cb cb,
                            void *arg);
 
-/* A release that nobody waits for. */
+/* Release the bytes start..end asynchronously. */
 void locking_send_release(const struct locker *l, uint64_t start, uint64_t end);
 
-/* It leans no more, and what it leaned on may hold less now. */
+/* End the covering of `l`, and reduce the cluster's hold to the covering owner's ranges. */
 void locking_unlean(struct locker *l);
 
 /* ---- request_record.c ---- */
 
-/* Does it go on though the kernel does not wait for it?  Another daemon, which is asked again for whatever
- * the kernel waits for, must hear of it otherwise. */
+/* Return true if the request continues although the kernel does not wait for it. Such a request
+ * must be saved, because the kernel resends only pending requests to a restarted daemon. */
 bool lock_request_outlives(const struct lock_request *r);
 
-/* Had the daemon before this one begun with it?  Then it does not wait for orphans, which came later. */
+/* Return true if the previous daemon had started this request. It then does not wait for orphans,
+ * which are newer. */
 bool lock_request_was_begun(const struct lock_request *r);
 
 #endif

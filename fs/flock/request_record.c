@@ -1,7 +1,9 @@
-/* Requests for locks that another daemon must hear of: see request_internal.h.
+/* Saves and restores the flock and fcntl requests that the kernel will not resend after a daemon
+ * restart.
  *
- * The kernel asks it again for whatever it waits for, and the command that was given for that is found by its
- * likeness (fs/core/pending_commands.h).  So only the others have a record, with that of their locker. */
+ * The kernel resends every request that it still waits for, and that request's command is matched
+ * by content (fs/core/pending_commands.h). Only the other requests are saved, in their lock owner's
+ * record. */
 #include "fs/flock/request_internal.h"
 
 #include "fs/core/pending_commands.h"
@@ -12,15 +14,15 @@
 
 #include <stdlib.h>
 
-/* How it goes on; numbers of records, for ever. */
+/* How a restored request continues. The values are stored, and must never change. */
 enum saved_step {
-    SAVED_STEP_ASKS = 1,  /* The cluster may grant it yet. */
-    SAVED_STEP_GIVES = 2, /* The range is given back. */
+    SAVED_STEP_ASKS = 1,  /* The cluster may still grant the lock. */
+    SAVED_STEP_GIVES = 2, /* The range is being released. */
     SAVED_STEP_UNDOES = 3,
     SAVED_STEP_KEPT = 4,
 };
 
-/* ---- Writing ---- */
+/* ---- Saving ---- */
 
 bool lock_request_outlives(const struct lock_request *r)
 {
@@ -57,7 +59,7 @@ static void fill(const struct lock_request *r, Saved__Orphan *m, Saved__Range *w
     m->lease = r->lease != NULL ? r->lease->token : 0;
 }
 
-/* What is asked for by who has closed its file is the client's to undo. */
+/* The requests of a detached owner are not saved: the client library undoes their commands. */
 struct saved_orphans *locking_orphans_pack(const struct locker *l)
 {
     const struct lock_request *r;
@@ -86,7 +88,7 @@ void locking_orphans_free(struct saved_orphans *o)
     free(o);
 }
 
-/* ---- Reading ---- */
+/* ---- Restoring ---- */
 
 bool lock_request_was_begun(const struct lock_request *r)
 {
@@ -108,7 +110,8 @@ bool lock_request_was_begun(const struct lock_request *r)
     return inherited_lock(fs, &command) != NULL;
 }
 
-/* The command that it was waiting for: the client has it, or it was never given a number. */
+/* Reattach a restored orphan to its pending command. If the client has no such command, undo the
+ * request. */
 static void ask_again(struct lock_request *r)
 {
     Hf__Command command;
@@ -148,7 +151,8 @@ static void release_renamed(const struct lock_request *r)
     lock_command_fill(&command, &path, r->locker, WIRE_OP_RELEASE, r->want.start, r->want.end);
     path = renamed->command->paths[1];
     command.parent_id = renamed->command->parent2_id;
-    (void)lock_command_give_back(fs, &command, NULL, NULL); /* It ends with the session anyway. */
+    /* Best effort: the session's end also releases it. */
+    (void)lock_command_give_back(fs, &command, NULL, NULL);
 }
 
 void locking_orphan_restore(struct locker *l, const Saved__Orphan *m)

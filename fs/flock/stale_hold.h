@@ -1,14 +1,14 @@
-/* Holds of our session at the cluster that nobody here has: what a daemon before this one was about to give back when
- * it ended, as of a file that was renamed and closed at once.
+/* Releases holds of the mount's session that no local lock owner has.
  *
- * Who only tries to lock makes the cluster ask whether such a one is in use (locking_on_inquiry()); but who waits would
- * wait for as long as the mount lasts. */
+ * A daemon leaves such a hold if it dies just before sending the release, for example of a file
+ * that was renamed and immediately closed. A non-blocking request would clear the hold through a
+ * holder probe (locking_on_inquiry()), but a blocking request would wait until unmount. */
 #ifndef HOLDFAST_FS_FLOCK_STALE_HOLD_H
 #define HOLDFAST_FS_FLOCK_STALE_HOLD_H
 
 #include "fs/core/fs.h"
 
-/* Release those among what the cluster has for our session: see session_recheck(). */
+/* Release the stale holds in the response to the query that session_recheck() sends. */
 void lock_leftover_judge(struct fs *fs, const Hf__QueryReply *reply);
 
 #endif

@@ -8,9 +8,9 @@
 #include <stdlib.h>
 
 struct frozen {
-    struct saved saved; /* First. */
+    struct saved saved; /* Must be first. */
     struct process_id process;
-    LIST_ENTRY(frozen) link; /* Of fs.frozen. */
+    LIST_ENTRY(frozen) link; /* In fs.frozen. */
 };
 
 static void pack(const struct saved *s, struct buf *out)
@@ -71,8 +71,8 @@ void frozen_free(struct fs *fs)
     }
 }
 
-/* It may run: the other daemon let it go on and died before it could say so.  Whether the session lives is not known
- * any more. */
+/* Restore a frozen process and stop it again. The previous daemon may have resumed it without
+ * saving that, and the session's state is now unknown. */
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
     struct fs *fs = arg;

@@ -1,4 +1,5 @@
-/* Processes that `lost=freeze` has stopped: they wait for what becomes of their locks, whichever daemon hears of it. */
+/* Tracks the processes that `lost=freeze` has stopped until their session resumes or ends. The list
+ * survives a daemon restart. */
 #ifndef HOLDFAST_FS_LOSS_FREEZE_H
 #define HOLDFAST_FS_LOSS_FREEZE_H
 
@@ -7,16 +8,16 @@
 
 struct fs;
 
-/* Stop it, unless it is stopped. */
+/* Send SIGSTOP to a process, unless it is already frozen. */
 void frozen_add(struct fs *fs, struct process_id process);
 
-/* They go on (SIGCONT), or end (SIGKILL). */
+/* Send signal `number` (SIGCONT or SIGKILL) to all frozen processes, and clear the list. */
 void frozen_signal(struct fs *fs, int number);
 
-/* Forget them. */
+/* Clear the list of frozen processes without signaling them. */
 void frozen_free(struct fs *fs);
 
-/* Those of another daemon, from its records. */
+/* Restore the previous daemon's list of frozen processes. */
 void frozen_restore(struct fs *fs);
 
 #endif

@@ -13,13 +13,13 @@
 #include <signal.h>
 #include <stdlib.h>
 
-/* Who is told of a locker's loss. */
+/* Return the process to notify when this owner's lock is lost. */
 static struct process_id process_of(const struct locker *l)
 {
     return heirs_living(l->file->fs->processes, l->heirs, l->n_heirs);
 }
 
-/* No way back: its handle answers ESTALE for ever. */
+/* Make the loss final: the owner's handles return ESTALE from now on. */
 static void lose(struct locker *l)
 {
     l->lost = l->told = true;
@@ -38,7 +38,7 @@ static void lose(struct locker *l)
         lose(l->leaner);
 }
 
-/* Call for every locker with holds of its own. */
+/* Call `visit` for every lock owner for which locker_holds() is true. */
 static void each(struct fs *fs, void (*visit)(struct fs *fs, struct locker *l))
 {
     struct lock_file *f, *next_file;
@@ -55,7 +55,7 @@ static void each(struct fs *fs, void (*visit)(struct fs *fs, struct locker *l))
     }
 }
 
-/* In doubt by our own deadline. */
+/* Mark an owner's locks as in doubt, because the session's local deadline has passed. */
 static void on_lost(struct fs *fs, struct locker *l)
 {
     const struct options *o = fs->options;
@@ -73,7 +73,7 @@ static void on_lost(struct fs *fs, struct locker *l)
     else if (o->lost_signal != 0 && process.pid != 0)
         l->told = true;
     if (o->lost_signal != 0 && !process_equal(process, fs->signaled)) {
-        fs->signaled = process; /* One signal is enough for the many locks of one process. */
+        fs->signaled = process; /* Send one signal for consecutive locks of a process. */
         signal_queue_send(&fs->signals, process, o->lost_signal);
     }
     grace_begin(fs, process, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
@@ -88,7 +88,7 @@ static void release_if_told(struct fs *fs, struct locker *l)
     locking_release(l);
 }
 
-/* The cluster has kept everything. */
+/* Handle a resumed session, whose holds are all intact in the cluster. */
 static void on_resumed(struct fs *fs, struct locker *l)
 {
     if (!l->told) {
@@ -101,7 +101,7 @@ static void on_resumed(struct fs *fs, struct locker *l)
 
 static void on_ended(struct fs *fs, struct locker *l)
 {
-    on_lost(fs, l); /* Unless it is known. */
+    on_lost(fs, l); /* Does nothing if the loss is already known. */
     lose(l);
     locker_unlean(l);
     if (l->leaner != NULL)
@@ -148,16 +148,16 @@ void lock_lost(struct fs *fs, struct locker *l)
     LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
     fs->loss.on_lock_lost(fs, l);
     lose(l);
-    locking_release(l); /* What is left of it; `l` may be gone. */
+    locking_release(l); /* Releases any remaining ranges; may free `l`. */
     if (o->lost_freeze)
-        signal_queue_send(&fs->signals, process, SIGKILL); /* There is nothing to be resumed. */
+        signal_queue_send(&fs->signals, process, SIGKILL); /* The lock cannot be resumed. */
     else if (o->lost_signal != 0)
         signal_queue_send(&fs->signals, process, o->lost_signal);
     grace_begin(fs, process, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
 }
 
-/* The end of a hold that was released: by an unlock of ours, which has been answered before, or by
- * somebody who knows its token? */
+/* Revalidate after a release event. The release came either from a local unlock that has already
+ * completed, or from a client that knows the token. */
 static void on_released(struct fs *fs, const Hf__Event *event)
 {
     struct locker *l = locker_find_owner(fs, pack_bytes(event->owner));
@@ -169,7 +169,7 @@ static void on_taken_away(struct fs *fs, const Hf__Event *event)
 {
     struct locker *l;
     while ((l = locker_find_owner(fs, pack_bytes(event->owner))) != NULL)
-        lock_lost(fs, l); /* And who leans on it. */
+        lock_lost(fs, l); /* The next iteration finds the covered owner. */
 }
 
 /* A hold that moves with its file is still held.  Any other was renamed by a client that knew its
@@ -188,7 +188,7 @@ static void on_renamed(struct fs *fs, const Hf__Event *event)
 
 void lock_lost_on_event(struct fs *fs, const Hf__Event *event)
 {
-    bool ended = event->type == WIRE_EFFECT_ENDED; /* With its session: that is told otherwise. */
+    bool ended = event->type == WIRE_EFFECT_ENDED; /* Session loss is reported separately. */
     if (ended && event->code == WIRE_CODE_RELEASED)
         on_released(fs, event);
     else if (ended && event->code == WIRE_CODE_BROKEN)
@@ -209,7 +209,7 @@ void lease_lost(struct fs *fs, struct lease *h)
     if (o->lost_signal == 0 && !o->lost_freeze)
         return;
     struct process_id process = leases_heir(&fs->leases, h);
-    /* A lease is never resumed, so there is nothing to freeze for. */
+    /* A lease is never resumed, so lost=freeze kills the process. */
     signal_queue_send(&fs->signals, process, o->lost_freeze ? SIGKILL : o->lost_signal);
     if (h->deadline != NULL) /* Otherwise the lease ended earlier. */
         grace_begin(fs, process, GRACE_LOCK,
@@ -226,14 +226,14 @@ void lock_lost_close(struct fs *fs)
         if (h->state == LEASE_LIVE && lease_is_kept(h))
             lease_lost(fs, h);
     }
-    frozen_signal(fs, SIGKILL); /* Nobody will ever wake them. */
+    frozen_signal(fs, SIGKILL); /* No daemon will be left to resume them. */
 }
 
 void fs_on_gap(struct fs *fs)
 {
     struct lease *h, *next;
     if (fs->inherited != NULL)
-        return; /* Likewise. */
+        return; /* fs_restored() revalidates all holds later. */
     lock_rechecks_clear(fs->rechecks);
     lock_lost_gap(fs);
     HASH_ITER(hh, fs->leases.by_token, h, next)

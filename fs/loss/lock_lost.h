@@ -1,13 +1,14 @@
-/* What the mount does when holds are lost: by its own deadline, before the cluster can grant anew.
+/* Handles lost locks and leases. The mount detects a loss by its own deadline, before the cluster
+ * can grant the lock to another client.
  *
- * The session was lost (no keepalive acknowledged in its ttl): every lock that hangs on it is in
- * doubt.  Handles answer ESTALE; `lost=SIGNAL` tells the process that locked, `lost=freeze` stops
- * it.  When the session is resumed, the cluster has kept all its holds: locks whose program was
- * not told are as good as before, and frozen processes go on; the others' are given back.  When it
- * ended, all is lost for ever; frozen processes are killed.
+ * When no keepalive is acknowledged within the session's TTL, every lock of the session is in
+ * doubt. Handles return ESTALE; `lost=SIGNAL` signals the locking process, and `lost=freeze` stops
+ * it. If the session resumes, the cluster has kept all its holds: locks whose program was not
+ * notified are valid again, frozen processes continue, and the other locks are released. If the
+ * session has ended, all its locks are lost permanently and frozen processes are killed.
  *
- * With `grace=`, a process that was signalled is killed when the grace period ends (fs/core/grace_period.h), and a
- * resumed session keeps its locks until then. */
+ * With `grace=`, a signaled process is killed when the grace period ends (fs/core/grace_period.h),
+ * and a resumed session keeps its locks until then. */
 #ifndef HOLDFAST_FS_LOSS_LOCK_LOST_H
 #define HOLDFAST_FS_LOSS_LOCK_LOST_H
 
@@ -15,31 +16,31 @@
 
 void lock_lost_session(struct fs *fs, enum client_session_event event);
 
-/* In the place of another daemon, as soon as everything is there: what became of the session while there was
- * none?  Before anybody is answered. */
+/* After a daemon restart, check whether the session survived. Call this once all state is restored
+ * and before replying to any request. */
 void lock_lost_restored(struct fs *fs);
 
 /* The grace period of a lost session has ended: release the locks that were kept for it. */
 void lock_lost_grace_ended(struct fs *fs);
 
-/* One lock is gone, though the session lives.  `l` may be, too, afterwards. */
+/* Handle the loss of one lock while the session is still alive. May free `l`. */
 void lock_lost(struct fs *fs, struct locker *l);
 
-/* A lock of this mount's was broken, renamed or released. */
+/* Handle an event that reports a lock of this mount as broken, renamed or released. */
 void lock_lost_on_event(struct fs *fs, const Hf__Event *event);
 
-/* Events were missed: ask for what we think we hold. */
+/* Revalidate all flock and fcntl locks after missed events. */
 void lock_lost_gap(struct fs *fs);
 
-/* A lease was lost. */
+/* Report a lost lease, and signal its process if `lost=` is set. */
 void lease_lost(struct fs *fs, struct lease *h);
 
-/* The mount ends, and with it its session, whose locks others may have at once; and nobody renews
- * the leases any more that it kept.  Before the client is closed.  (A lease that its holder renews
- * himself stays until its end, and the next mount lets him go on.) */
+/* At unmount, report as lost the session's locks, which other clients can acquire immediately, and
+ * the auto-renewed leases. Call this before closing the client. A lease that its holder renews
+ * explicitly stays valid, and can be renewed through the next mount. */
 void lock_lost_close(struct fs *fs);
 
-/* Events of our session were missed: ask for every hold that we think we have. */
+/* Revalidate all locks and leases after the session has missed events. */
 void fs_on_gap(struct fs *fs);
 
 #endif

@@ -11,18 +11,18 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define AGAIN_MS        50u   /* From an answer that decided nothing to the next question, */
-#define BUSY_MS         500u  /* and from a refusal for load. */
-#define HOLDS_SHOWN_MAX 1024u /* So many of a lock are told. */
+#define AGAIN_MS        50u   /* Retry delay after an inconclusive response. */
+#define BUSY_MS         500u  /* Retry delay after a query was rejected because of overload. */
+#define HOLDS_SHOWN_MAX 1024u /* Maximum number of holds that a response lists for one lock. */
 
 struct lock_recheck {
     struct fs *fs;
-    bool of_session; /* Of all that it holds.  `token`, `start`: of the last hold looked at. */
+    bool of_session; /* Lists the session's holds; `token` and `start` are the cursor. */
     uint64_t start;
-    char *owner;       /* The text of a locker; owned.  NULL: it is a lease, or the session. */
-    uint64_t token;    /* Of the lease; of the locker's latest grant when it was asked. */
-    uint64_t file_id;  /* Of the locker when it was asked. */
-    uint64_t stamp_ns; /* Of the lease's newest news when it was asked. */
+    char *owner;       /* The lock owner's text (owned); NULL for a lease or the session. */
+    uint64_t token;    /* The lease's token, or the owner's latest token at query time. */
+    uint64_t file_id;  /* The owner's file ID at query time. */
+    uint64_t stamp_ns; /* Timestamp of the lease's latest update at query time. */
     TAILQ_ENTRY(lock_recheck) link;
 };
 
@@ -50,7 +50,7 @@ void lock_rechecks_clear(struct lock_rechecks *all)
     TAILQ_FOREACH_SAFE(d, &all->waiting, link, next)
     {
         if (d->of_session && !all->closed)
-            continue; /* Nobody asks that again. */
+            continue; /* Missed events do not requeue the session check. */
         TAILQ_REMOVE(&all->waiting, d, link);
         recheck_free(d);
     }
@@ -70,7 +70,7 @@ static struct locker *locker_of(const struct lock_recheck *d)
     return locker_find_owner(d->fs, bytes_str(d->owner));
 }
 
-/* Return: false: there is nothing to ask about any more. */
+/* Build the query for a lock owner. Return: false if the owner holds nothing any more. */
 static bool ask_lock(struct lock_recheck *d, Hf__Query *query)
 {
     const struct locker *l = locker_of(d);
@@ -87,7 +87,7 @@ static bool ask_lock(struct lock_recheck *d, Hf__Query *query)
     return true;
 }
 
-/* Does the cluster have this byte for the owner?  Then also those up to *ret_end. */
+/* Return true if one of the node's holds contains byte `at`; *ret_end is then its last byte. */
 static bool shows_byte(const Hf__Node *node, uint64_t at, uint64_t *ret_end)
 {
     for (size_t i = 0; i < node->n_holds; i++) {
@@ -101,7 +101,7 @@ static bool shows_byte(const Hf__Node *node, uint64_t at, uint64_t *ret_end)
 static bool shows_all(const Hf__Node *node, const struct byte_ranges *held)
 {
     if (node->n_holds >= HOLDS_SHOWN_MAX)
-        return true; /* As far as can be seen. */
+        return true; /* The list may be truncated, so assume that all ranges exist. */
     for (struct byte_range *r = byte_ranges_from(held, 0); r != NULL; r = byte_ranges_next(r)) {
         uint64_t at = r->start, end;
         do {
@@ -113,8 +113,8 @@ static bool shows_all(const Hf__Node *node, const struct byte_ranges *held)
     return true;
 }
 
-/* Return: false: the answer decides nothing, as the program locked or unlocked meanwhile, or the file is getting
- * another name. */
+/* Compare an owner's ranges with the response, and report a missing range as a loss.
+ * Return: false if the response is inconclusive because of a concurrent lock, unlock or rename. */
 static bool judge_lock(const struct lock_recheck *d, const Hf__QueryReply *reply)
 {
     struct locker *l;
@@ -124,7 +124,7 @@ static bool judge_lock(const struct lock_recheck *d, const Hf__QueryReply *reply
             return false;
         if (shows_all(reply->nodes[0], &l->ranges))
             return true;
-        d->fs->rechecks->on_gone(d->fs, l); /* And who leans on it. */
+        d->fs->rechecks->on_gone(d->fs, l); /* The next iteration checks the covered owner. */
     }
     return true;
 }
@@ -149,14 +149,15 @@ static void on_adopted(void *arg, const struct client_result *r)
     struct lease *h = leases_find(&d->fs->leases, d->token);
     bool ended = r->status == 0 &&
                  (r->result->code == WIRE_CODE_NOT_HELD || r->result->code == WIRE_CODE_NOT_OWNER);
-    if (h != NULL && ended) /* Between the question and this. */
+    if (h != NULL && ended) /* The lease ended between the query and the renewal. */
         leases_ended(h, h->state == LEASE_LIVE);
     recheck_free(d);
 }
 
-/* The news of a lease go to the session that acquired it; once that has ended, to the one that
- * renews it.  So after a session of ours has ended, the next one renews, by so little that nothing
- * else changes.  (Below level 4 that would reset a time that the holder has set.) */
+/* Redirect a lease's events to the current session. Events go to the session that acquired the
+ * lease or, after that session ends, to the one that renews it. The renewal is minimal, so that it
+ * changes nothing else. Below feature level 4 it is skipped if it would reset an mtime set by the
+ * holder. */
 static void adopt(struct fs *fs, const struct lease *h, const Hf__Hold *shown)
 {
     Hf__Command command = HF__COMMAND__INIT;
@@ -189,7 +190,8 @@ static void judge_lease(const struct lock_recheck *d, const Hf__QueryReply *repl
     }
     const Hf__Hold *shown = reply->nodes[0]->holds[0];
     bool news = h->state == LEASE_LIVE &&
-                client_lease_stamp_ns(h->deadline) != d->stamp_ns; /* Perhaps newer than this. */
+                /* May be newer than the response. */
+                client_lease_stamp_ns(h->deadline) != d->stamp_ns;
     if (!news)
         leases_renewed(h, 0, shown->ttl_ms,
                        client_deadline_boot_ns(fs->client, shown->deadline_ns));
@@ -197,7 +199,7 @@ static void judge_lease(const struct lock_recheck *d, const Hf__QueryReply *repl
     adopt(fs, h, shown);
 }
 
-/* ---- What nobody has ---- */
+/* ---- Stale holds ---- */
 
 static bool ask_session(const struct lock_recheck *d, Hf__Query *query)
 {
@@ -209,13 +211,14 @@ static bool ask_session(const struct lock_recheck *d, Hf__Query *query)
     return query->session_id != 0;
 }
 
-/* Return: false: more follows. */
+/* Release the stale holds in one page of the session's holds. Return: false if more pages follow.
+ */
 static bool judge_session(struct lock_recheck *d, const Hf__QueryReply *reply)
 {
     const Hf__Node *node = reply->n_nodes > 0 ? reply->nodes[reply->n_nodes - 1] : NULL;
     const Hf__Hold *last = node != NULL && node->n_holds > 0 ? node->holds[0] : NULL;
     lock_leftover_judge(d->fs, reply);
-    /* An older node begins with the first one again, and would for ever. */
+    /* An older node ignores the cursor, which would cause an endless loop. */
     if (!reply->more || last == NULL || last->token < d->token ||
         (last->token == d->token && last->start <= d->start))
         return true;
@@ -224,7 +227,7 @@ static bool judge_session(struct lock_recheck *d, const Hf__QueryReply *reply)
     return false;
 }
 
-/* ---- Asking ---- */
+/* ---- Query queue ---- */
 
 static void ask_next(struct fs *fs);
 
@@ -244,8 +247,7 @@ static void on_answer(void *arg, const struct client_reply *reply)
 {
     struct lock_recheck *d = arg;
     struct fs *fs = d->fs;
-    bool decided =
-        true; /* If a policy forbids the question, it will not be answered later either. */
+    bool decided = true; /* A query that the access policy denies is not retried. */
     fs->rechecks->n_asked--;
     if (reply->status == 0 && d->of_session)
         decided = judge_session(d, reply->query);

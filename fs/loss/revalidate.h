@@ -1,8 +1,8 @@
-/* Holds that this mount believes in and that may be gone: events were missed, or somebody with its
- * token released one.
+/* Checks that the cluster still has this mount's holds, after missed events or a release by token.
  *
- * The cluster is asked about each, LOCK_RECHECKS_ASKED_MAX at a time, and again until it has answered: no
- * answer is no reason to go on believing.  Whoever has lost something is told: `on_gone`, leases_ended(). */
+ * At most LOCK_RECHECKS_ASKED_MAX queries are in flight. Each is retried until the cluster
+ * responds, because a missing response does not show that the hold is valid. Losses are reported
+ * through `on_gone` and leases_ended(). */
 #ifndef HOLDFAST_FS_LOSS_REVALIDATE_H
 #define HOLDFAST_FS_LOSS_REVALIDATE_H
 
@@ -10,7 +10,8 @@
 #include <stdbool.h>
 #include <uv.h>
 
-#define LOCK_RECHECKS_ASKED_MAX 256u /* Questions under way: what programs ask goes beside them. */
+/* Limit on queries in flight; leaves room for other requests. */
+#define LOCK_RECHECKS_ASKED_MAX 256u
 
 struct lock_recheck;
 struct fs;
@@ -19,11 +20,11 @@ struct locker;
 TAILQ_HEAD(lock_recheck_list, lock_recheck);
 
 struct lock_rechecks {
-    struct lock_recheck_list waiting; /* To be asked. */
-    unsigned n_asked;                 /* Without an answer yet. */
-    uv_timer_t again;                 /* While it runs, nothing is asked. */
+    struct lock_recheck_list waiting; /* Checks that have not been sent yet. */
+    unsigned n_asked;                 /* Number of queries in flight. */
+    uv_timer_t again;                 /* Retry delay; no query is sent while it runs. */
     bool closed;
-    /* The cluster does not have what this locker holds; it may be gone behind the call. */
+    /* Called when the cluster lacks a range of this lock owner. May free `l`. */
     void (*on_gone)(struct fs *fs, struct locker *l);
 };
 
@@ -31,20 +32,20 @@ struct lock_rechecks {
 struct lock_rechecks *lock_rechecks_new(struct fs *fs,
                                         void (*on_gone)(struct fs *fs, struct locker *l));
 
-/* Nothing is asked any more.  Before the client is closed. */
+/* Stop sending queries. Call this before closing the client. */
 void lock_rechecks_close(struct lock_rechecks *all);
 
-/* Events were missed: everything is going to be in doubt, and asked about anew. */
+/* Discard the queued checks of locks and leases, before the caller queues all of them again. */
 void lock_rechecks_clear(struct lock_rechecks *all);
 
-/* Does the cluster still have what this locker holds?  (Nothing happens if it has no hold of its
- * own when its turn comes.) */
+/* Queue a check of a lock owner's ranges. The check is skipped if the owner holds nothing when its
+ * turn comes. */
 void lock_recheck(struct fs *fs, struct locker *l);
 
-/* Does it still have this lease? */
+/* Queue a check that the cluster still has this lease. */
 void lease_recheck(struct fs *fs, const struct lease *h);
 
-/* What does our session hold that nobody here has?  For fs/flock/stale_hold.c, which judges the answer. */
+/* Queue a search for holds of the session that have no local owner (fs/flock/stale_hold.h). */
 void session_recheck(struct fs *fs);
 
 #endif

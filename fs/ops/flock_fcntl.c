@@ -1,4 +1,4 @@
-/* FLOCK, SETLK, GETLK. */
+/* FUSE handlers for flock(2) and fcntl(2) locks: FLOCK, SETLK and GETLK. */
 #include "fs/ops/ops.h"
 
 #include "fs/core/cluster_rpc.h"
@@ -64,7 +64,8 @@ void ops_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int op
         start(req, h, fi->lock_owner, &want);
 }
 
-/* A tree lock has no parts, and is none for fcntl(2). */
+/* Fail an fcntl(2) request on a tree lock, which has no byte ranges. Return: true if it was failed.
+ */
 static bool refuse_tree(fuse_req_t req, const struct handle *h)
 {
     bool is_tree = tree_lock_is_at(h->inode->path);
@@ -73,7 +74,7 @@ static bool refuse_tree(fuse_req_t req, const struct handle *h)
     return is_tree;
 }
 
-/* libfuse has made the range absolute; a length of 0 means: to the end. */
+/* libfuse has made the range absolute. A length of 0 extends to the end of the file. */
 struct lock_want lock_want_of_fcntl(const struct flock *lock, bool sleep)
 {
     return (struct lock_want){
@@ -100,12 +101,12 @@ void ops_setlk(
 
 struct getlk {
     struct fuse_request request;
-    struct handle *handle; /* With a reference. */
-    uint64_t owner;        /* The kernel's. */
+    struct handle *handle; /* Holds a reference. */
+    uint64_t owner;        /* The kernel's lock owner ID. */
     struct lock_want want;
 };
 
-/* Is this hold the caller's own? */
+/* Return true if the hold belongs to lock owner `l` (may be NULL). */
 static bool is_own(const struct locker *l, const Hf__Hold *h)
 {
     if (l == NULL)
@@ -115,7 +116,7 @@ static bool is_own(const struct locker *l, const Hf__Hold *h)
     return bytes_equal(pack_bytes(h->owner), bytes_str(l->text));
 }
 
-/* Process ids mean something on one host only: 0 for those of others. */
+/* Return the holder's PID, or 0 if the holder is on another host. */
 static pid_t local_pid(const struct fs *fs, const Hf__Hold *h)
 {
     struct buf prefix = BUF_INIT;
@@ -128,11 +129,11 @@ static pid_t local_pid(const struct fs *fs, const Hf__Hold *h)
 static const Hf__Hold *find_conflict(const struct getlk *g, const Hf__Node *node)
 {
     const struct locker *l = locker_find(g->handle, LOCKER_FCNTL, g->owner);
-    /* What the process has locked by flock through this descriptor is not in the way either. */
+    /* The process's own flock lock on this descriptor does not conflict either. */
     const struct locker *support =
         locker_support(g->handle, LOCKER_FCNTL, fuse_request_process(&g->request));
     if (support != NULL && support->leaner != NULL && support->leaner != l)
-        support = NULL; /* Another process was first. */
+        support = NULL; /* The flock lock already covers another owner. */
     const Hf__Hold *first = NULL;
     for (size_t i = 0; i < node->n_holds; i++) {
         const Hf__Hold *h = node->holds[i];

@@ -69,7 +69,8 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
 {
     struct fs *fs = a->request.fs;
     uint64_t token = r->result->token;
-    /* Too late to be of use: its own deadline has passed, or nobody waits any more. */
+    /* Release a grant that arrives after its own deadline, or after the caller has stopped waiting.
+     */
     if (!fuse_request_waiting(&a->request) ||
         r->deadline_boot_ns <= clock_boot_ns(clock_system())) {
         cluster_release(fs, a->path, token);
@@ -110,7 +111,8 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
     lease_acquire_done(a, 0);
 }
 
-/* Does the program look for any name that is free, and there is none?  It makes a file that is private then. */
+/* Return true if the caller appears to be mkstemp(3) retrying private file names in a locked tree,
+ * where no name can succeed. */
 static bool searches_in_vain(const struct lease_acquire *a, const Hf__Result *r)
 {
     bool is_in_tree = r->code == WIRE_CODE_CONFLICT && r->holder_path.len > 0;
@@ -176,7 +178,7 @@ void lease_acquire_start(struct lease_acquire *a)
         lease_acquire_done(a, error);
         return;
     }
-    a->note.data = NULL; /* Its size is still of use. */
+    a->note.data = NULL; /* `note.size` is still needed. */
 }
 
 bool lease_acquire_reply_entry(struct lease_acquire *a, struct inode *inode, struct lease *l)

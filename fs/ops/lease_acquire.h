@@ -1,6 +1,7 @@
-/* Acquire a lease for a request that makes a file: CREATE with O_EXCL, MKDIR, SYMLINK.
+/* Acquires a lease for a FUSE request that creates a name: CREATE with O_EXCL, MKDIR or SYMLINK.
  *
- * It never waits for a lock: the kernel holds the directory while the request is unanswered. */
+ * The request never waits for the lock, because the kernel keeps the directory locked until the
+ * reply. */
 #ifndef HOLDFAST_FS_OPS_LEASE_ACQUIRE_H
 #define HOLDFAST_FS_OPS_LEASE_ACQUIRE_H
 
@@ -17,22 +18,22 @@ struct lease_acquire {
     uint32_t kind; /* enum wire_kind. */
     uint32_t perm;
     gid_t gid;
-    struct bytes note;               /* Until lease_acquire_start() returns. */
-    uint64_t mtime_ns;               /* To be shown as mtime; 0: the time of the grant. */
-    struct fuse_file_info fi;        /* CREATE: of the request. */
-    struct lineage lineage;          /* Of the caller. */
-    struct cluster_command *command; /* On its way; NULL once answered. */
-    /* Takes over a request that is refused because the name is locked; NULL: EEXIST. */
+    struct bytes note;               /* Must stay valid until lease_acquire_start() returns. */
+    uint64_t mtime_ns;               /* The file's mtime; 0 means the time of the grant. */
+    struct fuse_file_info fi;        /* CREATE only: the request's file info. */
+    struct lineage lineage;          /* The caller's ancestry. */
+    struct cluster_command *command; /* The command in flight, or NULL. */
+    /* Takes over the request if the name is locked. If NULL, the request fails with EEXIST. */
     void (*on_conflict)(struct lease_acquire *a);
     mode_t mode;
-    /* Answer with the new file.  Return: false when the kernel does not want it any more. */
+    /* Reply with the new file. Return: false if the kernel no longer waits for the reply. */
     bool (*reply)(struct lease_acquire *a, struct inode *inode, struct lease *lease);
 };
 
-/* Begin.
+/* Prepare an acquisition.
  *
- * @mode: as the kernel gives it: the umask is applied.
- * Return: NULL: there can be no such file; the request is answered. */
+ * @mode: from the kernel, with the umask applied.
+ * Return: NULL if the name is invalid or not permitted; the request has then been failed. */
 struct lease_acquire *
 lease_acquire_new(fuse_req_t req,
                   fuse_ino_t parent,
@@ -41,13 +42,13 @@ lease_acquire_new(fuse_req_t req,
                   mode_t mode,
                   bool (*reply)(struct lease_acquire *, struct inode *, struct lease *));
 
-/* Ask the cluster; takes `a` over. */
+/* Send the command to the cluster. Takes ownership of `a`. */
 void lease_acquire_start(struct lease_acquire *a);
 
-/* Answer with an errno if nothing was answered yet, and free. */
+/* Reply with `error` unless a reply was already sent, and free `a`. */
 void lease_acquire_done(struct lease_acquire *a, int error);
 
-/* Answer with an entry: what `reply` does for MKDIR and SYMLINK. */
+/* The `reply` callback for MKDIR and SYMLINK: replies with a directory entry. */
 bool lease_acquire_reply_entry(struct lease_acquire *a, struct inode *inode, struct lease *lease);
 
 #endif

@@ -19,7 +19,7 @@
 static void lease_change_done(struct lease_change *a, int error)
 {
     a->on_done(a, error);
-    fuse_request_reply_errno(&a->request, error); /* Does nothing where on_done() has answered. */
+    fuse_request_reply_errno(&a->request, error); /* No effect if on_done() has replied. */
     if (a->lease != NULL && a->command.verb == COMMAND_RENAME)
         leases_moving(a->lease, NULL);
     if (a->lease != NULL)
@@ -32,14 +32,14 @@ static void lease_change_done(struct lease_change *a, int error)
     free(a);
 }
 
-/* RENAME and LINK act on two paths, and are not done any more once nobody waits. */
+/* Return true for RENAME and LINK, which take two paths and are not sent after an interrupt. */
 static bool has_two_paths(const struct lease_change *a)
 {
     return a->command.verb == COMMAND_RENAME || a->command.verb == COMMAND_LINK;
 }
 
-/* Is it this very hold that is meant, though it may be renamed just now?  Who takes a name away
- * means that name. */
+/* Return true if the command applies to the hold under any name, even during a rename. A command
+ * that removes a name applies only to that name. */
 static bool wherever(const struct lease_change *a)
 {
     bool changes = a->command.verb == COMMAND_RENEW || a->command.verb == COMMAND_KEEP ||
@@ -65,8 +65,8 @@ static enum errno_context context_of(const struct lease_change *a)
     }
 }
 
-/* Keep: from now on the daemon renews, as long as the process lives that had authority when it was
- * asked (by token, and when there was none: the caller). */
+/* Start auto-renewal. It lasts as long as the process that controlled the lease at the time of the
+ * request or, if there was none, the caller. */
 static int lease_change_keep(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
@@ -77,25 +77,25 @@ static int lease_change_keep(struct lease_change *a)
     int r = process.pid != 0 ? leases_keep(a->lease, process) : -ESRCH;
     if (r != -ESRCH || !known)
         return r == -ESRCH ? EPERM : -r;
-    cluster_release(fs, a->path, a->token); /* It has died meanwhile: as if a moment later. */
+    cluster_release(fs, a->path, a->token); /* The process has already exited. */
     return ESTALE;
 }
 
-/* Our record of the hold that is acted on, if there is one. */
+/* Return the local lease that the command acts on, or NULL. Caches it in a->lease. */
 static struct lease *lease_change_hold(struct lease_change *a)
 {
     if (a->lease != NULL)
         return a->lease;
     struct lease *h = leases_find(&a->request.fs->leases, a->token);
     if (h == NULL ||
-        strcmp(h->at->path, a->path) != 0) /* A token of another path proves nothing. */
+        strcmp(h->at->path, a->path) != 0) /* A token is valid only for its own path. */
         return NULL;
     lease_ref(h);
     a->lease = h;
     return h;
 }
 
-/* The cluster has renewed it. */
+/* Apply a successful renewal to the local lease. Return: 0 or a positive errno. */
 static int lease_change_renewed(struct lease_change *a, const struct client_result *r)
 {
     struct fs *fs = a->request.fs;
@@ -103,7 +103,7 @@ static int lease_change_renewed(struct lease_change *a, const struct client_resu
     if (a->lease == NULL && a->command.verb == COMMAND_KEEP)
         a->lease = leases_add(&fs->leases, a->path, a->token, a->request.caller.uid, &a->lineage,
                               ttl_ms, r->deadline_boot_ns);
-    if (a->lease == NULL) /* Not followed here: made by another daemon. */
+    if (a->lease == NULL) /* An untracked lease, acquired through another daemon. */
         return r->deadline_boot_ns > clock_boot_ns(clock_system()) ? 0 : ESTALE;
     leases_renewed(a->lease, r->result->stamp_ns, ttl_ms, r->deadline_boot_ns);
     if (a->lease->state != LEASE_LIVE) {
@@ -113,13 +113,13 @@ static int lease_change_renewed(struct lease_change *a, const struct client_resu
             cluster_release(fs, a->path, a->token);
         return ESTALE;
     }
-    if (!lease_is_live(a->lease)) /* The answer took longer than the lease. */
+    if (!lease_is_live(a->lease)) /* The lease expired before the response arrived. */
         return ESTALE;
     return a->command.verb == COMMAND_KEEP ? lease_change_keep(a) : 0;
 }
 
-/* The release was not confirmed.  Where it may have been done all the same, nobody can rely on the
- * hold, so the release goes on behind the caller's back; else all is as it was. */
+/* Handle an unconfirmed release. If it may have taken effect, the lease is unusable, so the release
+ * is retried in the background. Otherwise the lease stays valid. */
 static void lease_change_release_failed(struct lease_change *a, const struct client_result *r)
 {
     uint32_t code = r->status == 0 ? r->result->code : WIRE_CODE_OK;
@@ -132,7 +132,7 @@ static void lease_change_release_failed(struct lease_change *a, const struct cli
         leases_not_released(a->lease);
 }
 
-/* Its answer has been taken in. */
+/* Report the outcome of a renewal that shortens the TTL to the lease table. */
 static void lease_change_shortened(struct lease_change *a, const struct client_result *r)
 {
     enum client_lease_outcome outcome = CLIENT_LEASE_NOT_RENEWED;
@@ -162,7 +162,7 @@ static void on_result(void *arg, const struct client_result *r)
     int error = errno_of_code(context_of(a), code);
     bool gone = code == WIRE_CODE_NOT_HELD || code == WIRE_CODE_NOT_OWNER;
     if (gone && !wherever(a) && a->lease != NULL && strcmp(a->lease->at->path, a->path) != 0) {
-        /* It was renamed meanwhile; and who names a path means that path. */
+        /* The lease was renamed concurrently, and the request applies only to the old path. */
         leases_not_released(a->lease);
         lease_change_shortened(a, r);
         lease_change_done(a, error);
@@ -182,7 +182,7 @@ static void on_result(void *arg, const struct client_result *r)
     }
     lease_change_shortened(a, r);
     if (error == ENOENT && a->command.token != 0 && h != NULL && h->lost)
-        error = ESTALE; /* It was ours. */
+        error = ESTALE; /* The token belongs to a lease that this mount lost. */
     lease_change_done(a, error);
 }
 
@@ -192,7 +192,7 @@ static const uint32_t ops[] = {
     [COMMAND_RENAME] = WIRE_OP_RENAME, [COMMAND_LINK] = WIRE_OP_LINK,
 };
 
-/* Send what is wanted for exactly the hold with a->token. */
+/* Send the command for the hold that a->token identifies. */
 static void lease_change_send(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
@@ -200,7 +200,7 @@ static void lease_change_send(struct lease_change *a)
     ProtobufCBinaryData paths[2];
     struct target target = a->locker != NULL ? locker_target(a->locker) : a->target;
     if (a->token != 0 && a->locker == NULL)
-        target.file_id = 0; /* The token tells which lease is meant. */
+        target.file_id = 0; /* The token identifies the lease. */
     /* A lock directory's identity ends with its lease, and would make the command invalid. */
     if (a->token != 0 && target.is_directory && wherever(a))
         target = (struct target){.path = target.path};
@@ -212,7 +212,7 @@ static void lease_change_send(struct lease_change *a)
         return;
     }
     if (a->command.only != 0 && a->token != a->command.only) {
-        lease_change_done(a, ENOENT); /* Another file than the one that was named. */
+        lease_change_done(a, ENOENT); /* The name now refers to a different lease. */
         return;
     }
     if (has_two_paths(a))
@@ -229,7 +229,7 @@ static void lease_change_send(struct lease_change *a)
     if (a->locker != NULL && command.file_id != 0 && !a->locker->is_of_file)
         command.flags |= WIRE_F_OR_NAME;
     if (command.op == WIRE_OP_RENEW && command.mtime_ns == 0 && fs_has_identity(fs))
-        command.mtime_ns = clock_wall_ns(clock_system()); /* Automatic renewals keep it. */
+        command.mtime_ns = clock_wall_ns(clock_system()); /* Auto-renewal does not change mtime. */
     command.note = pack_binary(bytes_of(a->note.data, a->note.size));
     struct lease *h = lease_change_hold(a);
     if (a->command.verb == COMMAND_RELEASE && fs->options->release_async && h != NULL &&
@@ -256,7 +256,8 @@ static void lease_change_send(struct lease_change *a)
     }
 }
 
-/* Is one of the holds there the caller's own, which we gave up ahead of the cluster? */
+/* Return true if the cluster still shows a lease of the caller that this mount has declared lost.
+ */
 static bool shows_lost(struct lease_change *a, const Hf__Node *node)
 {
     struct fs *fs = a->request.fs;
@@ -269,7 +270,7 @@ static bool shows_lost(struct lease_change *a, const Hf__Node *node)
     return false;
 }
 
-/* The lock is free, or held by somebody else: what does that mean for this caller? */
+/* Return the errno for a lock that is free or that the caller does not control. */
 static int refusal(struct lease_change *a, const Hf__Node *node)
 {
     if (attr_hold(a->request.fs, node) != NULL)
@@ -280,10 +281,12 @@ static int refusal(struct lease_change *a, const Hf__Node *node)
     return ENOENT;
 }
 
-/* A hold that the daemon does not follow at this path: may this caller act on it all the same?
- * Yes, by its token; or if it has just come here by a rename of another mount and is the caller's;
- * or if it was acquired on this host since it was started, by the caller's process or one of
- * its ancestors; or if it is one that we gave up ahead of the cluster, and it is to be released. */
+/* Return true if the caller may act on a hold that the daemon does not track at this path. That is
+ * so in these cases:
+ * - The caller has supplied the hold's token.
+ * - The hold is the caller's, and another mount has just renamed it to this path.
+ * - The caller or an ancestor acquired the hold on this host since the last boot.
+ * - The caller is releasing its lease that this mount has already declared lost. */
 static bool may_act_on_shown(struct lease_change *a, const Hf__Hold *shown)
 {
     struct fs *fs = a->request.fs;
@@ -299,7 +302,7 @@ static bool may_act_on_shown(struct lease_change *a, const Hf__Hold *shown)
                                                lineage_contains(&a->lineage, process);
     struct lineage owner;
     if (allowed && here && process_lineage(fs->processes, process, &owner))
-        a->lineage = owner; /* Kept for who acquired it, not for an `echo`. */
+        a->lineage = owner; /* Auto-renewal follows the acquirer, not a short-lived `echo`. */
     return allowed;
 }
 
@@ -335,8 +338,8 @@ static void lease_change_show(struct lease_change *a)
         lease_change_done(a, error);
 }
 
-/* By token: the cluster checks it.  To keep a hold we must know for whom; and who loses his by that
- * is told. */
+/* Authorize by token, which the cluster verifies. The caller's ancestry is needed only to start
+ * auto-renewal, or to decide whether a release must notify the holder. */
 static void lease_change_by_token(struct lease_change *a)
 {
     struct lease *h = lease_change_hold(a);
@@ -352,7 +355,7 @@ static void lease_change_by_token(struct lease_change *a)
         lease_change_send(a);
 }
 
-/* By the descriptor that acquired. */
+/* Authorize by the descriptor that acquired the lease. */
 static void lease_change_by_handle(struct lease_change *a, struct lease *h)
 {
     a->by_handle = true;
@@ -368,7 +371,8 @@ static void lease_change_by_handle(struct lease_change *a, struct lease *h)
     lease_change_send(a);
 }
 
-/* As unlink(2) of a local file does: the name is free, whoever has the old one open. */
+/* Release the caller's flock and fcntl locks on a name. As after a local unlink(2), the name is
+ * free even while the old file is open. */
 static void lease_change_release_locker(struct lease_change *a)
 {
     struct locker *other, *l = a->locker, *stake = l->leans != NULL ? l->leans : l;
@@ -383,12 +387,12 @@ static void lease_change_release_locker(struct lease_change *a)
     locker_unref(l);
     while ((other = locker_find_authorised(a->request.fs, &a->target, uid, &a->lineage)) != NULL)
         locking_release(other);
-    lease_change_send(a); /* For its answer; may end it. */
+    lease_change_send(a); /* Provides the result for the reply; may free `a`. */
     locking_release(stake);
     locker_unref(stake);
 }
 
-/* A flock or fcntl lock of this mount.  It needs no renewal: the session keeps it. */
+/* Act on a flock or fcntl lock of this mount. The session keeps it alive, so renewal is a no-op. */
 static void lease_change_by_locker(struct lease_change *a, struct locker *l)
 {
     a->locker = l;
@@ -396,7 +400,7 @@ static void lease_change_by_locker(struct lease_change *a, struct locker *l)
     if (!locker_check(l)) {
         lease_change_done(a, ESTALE);
     } else if (has_two_paths(a)) {
-        /* The name is what was locked; and only a lease can have two. */
+        /* The lock is tied to its name, and only a lease can be linked. */
         lease_change_done(a, a->command.verb == COMMAND_RENAME ? EBUSY : EPERM);
     } else if (a->command.verb == COMMAND_NOTE) {
         a->by_handle = true;
@@ -413,8 +417,9 @@ static void lease_change_by_locker(struct lease_change *a, struct locker *l)
     }
 }
 
-/* Another daemon had been asked for the same, and had sent it: so nobody may hold the lock any more.  (To be renewed
- * once more does no harm.) */
+/* Reattach to the command that the previous daemon sent for this request, which may already have
+ * released or moved the hold. Renewals are simply repeated. Return: false if there is no such
+ * command. */
 static bool lease_change_inherit(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
@@ -424,7 +429,7 @@ static bool lease_change_inherit(struct lease_change *a)
             : NULL;
     if (old == NULL)
         return false;
-    old->claimed = true; /* By the client, which is given the same. */
+    old->claimed = true; /* The client library matches the identical command below. */
     a->token = old->command->token;
     a->unlocks = a->command.verb == COMMAND_RELEASE && a->token == 0;
     if (lease_change_hold(a) != NULL && a->command.verb == COMMAND_RELEASE)
@@ -436,7 +441,7 @@ static bool lease_change_inherit(struct lease_change *a)
     return true;
 }
 
-/* By the process: on the hold that stands at the path now. */
+/* Authorize by the calling process, for the hold that is currently at the path. */
 static void lease_change_by_process(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
@@ -451,7 +456,7 @@ static void lease_change_by_process(struct lease_change *a)
     }
     if (h == NULL || !leases_authorised(&fs->leases, h, a->request.caller.uid, &a->lineage)) {
         if (!lease_change_inherit(a))
-            lease_change_show(a); /* Another one there may be the caller's. */
+            lease_change_show(a); /* The caller may own another hold at the path. */
         return;
     }
     a->lease = h;
@@ -469,7 +474,7 @@ static void on_change_interrupt(struct fuse_request *request)
         leases_for_request(a->lease, false);
     if (a->command.verb != COMMAND_RENAME || a->lease->state != LEASE_LIVE)
         return;
-    /* The caller is told EINTR and not whether it has its lock under the old name still. */
+    /* After EINTR the caller cannot know whether the lease still has its old name. */
     leases_releasing(a->lease, false);
     a->given_up = true;
 }

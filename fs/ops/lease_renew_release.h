@@ -1,9 +1,9 @@
-/* Change, move or release a hold for a caller: the one way in for write, unlink, utimes, xattrs,
- * rename and link.
+/* Renews, annotates, renames, links or releases a hold for a caller. write, unlink, utimes,
+ * setxattr, rename and link all use this module.
  *
- * Whose authority counts: that of the token, if one is given; else that of the descriptor, if it
- * acquired; else that of the process.  A hold of this host that the daemon does not know (it was
- * started anew) is recognised by its owner text. */
+ * A request is authorized by its token if it has one, otherwise by the descriptor that acquired the
+ * hold, and otherwise by the calling process. A hold of this host that the daemon does not track,
+ * for example after a remount, is recognized by its owner text. */
 #ifndef HOLDFAST_FS_OPS_LEASE_RENEW_RELEASE_H
 #define HOLDFAST_FS_OPS_LEASE_RENEW_RELEASE_H
 
@@ -15,35 +15,35 @@
 
 struct lease_change {
     struct fuse_request request;
-    struct target target; /* A copy. */
-    const char *path;     /* That of `target`. */
-    bool by_name;         /* unlink(2) and the like, not a write to an open file. */
+    struct target target; /* An owned copy. */
+    const char *path;     /* Alias of target.path. */
+    bool by_name;         /* A path operation such as unlink(2), not one on an open file. */
     struct written_command command;
-    struct buf note;       /* The command's note, copied. */
-    char *to;              /* The command's other path, copied; or NULL. */
-    struct locker *locker; /* That is acted on, with a reference: a flock or fcntl lock of ours. */
-    struct lease *lease;   /* That is acted on, with a reference; NULL: not known here (yet). */
-    uint64_t token;        /* Of the hold that is acted on. */
-    bool by_handle;        /* By the descriptor that acquired. */
-    bool shortens;         /* leases_shortened() is to follow. */
-    bool unlocks;          /* RELEASE: of a flock or fcntl lock. */
-    bool others;           /* RELEASE by token: of somebody else, who is to be told. */
-    struct process_id keeper; /* KEEP: for as long as this one lives; pid 0: not known yet. */
-    bool given_up;            /* RENAME, interrupted: nobody relies on the hold till it is known. */
-    struct lineage lineage;   /* Of the calling process; KEEP of a hold that is not known here: of
-                                 the one that acquired. */
-    /* Done: 0 or a positive errno.  Answers the request unless fuse_request_waiting() is false; lease_change_free()
-     * comes after it. */
+    struct buf note;       /* Copy of the command's note. */
+    char *to;              /* Copy of the command's destination path, or NULL. */
+    struct locker *locker; /* The flock or fcntl owner acted on (holds a reference), or NULL. */
+    struct lease *lease;   /* The lease acted on (holds a reference); NULL if not tracked. */
+    uint64_t token;        /* Token of the hold acted on. */
+    bool by_handle;        /* Authorized by the descriptor that acquired the hold. */
+    bool shortens;         /* leases_shortened() must be called with the outcome. */
+    bool unlocks;          /* RELEASE: the hold is a flock or fcntl lock. */
+    bool others; /* RELEASE by token: another process holds the lease, and must be notified. */
+    struct process_id keeper; /* KEEP: renew while this process lives; pid 0 if not known yet. */
+    bool given_up; /* RENAME was interrupted: the lease is unusable until the response. */
+    /* The caller's ancestry; for KEEP of an untracked hold, the acquirer's. */
+    struct lineage lineage;
+    /* Called with 0 or a positive errno. If it sends no reply, `error` is sent. The struct is freed
+     * afterward. */
     void (*on_done)(struct lease_change *a, int error);
-    const struct client_result *result; /* For on_done: the cluster's answer; NULL: none. */
-    uint64_t context; /* For on_done. WRITE: bytes written; UNLINK: the directory's inode number. */
+    const struct client_result *result; /* For on_done: the cluster's response, or NULL. */
+    uint64_t context; /* For on_done: the byte count of a WRITE, or an inode number. */
 };
 
-/* Begin.
+/* Start a change. `on_done` is called exactly once, possibly before this function returns.
  *
- * @target: copied.  @handle: NULL for operations on a name.
- * @command: its note and other path are copied.
- * `on_done` comes exactly once, perhaps before this returns. */
+ * @target: copied.
+ * @handle: NULL for a path operation.
+ * @command: copied, with its note and destination path. */
 void lease_change_start(fuse_req_t req,
                         const struct target *target,
                         const struct handle *handle,

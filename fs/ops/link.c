@@ -1,5 +1,6 @@
-/* LINK.  A link of an ordinary file is another name of that file.  A link of a lease, as in the
- * dot-lock idiom, is a second lease of the same holder with a token and an end of its own. */
+/* FUSE handler for LINK. Linking an ordinary file adds a name to it. Linking a lease, as
+ * dot-locking programs do, creates a second lease for the same holder, with its own token and
+ * expiry. */
 #include "fs/ops/ops.h"
 
 #include "fs/core/cluster_rpc.h"
@@ -19,7 +20,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-/* Who acquired what is linked from. */
+/* Return the ancestry of the process that acquired the source lease. */
 static struct lineage owner_of(const struct lease_change *a)
 {
     struct lineage lineage = {0};
@@ -31,7 +32,7 @@ static struct lineage owner_of(const struct lease_change *a)
     return lineage;
 }
 
-/* Return: false when the kernel does not want it any more. */
+/* Reply with the new link. Return: false if the kernel no longer waits for the reply. */
 static bool reply_link(struct lease_change *a, struct inode *inode)
 {
     struct fs *fs = a->request.fs;
@@ -73,7 +74,7 @@ static void linked(struct lease_change *a)
     inode->n_links = from->n_links;
     inode_changed(from);
     inode_changed(inode);
-    /* The kernel must not show the old count of links for a moment more. */
+    /* Invalidate the source's cached link count before replying. */
     (void)fuse_lowlevel_notify_inval_inode(fs->session, from->number, -1, 0);
     LOG_DEBUG("linked", "path=%s to=%s token=%" PRIu64, log_quote(bytes_str(a->path)),
               log_quote(bytes_str(a->to)), result->token);
@@ -88,8 +89,9 @@ static void linked(struct lease_change *a)
 static void on_linked(struct lease_change *a, int error)
 {
     if (error != 0)
-        return; /* Answered by our caller. */
-    /* Too late to be of use, as with an acquire. */
+        return; /* lease_change_done() sends the error. */
+    /* Release a grant that arrives after its own deadline, or after the caller has stopped waiting.
+     */
     if (!fuse_request_waiting(&a->request) ||
         a->result->deadline_boot_ns <= clock_boot_ns(clock_system())) {
         cluster_release(a->request.fs, a->to, a->result->result->token);
@@ -142,8 +144,8 @@ link_file(fuse_req_t req, struct inode *inode, const struct target *to, fuse_ino
         file_change_end(c, EOPNOTSUPP);
 }
 
-/* Is it a lease that is held, as far as this mount knows?  It may have a text, and then is a file as
- * well. */
+/* Return true if the inode is a lease that is still held, as far as this mount knows. A lease with
+ * content is also a file. */
 static bool is_leased(const struct fs *fs, const struct inode *i)
 {
     const struct lease *h = i->kind == INODE_HOLD ? leases_find(&fs->leases, i->id) : NULL;
@@ -158,7 +160,7 @@ void ops_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent, const char 
     char *path = NULL;
     if ((inode != NULL && tree_lock_is_at(inode->path)) ||
         strcmp(new_name, LOCK_COMPONENT_RESERVED) == 0) {
-        (void)fuse_reply_err(req, EPERM); /* It has one name. */
+        (void)fuse_reply_err(req, EPERM); /* A tree lock cannot have a second name. */
         return;
     }
     struct inode *directory;

@@ -1,4 +1,4 @@
-/* LOOKUP, FORGET, GETATTR. */
+/* FUSE handlers for LOOKUP, FORGET and GETATTR. */
 #include "fs/ops/ops.h"
 
 #include "fs/core/cluster_rpc.h"
@@ -21,9 +21,9 @@
 struct lookup {
     struct fuse_request request;
     char *path;              /* Owned. */
-    struct inode *directory; /* With a reference. */
+    struct inode *directory; /* Holds a reference. */
     uint64_t asked_mono_ns;
-    struct root_told root; /* By which the caller came here; set while that is asked about. */
+    struct root_told root; /* The stale root attributes that are being revalidated. */
 };
 
 static void lookup_done(struct lookup *l, int error)
@@ -46,7 +46,7 @@ static void on_lookup(void *arg, const struct client_reply *reply)
         lookup_done(l, error);
         return;
     }
-    /* A lease may have been renamed to this name, and the answer to that be still on its way. */
+    /* A lease may have been renamed to this name by a command whose response is still in flight. */
     for (size_t i = 0; i < node->n_holds; i++)
         lease_renamed(fs, node->holds[i]->token, pack_bytes(node->path), reply->query->index,
                       false);
@@ -77,7 +77,7 @@ static void lookup_ask(struct lookup *l)
         lookup_done(l, r);
 }
 
-/* The way here was allowed by old attributes of the root. */
+/* Continue a lookup after revalidating the stale root attributes that permitted it. */
 static void on_root(void *arg, const struct client_reply *reply)
 {
     struct lookup *l = arg;
@@ -99,8 +99,8 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     }
     int r = tree_lock_child(fs, parent, name, &directory, &path);
     if (r < 0) {
-        /* With older nodes the reserved name is nothing below the root; nor is anything in a lock that
-         * is a directory. */
+        /* -EPERM means a name that cannot exist: the reserved name below feature level 3, or an
+         * entry of a lock directory. */
         (void)fuse_reply_err(req, r == -EPERM ? ENOENT : -r);
         return;
     }
@@ -133,9 +133,9 @@ void ops_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *for
 
 struct getattr {
     struct fuse_request request;
-    struct inode *inode; /* With a reference. */
+    struct inode *inode; /* Holds a reference. */
     uint64_t asked_mono_ns;
-    bool by_id;   /* Where else the file stands was asked. */
+    bool by_id;   /* The file has already been queried by ID. */
     bool is_seek; /* The request has a file handle: it comes from lseek(SEEK_END). */
 };
 
@@ -162,7 +162,7 @@ static void getattr_done(struct getattr *g, int error, nlink_t n_links)
     free(g);
 }
 
-/* Does the small file that stands there belong to this inode? */
+/* Return true if the node's small file is the file of inode `i`. */
 static bool is_file_of(const struct inode *i, const Hf__Node *node)
 {
     if (node->file == NULL)
@@ -172,7 +172,8 @@ static bool is_file_of(const struct inode *i, const Hf__Node *node)
     return i->kind == INODE_FREE || inode_hold_number(node->file->id) == i->file;
 }
 
-/* A file whose hold has ended is like one that was unlinked: attributes remain, without links. */
+/* Handle the response for GETATTR. A file whose hold has ended looks unlinked: it keeps its
+ * attributes and has a link count of 0. */
 static void on_getattr(void *arg, const struct client_reply *reply)
 {
     struct getattr *g = arg;
@@ -210,7 +211,7 @@ static void on_getattr(void *arg, const struct client_reply *reply)
         return;
     }
     if (g->inode->file_id != 0 && !g->by_id && !node->removed) {
-        ask_by_id(g); /* It may have another name. */
+        ask_by_id(g); /* The file may have another name. */
         return;
     }
     getattr_done(g, 0, 0);
@@ -221,7 +222,7 @@ static void on_found(void *arg, const struct client_reply *reply)
     struct getattr *g = arg;
     struct fs *fs = g->request.fs;
     if (reply->status != 0 || reply->query == NULL || reply->query->n_nodes == 0) {
-        getattr_done(g, errno_of_status(reply->status), 0); /* It has none left. */
+        getattr_done(g, errno_of_status(reply->status), 0); /* The file has no name left. */
         return;
     }
     const Hf__Node *node = reply->query->nodes[0];
@@ -247,8 +248,8 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         return;
     }
     if (inode->kind == INODE_DIRECTORY && attr_directory_fresh_s(fs, inode) > 0) {
-        /* The kernel forgets a directory's attributes at each change of its own, long before
-         * dircache= is over: without this each O_EXCL open would cost a read round more. */
+        /* The kernel drops a directory's attributes on every local change, long before dircache=
+         * expires. Without this cache, each O_EXCL open would need an extra query. */
         struct stat st;
         attr_inode(inode, &st);
         (void)fuse_reply_attr(req, &st, attr_directory_fresh_s(fs, inode));
@@ -271,7 +272,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         getattr_done(g, r, 0);
 }
 
-/* A cluster below level 4 finds a file only by this query: a name that it still has, if any. */
+/* Query any remaining name of a file. Below feature level 4, only this query finds a file by ID. */
 static void ask_by_id(struct getattr *g)
 {
     struct fs *fs = g->request.fs;

@@ -1,6 +1,7 @@
-/* MKDIR, RMDIR, SETATTR of directories: replicated name spaces; and locks that look like one.
+/* FUSE handlers for MKDIR, RMDIR and directory SETATTR, for both replicated directories and locks
+ * that appear as directories.
  *
- * The kernel has checked the modes (default_permissions). */
+ * The kernel has already checked the permission bits (default_permissions). */
 #include "fs/ops/ops.h"
 
 #include "fs/core/cluster_rpc.h"
@@ -22,16 +23,15 @@
 
 struct dir_op {
     struct fuse_request request;
-    struct target target; /* A copy. */
+    struct target target; /* An owned copy. */
     fuse_ino_t parent;    /* MKDIR: the directory of the new name. */
     enum errno_context context;
-    fuse_ino_t number;      /* SETATTR: of the directory; its attributes are the answer, not an
-                               entry.  0: not so. */
-    uint64_t asked_mono_ns; /* When it was asked what stands there now. */
+    fuse_ino_t number;      /* SETATTR: the directory's inode number; 0 for other requests. */
+    uint64_t asked_mono_ns; /* When the SHOW query was sent. */
 };
 
-/* The second step of some requests (fs/core/request_progress.h): what stands there now is shown; or what RMDIR is to remove is a lock
- * after all, or a directory. */
+/* The saved second step of a request (fs/core/request_progress.h): query the resulting directory,
+ * or retry the operation on a lock or on a directory. */
 enum { STEP_SHOW = 1, STEP_LOCK, STEP_DIRECTORY };
 
 static void rmdir_lock(fuse_req_t req, const struct target *name);
@@ -56,7 +56,7 @@ static void dir_reply(struct dir_op *d, const struct fuse_entry_param *entry, st
     }
 }
 
-/* What stands there now is the answer. */
+/* Reply with the directory's attributes after a successful change. */
 static void on_dir_shown(void *arg, const struct client_reply *reply)
 {
     struct dir_op *d = arg;
@@ -74,7 +74,7 @@ static void on_dir_shown(void *arg, const struct client_reply *reply)
                   inode_directory_number(node->directory_id) != d->number);
     if (other || attr_entry(fs, inode_get(&fs->inodes, d->parent), reply->query, d->asked_mono_ns,
                             &entry, &inode) < 0) {
-        dir_done(d, ENOENT); /* Removed again meanwhile. */
+        dir_done(d, ENOENT); /* The directory was removed concurrently. */
         return;
     }
     dir_reply(d, &entry, inode);
@@ -102,14 +102,16 @@ static void on_dir_changed(void *arg, const struct client_result *r)
         return;
     }
     if (error == ENOTDIR && d->context == ERRNO_RMDIR && fuse_request_waiting(&d->request) &&
-        !path_names_lock(path_name(d->target.path))) { /* Else it was asked for the lock first. */
+        /* A name of a lock was tried as a lock first. */
+        !path_names_lock(path_name(d->target.path))) {
         half_done_set(d->request.fs, d->request.unique, STEP_LOCK);
         rmdir_lock(fuse_request_take(&d->request), &d->target);
     }
     dir_done(d, error);
 }
 
-/* @number: of the directory that is changed, or of the one in which MKDIR creates. */
+/* Send a directory command.
+ * @number: inode number of the directory to change or, for MKDIR, of the parent. */
 static void dir_start(fuse_req_t req,
                       const struct target *target,
                       Hf__Command *command,
@@ -136,7 +138,8 @@ static void dir_start(fuse_req_t req,
 
 static void mkdir_directory(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode);
 
-/* A tree lock keeps out locks, but not ordinary directories. */
+/* Create an ordinary directory after a lock conflict: a tree lock blocks locks, but not
+ * directories. */
 static void on_draft_refused(struct lease_acquire *a)
 {
     half_done_set(a->request.fs, a->request.unique, STEP_DIRECTORY);
@@ -144,7 +147,7 @@ static void on_draft_refused(struct lease_acquire *a)
     lease_acquire_done(a, 0);
 }
 
-/* The mkdir idiom: a lease that looks like an empty directory. */
+/* Acquire a lease that appears as an empty directory, for programs that lock with mkdir(2). */
 static void mkdir_lock(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
     uint32_t kind = path_names_lock(name) ? WIRE_KIND_MKDIR : WIRE_KIND_DIRECTORY;
@@ -182,7 +185,7 @@ static void mkdir_directory(fuse_req_t req, fuse_ino_t parent, const char *name,
         (void)fuse_reply_err(req, -r);
         return;
     }
-    directory->asked_mono_ns = 0; /* Its times change. */
+    directory->asked_mono_ns = 0; /* The parent's cached times become stale. */
     bool inherits = (directory->perm & S_ISGID) != 0;
     command.op = WIRE_OP_MKDIR;
     command.uid = caller->uid;
@@ -202,7 +205,7 @@ static void rmdir_directory(fuse_req_t req, const struct target *name)
 
 static void on_lock_removed(struct lease_change *a, int error)
 {
-    /* A directory by that name: made by other means than mkdir(2) on a mount. */
+    /* An ordinary directory has a lock's name; it was not created by mkdir(2) on a mount. */
     if (error == EISDIR && fuse_request_waiting(&a->request)) {
         half_done_set(a->request.fs, a->request.unique, STEP_DIRECTORY);
         rmdir_directory(fuse_request_take(&a->request), &a->target);
@@ -217,7 +220,8 @@ static void rmdir_lock(fuse_req_t req, const struct target *name)
     lease_change_start(req, name, NULL, &command, 0, on_lock_removed);
 }
 
-/* The name tells what it most likely is.  (A lock may have been renamed.) */
+/* The name decides whether to try a lock or a directory first. A renamed lock can have either kind
+ * of name. */
 void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
@@ -232,7 +236,7 @@ void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
         (void)fuse_reply_err(req, -r);
         return;
     }
-    directory->asked_mono_ns = 0; /* Its times change. */
+    directory->asked_mono_ns = 0; /* The parent's cached times become stale. */
     uint64_t step = half_done(fs);
     struct target target = target_of_name(directory, path);
     if (step == STEP_LOCK || (step == 0 && path_names_lock(name)))
@@ -251,11 +255,13 @@ void ops_setattr_dir(
     const int times = FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_MTIME;
     Hf__Command command = HF__COMMAND__INIT;
     if ((to_set & ours) == 0 && (to_set & times) != 0 && !fs_has_identity(fuse_request_fs(req))) {
-        (void)fuse_reply_err(req, EPERM); /* An older cluster stores no such time. */
+        /* Below feature level 4, directory times cannot be set. */
+        (void)fuse_reply_err(req, EPERM);
         return;
     }
     command.op = WIRE_OP_SETATTR;
-    command.token = inode->id; /* That the kernel judged, not its successor of the same name. */
+    /* Only the directory whose mode the kernel checked, not a replacement. */
+    command.token = inode->id;
     command.uid = (to_set & FUSE_SET_ATTR_UID) != 0 ? attr->st_uid : UINT32_MAX;
     command.gid = (to_set & FUSE_SET_ATTR_GID) != 0 ? attr->st_gid : UINT32_MAX;
     command.perm = (to_set & FUSE_SET_ATTR_MODE) != 0 ? attr->st_mode & 07777u : UINT32_MAX;

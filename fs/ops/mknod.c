@@ -1,11 +1,11 @@
-/* What never will be: refused. */
+/* FUSE handler for MKNOD, which only the inotify thread may use. */
 #include "fs/ops/ops.h"
 
 #include "fs/watch/inotify_replies.h"
 
 #include <errno.h>
 
-/* Devices, sockets and pipes are no locks.  (Regular files come as CREATE.) */
+/* Devices, sockets and FIFOs are not supported. Regular files arrive as CREATE. */
 void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t device)
 {
     (void)device;

@@ -1,4 +1,4 @@
-/* CREATE, OPEN, FLUSH, RELEASE, FSYNC. */
+/* FUSE handlers for CREATE, OPEN, FLUSH, RELEASE and FSYNC. */
 #include "fs/ops/small_file_create.h"
 
 #include "fs/file/handle.h"
@@ -24,7 +24,7 @@ static void set_flags(struct fuse_file_info *fi)
     fi->keep_cache = 0;
 }
 
-/* Answer CREATE with a new handle. */
+/* Reply to CREATE with a new handle. Return: false if the kernel no longer waits for the reply. */
 static bool reply_create(struct lease_acquire *a, struct inode *inode, struct lease *l)
 {
     struct fs *fs = a->request.fs;
@@ -33,7 +33,7 @@ static bool reply_create(struct lease_acquire *a, struct inode *inode, struct le
         return false;
     struct fuse_file_info fi = a->fi;
     struct handle *handle = handle_new(fs, a->request.unique, inode, l);
-    /* Opening alone makes no file; emptying it (`: >FILE`) does. */
+    /* Opening alone creates no small file, but truncating (`: >FILE`) does. */
     handle->is_new = l == NULL && (a->fi.flags & O_TRUNC) != 0 && fs_has_files_at(fs, inode->path);
     handle->is_of_file = fs->options->files;
     if (handle->is_new)
@@ -47,12 +47,12 @@ static bool reply_create(struct lease_acquire *a, struct inode *inode, struct le
     inode_looked_up(inode);
     if (fuse_reply_create(request, &entry, &fi) == 0)
         return true;
-    handle_unref(fs, handle); /* The kernel will not close it. */
+    handle_unref(fs, handle); /* No RELEASE follows a failed CREATE. */
     inode_forget(&fs->inodes, inode->number, 1);
     return false;
 }
 
-/* A handle on a lock that is free: nothing is replicated until it is locked. */
+/* Open a free lock. Nothing is replicated until the handle is locked. */
 static void create_free(struct lease_acquire *a)
 {
     struct fs *fs = a->request.fs;
@@ -64,7 +64,7 @@ static void create_free(struct lease_acquire *a)
         inode->time_ns = inode->changed_ns = clock_wall_ns(clock_system());
         inode_changed(inode);
     }
-    (void)reply_create(a, inode, NULL); /* Nothing to undo. */
+    (void)reply_create(a, inode, NULL); /* A failure leaves nothing to undo. */
     inode_unref(&fs->inodes, inode);
     lease_acquire_done(a, 0);
 }
@@ -91,8 +91,8 @@ void ops_create(
         create_free(a);
 }
 
-/* The kernel has looked the name up and checked the mode; nothing is left to ask.  O_TRUNC empties what
- * was written, and not what a lock shows of its holder. */
+/* The kernel has already looked up the name and checked the mode. O_TRUNC empties the file's
+ * content, but does not affect a lock's report. */
 void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     struct fs *fs = fuse_request_fs(req);
@@ -105,7 +105,7 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     handle->is_of_file = fs->options->files || !inode->is_name_lock;
     if (inode->file_id != 0 && inode->n_open == 1) /* See attr_timeout_s(). */
         (void)fuse_lowlevel_notify_inval_inode(fs->session, inode->number, -1, 0);
-    handle->seen = inode->state; /* The kernel has looked it up just now. */
+    handle->seen = inode->state; /* From the lookup that preceded this open. */
     poll_on_open(handle, fi->flags);
     handle_changed(handle);
     fi->fh = handle->number;
@@ -115,9 +115,9 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         handle_unref(fs, handle);
 }
 
-/* A close() drops the process's fcntl locks on the file, whichever descriptor it was (POSIX).
- * Answered at once: exit() of the caller hangs on it.  Who tries to lock the file elsewhere is not
- * refused meanwhile: locking_on_inquiry(). */
+/* As POSIX requires, closing any descriptor releases the process's fcntl locks on the file. The
+ * reply does not wait for the release, because it would delay the caller's exit. Holder probes keep
+ * other hosts from seeing a conflict in the meantime: see locking_on_inquiry(). */
 void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     struct handle *h = handle_of(req, fi);
@@ -132,7 +132,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         (void)fuse_reply_err(req, 0);
 }
 
-/* The lease outlives the descriptor; its locks don't. */
+/* The last close releases the file's flock and fcntl locks, but not its lease. */
 void ops_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     struct handle *h = handle_of(req, fi);

@@ -1,5 +1,7 @@
-/* The operations of the file system, as libfuse calls them.  Each answers exactly once, now or from
- * a callback; what each may answer is in docs/files.md and fs/core/errno_table.c. */
+/* The FUSE request handlers of the mount, as libfuse calls them.
+ *
+ * Each handler replies exactly once, immediately or from a callback. docs/files.md and
+ * fs/core/errno_table.c list the possible errors. */
 #ifndef HOLDFAST_FS_OPS_OPS_H
 #define HOLDFAST_FS_OPS_OPS_H
 
@@ -84,7 +86,7 @@ void ops_rename(fuse_req_t req,
 /* mknod.c */
 void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t device);
 
-/* libfuse's table of operations. */
+/* The handler table for libfuse. */
 extern const struct fuse_lowlevel_ops fs_ops;
 
 #endif

@@ -1,8 +1,9 @@
+/* FUSE handler for POLL. */
 #include "fs/file/handle.h"
 #include "fs/ops/ops.h"
 #include "fs/watch/poller.h"
 
-/* The answer is given at once, from what is known here. */
+/* Replies immediately from local state. */
 void ops_poll(fuse_req_t req,
               fuse_ino_t ino,
               struct fuse_file_info *fi,
@@ -11,8 +12,7 @@ void ops_poll(fuse_req_t req,
     struct handle *h = handle_of(req, fi);
     (void)ino;
     if (h != NULL)
-        (void)fuse_reply_poll(req,
-                              poll_events(h, wake_by)); /* Fails only when the mount is gone. */
+        (void)fuse_reply_poll(req, poll_events(h, wake_by)); /* Fails only after unmount. */
     else if (wake_by != NULL)
         fuse_pollhandle_destroy(wake_by);
 }

@@ -10,13 +10,13 @@
 #include <stdlib.h>
 #include <sys/file.h>
 
-#define UIDS_MAX 4096 /* More than that in one refill's time get more than their share. */
+#define UIDS_MAX 4096 /* With more active users per refill period, some can exceed the rate. */
 
 #define CALLS_PER_TURN 64u /* Per user and turn of the event loop. */
 
 /* A flock or fcntl call. */
 struct lock_call {
-    fuse_req_t req; /* NULL after an interrupt: only the place in the queue is left. */
+    fuse_req_t req; /* NULL after an interrupt: only the queue position remains. */
     uint64_t unique;
     pid_t thread;
     fuse_ino_t ino;
@@ -24,8 +24,8 @@ struct lock_call {
     int flock_op;      /* 0 for fcntl. */
     struct flock lock; /* For fcntl. */
     bool blocking;
-    bool interrupted;       /* It is in user_queue.interrupted. */
-    uint64_t place_mono_ns; /* Without `req`: when the place expires. */
+    bool interrupted;       /* The call is in user_queue.interrupted. */
+    uint64_t place_mono_ns; /* If `req` is NULL: when the queue position expires. */
     struct user_queue *queue;
     TAILQ_ENTRY(lock_call) link;
     LIST_ENTRY(lock_call) in_interrupted;
@@ -44,9 +44,9 @@ struct user_queue {
 
 struct user_rate {
     struct fs *fs;
-    struct rate_table *table;     /* By uid. */
-    struct user_queue *queues;    /* uthash, by uid. */
-    struct fuse_lowlevel_ops ops; /* The operations behind the limit. */
+    struct rate_table *table;     /* Token buckets by uid. */
+    struct user_queue *queues;    /* Hash table by uid. */
+    struct fuse_lowlevel_ops ops; /* The wrapped handlers. */
     uint64_t n_limited;
 };
 
@@ -133,7 +133,7 @@ static void queue_close(struct user_queue *q)
     uv_close((uv_handle_t *)&q->timer, on_queue_closed);
 }
 
-/* Respond to interrupted calls, and drop the places that no restarted call has claimed. */
+/* Reply to interrupted calls, and drop the queue positions that no restarted call has claimed. */
 static void queue_handle_interrupts(struct user_queue *q)
 {
     struct lock_call *c, *next;
@@ -181,7 +181,7 @@ static void on_timer(uv_timer_t *timer)
     (void)uv_timer_start(timer, on_timer, ms, 0);
 }
 
-/* The response is left to the timer, because libfuse may still use the request after this call. */
+/* The reply is left to the timer, because libfuse may still use the request after this call. */
 static void on_interrupt(fuse_req_t req, void *arg)
 {
     struct lock_call *c = arg;
@@ -210,7 +210,7 @@ static struct user_queue *queue_get(struct user_rate *rate, uid_t uid)
     return q;
 }
 
-/* Return the place that an interrupted call of the same thread has left, or NULL. */
+/* Return the queue position that an interrupted call of the same thread has left, or NULL. */
 static struct lock_call *find_place(const struct user_queue *q, const struct lock_call *call)
 {
     struct lock_call *c;
@@ -249,8 +249,8 @@ static bool is_wait_short(const struct user_rate *rate, uid_t uid)
     return token_wait_ns(rate, uid) + ahead_ns <= max_ms * NS_PER_MS;
 }
 
-/* Unlocks need no token.  Neither does a waiting call that is restarted after a signal: a delay
- * would cost it its place in the cluster's queue. */
+/* Unlocks need no token. Neither does a waiting call that is restarted after a signal: a delay
+ * would cost it its position in the cluster's queue. */
 static bool is_exempt(struct fs *fs, const struct lock_call *c)
 {
     struct lock_want want = c->flock_op != 0 ? lock_want_of_flock(c->flock_op)

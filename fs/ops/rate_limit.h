@@ -27,7 +27,7 @@ struct user_rate;
 void user_rate_install(struct fs *fs, struct fuse_lowlevel_ops *ops);
 
 /* Take a token for a request that cannot be delayed.  Return: false if it must be refused. */
-bool user_rate_allows(struct user_rate *rate, uid_t uid); /* NULL: no limit. */
+bool user_rate_allows(struct user_rate *rate, uid_t uid); /* A NULL `rate` allows all. */
 
 /* Return the number of requests that were delayed or refused; 0 for NULL. */
 uint64_t user_rate_n_limited(const struct user_rate *rate);
@@ -35,6 +35,6 @@ uint64_t user_rate_n_limited(const struct user_rate *rate);
 /* The mount is closing: fail the delayed calls with EIO.  NULL is ignored. */
 void user_rate_close(struct user_rate *rate);
 
-void user_rate_free(struct user_rate *rate); /* NULL is fine. */
+void user_rate_free(struct user_rate *rate); /* NULL is ignored. */
 
 #endif

@@ -1,4 +1,4 @@
-/* READ and WRITE. */
+/* FUSE handlers for READ and WRITE. */
 #include "fs/flock/lock_owner.h"
 
 #include "fs/core/cluster_rpc.h"
@@ -18,7 +18,7 @@
 struct text_read {
     struct fuse_request request;
     off_t off;
-    struct handle *handle; /* Referenced: a read may be interrupted and its file closed. */
+    struct handle *handle; /* Holds a reference: the file can close after an interrupt. */
     size_t size;
 };
 
@@ -30,14 +30,14 @@ static void reply_slice(fuse_req_t req, const struct buf *report, size_t size, o
     (void)fuse_reply_buf(req, data, rest < size ? rest : size);
 }
 
-/* Does reading and writing mean what was written, whoever holds it? */
+/* Return true if reads and writes always access the file's content, even while it is locked. */
 static bool is_plain(const struct handle *h)
 {
     return h->fs->options->files && !tree_lock_is_at(h->inode->path);
 }
 
-/* What was written, where nobody holds it or the mount is for programs that know only files; else who
- * holds it. */
+/* Append the text that a read returns: the report of a held lock, or the file's content if the lock
+ * is free or the mount uses `-o files`. */
 static void add_text(const struct handle *h, const Hf__Node *node, struct buf *out)
 {
     if (!is_plain(h) && attr_hold(h->fs, node) != NULL)
@@ -46,13 +46,14 @@ static void add_text(const struct handle *h, const Hf__Node *node, struct buf *o
         buf_add(out, node->file->text.data, node->file->text.len);
 }
 
-/* Is the file gone, with its contents?  Below level 4 the reply may be about its successor. */
+/* Return true if the inode's file has been removed. Below feature level 4, the response may
+ * describe its replacement. */
 static bool is_unreachable(const struct inode *inode, const Hf__Node *node)
 {
     return inode->file_id != 0 && (node->file == NULL || node->file->id != inode->file_id);
 }
 
-/* Remember what a read implies for the inode. */
+/* Update the inode from the response to a read. */
 static void note_read(const struct handle *h, const Hf__QueryReply *reply)
 {
     const Hf__File *file = reply->nodes[0]->file;
@@ -74,7 +75,7 @@ static void on_read(void *arg, const struct client_reply *reply)
     if (request != NULL && node == NULL) {
         (void)fuse_reply_err(request, error);
     } else if (request != NULL && (handle_lost(handle) || is_unreachable(handle->inode, node))) {
-        (void)fuse_reply_err(request, ESTALE); /* While we asked. */
+        (void)fuse_reply_err(request, ESTALE); /* Lost or removed during the query. */
     } else if (request != NULL) {
         note_read(handle, reply->query);
         handle->report.size = 0;
@@ -89,8 +90,9 @@ static void on_read(void *arg, const struct client_reply *reply)
     free(r);
 }
 
-/* The text is taken at offset 0 and read on from there, so that a reader with a small buffer sees
- * one moment.  An inode without a file shows the current holder of its name. */
+/* A report is captured at offset 0, and later offsets are served from that copy, so a reader with a
+ * small buffer sees a consistent state. An inode without a file shows the current holder of its
+ * name. */
 void ops_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file_info *fi)
 {
     struct handle *handle = handle_of(req, fi);
@@ -132,7 +134,7 @@ static void on_written(struct lease_change *a, int error)
         (void)fuse_reply_write(request, a->context);
 }
 
-/* One write is one command, whatever its offset. */
+/* Unless it is file content, each write is parsed as one command, regardless of its offset. */
 void ops_write(fuse_req_t req,
                fuse_ino_t ino,
                const char *data,
@@ -156,7 +158,7 @@ void ops_write(fuse_req_t req,
     }
     int r = command_parse(bytes_of(data, size), &command);
     if (r < 0 || command.verb != COMMAND_NOTE) {
-        handle->is_new = false; /* `echo renew >LOCK` must not make one. */
+        handle->is_new = false; /* `echo renew >LOCK` must not create a small file. */
         handle_changed(handle);
     }
     struct target target = target_of_inode(handle->inode);

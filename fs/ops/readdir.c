@@ -1,4 +1,4 @@
-/* OPENDIR, READDIR, RELEASEDIR. */
+/* FUSE handlers for OPENDIR, READDIR and RELEASEDIR. */
 #include "fs/ops/ops.h"
 
 #include "fs/core/errno_table.h"
@@ -43,17 +43,17 @@ void ops_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 
 struct readdir {
     struct fuse_request request;
-    struct dir_handle *dir; /* With a reference. */
+    struct dir_handle *dir; /* Holds a reference. */
     size_t size;
     uint64_t off;
-    char *out; /* Owned: `size` bytes. */
+    char *out; /* Reply buffer of `size` bytes. Owned. */
     size_t used;
 };
 
 static void readdir_done(struct readdir *r, int error)
 {
     fuse_req_t request = fuse_request_take(&r->request);
-    /* What was filled in before an error is given first; the next call meets the error again. */
+    /* Return the entries collected before an error; the next call runs into the error again. */
     if (request != NULL && error != 0 && r->used == 0)
         (void)fuse_reply_err(request, error);
     else if (request != NULL)
@@ -63,7 +63,7 @@ static void readdir_done(struct readdir *r, int error)
     free(r);
 }
 
-/* Return: false when the caller's buffer is full. */
+/* Append an entry to the reply. Return: false if the buffer is full. */
 static bool add_entry(struct readdir *r, const char *name, ino_t number, mode_t type)
 {
     struct stat st = {.st_ino = number, .st_mode = type};
@@ -76,7 +76,7 @@ static bool add_entry(struct readdir *r, const char *name, ino_t number, mode_t 
     return true;
 }
 
-/* As stat(2) would show it. */
+/* Return the inode number that stat(2) would show for a hold. */
 static ino_t hold_number(const struct fs *fs, const Hf__Node *node, const Hf__Hold *hold)
 {
     struct inode *i = NULL;
@@ -115,7 +115,7 @@ static void take_entries(struct fs *fs, struct dir_handle *d, const Hf__QueryRep
         path[node->path.len] = '\0';
         e->name = xstrdup(path_name(path));
         if (strcmp(path, LOCK_COMPONENT_RESERVED) == 0)
-            e->number = 0; /* The lock of everything.  Here the name is fs/control/control.c's. */
+            e->number = 0; /* The control directory hides the root's tree lock. */
         free(path);
     }
     dir_handle_loaded(fs, d, entries, reply->n_nodes, reply->more && reply->n_nodes > 0);
@@ -127,7 +127,7 @@ static void on_page(void *arg, const struct client_reply *reply)
 {
     struct readdir *r = arg;
     int error = errno_of_status(reply->status);
-    /* A lock that looks like an empty directory. */
+    /* A lock that appears as an empty directory has no entries. */
     bool is_lock =
         r->dir->inode->kind == INODE_HOLD && error == 0 && reply->query->code == WIRE_CODE_NOT_DIR;
     if (error == 0 && !is_lock)
@@ -160,7 +160,7 @@ static void load_page(struct readdir *r, size_t index)
         readdir_done(r, error);
 }
 
-/* Fill the buffer from the pages; comes back after each one that had to be fetched. */
+/* Fill the reply buffer from the handle's pages. Called again after each page is fetched. */
 static void readdir_continue(struct readdir *r)
 {
     struct dir_handle *d = r->dir;
@@ -173,7 +173,7 @@ static void readdir_continue(struct readdir *r)
         uint64_t first = d->pages[index].first;
         while (r->off - first < d->n_entries) {
             const struct dir_entry *e = &d->entries[r->off - first];
-            /* A lock with waiters only is free for now: not there. */
+            /* A lock that has only waiters is free, and is not listed. */
             bool shown = e->number != 0;
             if (!shown)
                 r->off++;
@@ -189,7 +189,7 @@ static void readdir_continue(struct readdir *r)
         if (index + 1 == d->n_pages)
             dir_handle_add_page(r->request.fs, d, first + d->n_entries,
                                 d->entries[d->n_entries - 1].name);
-        else if (r->off < d->pages[index + 1].first) /* It was longer when it was read before. */
+        else if (r->off < d->pages[index + 1].first) /* The page has shrunk since its first read. */
             r->off = d->pages[index + 1].first;
     }
 }
@@ -206,7 +206,7 @@ void ops_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct 
     r->off = off > 0 ? (uint64_t)off : 0;
     r->out = xmalloc(size + 1);
     fuse_request_init(&r->request, req, NULL);
-    if (r->off == 0 || d->n_pages == 0) /* The first read may be behind a seekdir(3). */
+    if (r->off == 0 || d->n_pages == 0) /* The first read may follow a seekdir(3). */
         dir_handle_rewind(r->request.fs, d);
     if ((r->off == 0 && !add_entry(r, ".", inode_st_ino(d->inode), S_IFDIR)) ||
         (r->off == 1 &&

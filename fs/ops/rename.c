@@ -1,7 +1,7 @@
-/* RENAME: move a lease to a free name, or give a file or a directory another name.
+/* FUSE handler for RENAME: moves a lease to a free name, or renames a file or directory.
  *
- * A caller that is not told the outcome (EINTR, ETIMEDOUT) cannot know which name its lease has, so
- * the lease is released. */
+ * A caller that gets EINTR or ETIMEDOUT cannot know which name its lease has, so the lease is
+ * released. */
 #include "fs/view/attr.h"
 
 #include "fs/core/cluster_rpc.h"
@@ -21,11 +21,11 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* Was it done?  0 no, 1 yes, -1 nobody knows. */
+/* Return 1 if the rename took effect, 0 if it did not, and -1 if that is unknown. */
 static int outcome(const struct lease_change *a)
 {
     if (a->result == NULL)
-        return 0; /* It was not sent. */
+        return 0; /* The command was not sent. */
     if (a->result->status != 0)
         return a->result->status == -ETIMEDOUT || a->result->status == -EBUSY ? -1 : 0;
     switch (a->result->result->code) {
@@ -39,8 +39,8 @@ static int outcome(const struct lease_change *a)
     }
 }
 
-/* Is it held still, as far as we may say?  Else somebody else may have got the new name before its
- * caller hears that it is his. */
+/* Return true if the renamed lease is certainly still held. Otherwise another client could acquire
+ * the new name before the caller learns of its success. */
 static bool is_held(const struct lease_change *a)
 {
     return a->result->deadline_boot_ns > clock_boot_ns(clock_system()) &&
@@ -63,7 +63,7 @@ static void on_renamed(struct lease_change *a, int error)
     }
     bool late = done > 0 && !is_held(a);
     if (done < 0 || late || (done > 0 && !fuse_request_waiting(&a->request)))
-        cluster_release(fs, a->path, a->token); /* Wherever it stands now. */
+        cluster_release(fs, a->path, a->token); /* Releases the lease under either name. */
     else if (done == 0 && a->given_up)
         leases_not_released(a->lease);
     if (late)
@@ -122,7 +122,7 @@ static void on_file_renamed(struct file_change *c, int error)
     if (left != NULL && error != 0)
         leases_not_released(left);
     else if (left != NULL)
-        leases_ended(left, false); /* It may be gone now. */
+        leases_ended(left, false); /* May free `left`. */
     if (error == 0)
         follow_rename(c);
     /* The name may also be locked through an inode from before this file had the name. */
@@ -136,7 +136,7 @@ static void on_file_renamed(struct file_change *c, int error)
     }
     if (error == 0 && c->file_id != 0)
         locking_go_on(lock_file_find(fs, &(struct target){.file_id = c->file_id}));
-    /* It is a lease after all: perhaps the caller's, taken through an earlier mount. */
+    /* The source is a lease, perhaps one that the caller acquired through an earlier mount. */
     if (c->code == WIRE_CODE_NOT_OWNER && c->context == 0 && fuse_request_waiting(&c->request)) {
         half_done_set(fs, c->request.unique, 1);
         rename_lock(fuse_request_take(&c->request),
@@ -176,7 +176,8 @@ static struct lease *lease_to_publish(fuse_req_t req, const struct names *n)
     return locks ? NULL : lease;
 }
 
-/* The inode of the source, which the kernel has just looked up; NULL for another's lease. */
+/* Return the inode of the source, which the kernel has just looked up; NULL for another client's
+ * lease. */
 static struct inode *source_inode(struct fs *fs, const struct names *n, const struct lease *lease)
 {
     struct inode *directory = inode_directory_at(&fs->inodes, n->from.path);
@@ -202,7 +203,8 @@ static int refusal(struct fs *fs, const struct target *name, const struct inode 
     return lock_file_may_move(lock_file_find(fs, &target)) ? 0 : EBUSY;
 }
 
-/* @old: the command that an earlier daemon sent for the same request; or NULL. */
+/* Rename a small file or directory.
+ * @old: the command that the previous daemon sent for this request, or NULL. */
 static void
 rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf__Command *old)
 {
@@ -227,7 +229,7 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
         command.flags |= WIRE_F_LEAVE;
         leases_leaving(lease);
     } else if (source != NULL && source->n_open > 0 && source->file_id == 0) {
-        command.flags |= WIRE_F_MAKE; /* Opened with O_CREAT, and no more. */
+        command.flags |= WIRE_F_MAKE; /* Opened with O_CREAT, but not stored yet. */
         command.uid = source->uid;
         command.gid = source->gid;
         command.perm = source->perm;
@@ -286,7 +288,7 @@ void ops_rename(fuse_req_t req,
     if (r == 0)
         r = inode_child(&fs->inodes, new_parent, new_name, &to, &new_path);
     if (r == 0) {
-        from->asked_mono_ns = to->asked_mono_ns = 0; /* Their times change. */
+        from->asked_mono_ns = to->asked_mono_ns = 0; /* The parents' cached times become stale. */
         struct names n = {target_of_name(from, path), target_of_name(to, new_path), new_parent,
                           (flags & RENAME_NOREPLACE) == 0};
         rename_names(req, &n, from, to);

@@ -7,15 +7,15 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* So long an answer may take before we look whether one can be hoped for; then twice as long, and so on, since
- * nodes that are far apart always need more. */
+/* Timeout of the first query, after which the connection state is checked again. It doubles with
+ * each retry, because distant nodes may always need longer. */
 #define LOOK_MS 500u
 
 struct root_getattr {
     struct fuse_request request;
     uint64_t asked_mono_ns;
-    uint64_t end_mono_ns; /* Of timeout=; the op's own is that of one look. */
-    uint64_t look_ms;     /* That of the next one. */
+    uint64_t end_mono_ns; /* When timeout= expires; `request` has the current query's deadline. */
+    uint64_t look_ms;     /* Timeout of the next query. */
 };
 
 static void reply(struct root_getattr *g, double timeout_s)

@@ -1,23 +1,22 @@
-/* GETATTR of the mount's root, so that a path into `.holdfast/` can be walked without a majority.
+/* Serves GETATTR of the mount's root, so that `.holdfast/` stays reachable without a quorum.
  *
- * The kernel checks the root's permissions before it looks anything up in it, so this comes before
- * all else.  The cluster is asked as for every directory.  But while the mount is out of touch with
- * it (no leader, or none that answers), the attributes that were told last are answered instead of
- * nothing.  They may be outdated, and nothing may be granted by them: the next LOOKUP in the root
- * asks the cluster for them again first.  If they were others, it is ESTALE, and the kernel walks
- * the path anew. */
+ * The kernel checks the root's permissions before any lookup. Normally the cluster is queried, as
+ * for every directory. While no leader responds, the cached attributes are returned instead. They
+ * may be stale and must not grant access, so the next LOOKUP in the root revalidates them first. If
+ * they have changed, that lookup fails with ESTALE and the kernel resolves the path again. */
 #ifndef HOLDFAST_FS_OPS_ROOT_GETATTR_H
 #define HOLDFAST_FS_OPS_ROOT_GETATTR_H
 
 #include "fs/core/fuse_request.h"
 
-/* The cluster was never reached: the root has the attributes of a new one's until it tells. */
+/* Give the root the default attributes of a new cluster, marked as stale, until the cluster is
+ * first reached. */
 void root_assume(struct fs *fs);
 
-/* Answer. */
+/* Handle GETATTR of the root. */
 void root_getattr(fuse_req_t req);
 
-/* What was told of the root, and when the cluster was asked about it. */
+/* The cached root attributes that are being revalidated, and when the query was sent. */
 struct root_told {
     uint64_t asked_mono_ns;
     uid_t uid;
@@ -25,18 +24,19 @@ struct root_told {
     uint32_t perm;
 };
 
-/* Ask whether what was told of the root still holds (fs->root_stale).
+/* Send a query to revalidate the root's stale attributes (fs->root_stale).
  *
- * @ret_told: what the caller got through by.  Others may ask at the same time.
- * Return: 0; positive errno: `cb` does not come. */
+ * @ret_told: receives the attributes that admitted the caller; other revalidations may run
+ * concurrently.
+ * Return: 0; a positive errno, in which case `cb` is not called. */
 int root_confirm(const struct fuse_request *request,
                  struct root_told *ret_told,
                  client_reply_cb cb,
                  void *arg);
 
-/* What the answer says.
+/* Evaluate the response to root_confirm().
  *
- * Return: 0 it holds; ESTALE it did not; another positive errno. */
+ * Return: 0 if owner and mode are unchanged; ESTALE if they differ; another positive errno. */
 int root_confirmed(struct fs *fs, const struct client_reply *r, const struct root_told *told);
 
 #endif

@@ -41,11 +41,11 @@ void file_change_end(struct file_change *c, int error)
 {
     struct fs *fs = c->request.fs;
     c->on_done(c, error);
-    fuse_request_reply_errno(&c->request, error); /* Does nothing where on_done() has answered. */
+    fuse_request_reply_errno(&c->request, error); /* No effect if on_done() has replied. */
     if (c->handle != NULL)
         handle_unref(fs, c->handle);
     if (c->inode != NULL) {
-        inode_changed(c->inode); /* Most likely by on_done(). */
+        inode_changed(c->inode); /* on_done() usually modifies the inode. */
         inode_unref(&fs->inodes, c->inode);
     }
     buf_deinit(&c->text);
@@ -69,14 +69,14 @@ static void on_answer(void *arg, const struct client_result *r)
 void file_change_fill(struct file_change *c, Hf__Command *command)
 {
     const struct inode *i = c->inode;
-    /* A descriptor that locked the name after its lease had ended stands for the name. */
+    /* A descriptor that locked the name after its lease had ended refers to the name. */
     bool is_name =
         i->kind == INODE_FREE || (c->handle != NULL && locker_of_handle(c->handle) != NULL);
     command->op = WIRE_OP_WRITE;
     command->uid = command->gid = command->perm = UINT32_MAX;
     if (i->file_id != 0 && fs_has_identity(c->request.fs))
         return;
-    if (i->file_id != 0 || !is_name) { /* Whatever its name is by now. */
+    if (i->file_id != 0 || !is_name) { /* Address the file by ID, under any name. */
         command->token = i->file_id != 0 ? i->file_id : i->id;
         command->flags |= WIRE_F_ANYWHERE;
         return;

@@ -1,7 +1,7 @@
-/* Change a small file for a caller: what stands at a path though nobody holds it.
+/* Sends commands that modify a small file: a file that exists whether or not it is locked.
  *
- * The kernel has checked the modes (default_permissions).  A cluster with older nodes knows no such
- * files (fs_has_files()). */
+ * The kernel has already checked the permission bits (default_permissions). Clusters at an older
+ * feature level have no small files: see fs_has_files(). */
 #ifndef HOLDFAST_FS_OPS_SMALL_FILE_CHANGE_H
 #define HOLDFAST_FS_OPS_SMALL_FILE_CHANGE_H
 
@@ -13,46 +13,46 @@ struct handle;
 
 struct file_change {
     struct fuse_request request;
-    struct target target;     /* A copy. */
-    struct target to;         /* LINK and RENAME: the new name, a copy; else its path is NULL. */
-    struct buf text;          /* WRITE: copied, since the kernel's is gone when the answer comes. */
-    struct inode *inode;      /* That is changed, with a reference; or NULL. */
-    struct handle *handle;    /* Through which, with a reference; or NULL. */
-    uint64_t context;         /* For on_done. */
-    fuse_ino_t new_parent;    /* RENAME. */
-    uint64_t replaced_token;  /* RENAME: of the caller's lease on the new name; or 0. */
-    struct fuse_file_info fi; /* OPEN: the answer. */
-    int without;              /* REMOVE: the answer where there is no file. */
-    uint32_t code;            /* enum wire_code, once it was answered. */
-    uint64_t file_id;         /* Once it is done: the file, if the cluster names it. */
-    /* Done: 0 or a positive errno.  What it does not answer is answered with `error`. */
+    struct target target;    /* An owned copy. */
+    struct target to;        /* LINK, RENAME: a copy of the new name; otherwise its path is NULL. */
+    struct buf text;         /* WRITE: a copy of the data, because the kernel's buffer is reused. */
+    struct inode *inode;     /* The inode to change (holds a reference), or NULL. */
+    struct handle *handle;   /* The open file (holds a reference), or NULL. */
+    uint64_t context;        /* Passed through to on_done. */
+    fuse_ino_t new_parent;   /* RENAME: the destination directory. */
+    uint64_t replaced_token; /* RENAME: token of the caller's lease on the new name, or 0. */
+    struct fuse_file_info fi; /* OPEN: the file info for the reply. */
+    int without;              /* REMOVE: the errno (or 0) to reply if no file exists. */
+    uint32_t code;            /* The response's enum wire_code. */
+    uint64_t file_id;         /* The file's ID, if the response has one. */
+    /* Called with 0 or a positive errno. If it sends no reply, `error` is sent. */
     void (*on_done)(struct file_change *c, int error);
 };
 
-/* At this path?  None ever stands at that of a tree lock. */
+/* Return true if a small file can exist at `path`. A tree lock never has one. */
 bool fs_has_files_at(const struct fs *fs, const char *path);
 
-/* @target: copied.  @inode, @handle: may be NULL. */
+/* Prepare a change. `target` is copied; `inode` and `handle` may be NULL. */
 struct file_change *file_change_new(fuse_req_t req,
                                     const struct target *target,
                                     struct inode *inode,
                                     struct handle *handle,
                                     void (*on_done)(struct file_change *c, int error));
 
-/* Send it; takes `c` over.  The paths, the text and, of a WRITE, the attributes that a new file has
- * are filled in. */
+/* Fill in the command's paths, data and default mtime, and send it. Takes ownership of `c`. */
 void file_change_send(struct file_change *c, Hf__Command *command);
 
-/* Nothing is sent after all: it ends, with an errno. */
+/* Call on_done with `error`, reply if it has not, and free `c`. */
 void file_change_end(struct file_change *c, int error);
 
-/* WRITE, as far as it is the same for all: which file is meant, and may it be made? */
+/* Fill in the common part of a WRITE command: which file it addresses, and whether it may create
+ * it. */
 void file_change_fill(struct file_change *c, Hf__Command *command);
 
 /* Warn if a holder overwrites contents of which it could read only the report. */
 void file_change_check_overwrite(struct inode *inode);
 
-/* The file of this inode is known now. */
+/* Bind the inode to the file ID from a successful response. */
 void file_change_take_id(struct file_change *c);
 
 #endif

@@ -18,9 +18,9 @@
 
 struct creation {
     struct fuse_request request;
-    struct inode *directory; /* With a reference. */
+    struct inode *directory; /* Holds a reference. */
     struct inode *existing;  /* The file that is being truncated, with a reference; or NULL. */
-    struct target name;      /* A copy. */
+    struct target name;      /* An owned copy. */
     char *link_text;         /* Owned; NULL for a regular file. */
     struct fuse_file_info fi;
     uint32_t perm;
@@ -106,7 +106,8 @@ static void truncate_existing(struct creation *c)
         finish(c, error);
 }
 
-/* The kernel believes that it creates the file, so it checks neither its type nor its mode. */
+/* Check an open of an existing file; return 0 or a positive errno. The kernel believes that it
+ * creates the file, so it checks neither its type nor its mode. */
 static int refusal(const struct creation *c, const struct inode *inode)
 {
     int access_mode = c->fi.flags & O_ACCMODE;
@@ -130,7 +131,7 @@ static void on_existing(void *arg, const struct client_reply *r)
         return;
     }
     if (attr_entry(c->request.fs, c->directory, r->query, 0, &entry, &c->existing) < 0) {
-        send_create(c); /* It is gone again. */
+        send_create(c); /* The file was removed concurrently. */
         return;
     }
     error = refusal(c, c->existing);
@@ -205,7 +206,7 @@ static void send_create(struct creation *c)
         finish(c, error);
 }
 
-/* Return: NULL if the name is invalid; the request has been answered then. */
+/* Return: NULL if the name is invalid; the request has then been failed. */
 static struct creation *
 creation_new(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {

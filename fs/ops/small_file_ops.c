@@ -38,7 +38,8 @@ static void on_written(struct file_change *c, int error)
                 (c->code == WIRE_CODE_NOT_FOUND && inode_is_lease(c->inode))) &&
                !fs->options->files && fuse_request_waiting(&c->request)) {
         struct target target = target_of_inode(c->inode);
-        /* A lease, perhaps the caller's own that another daemon made. */
+        /* The name has a lease, perhaps the caller's from an earlier mount: write a note instead.
+         */
         struct written_command note = {.verb = COMMAND_NOTE,
                                        .note = bytes_of(c->text.data, c->text.size)};
         lease_change_start(fuse_request_take(&c->request), &target, c->handle, &note, c->context,
@@ -46,11 +47,12 @@ static void on_written(struct file_change *c, int error)
     } else if (c->code == WIRE_CODE_CONFLICT) {
         fuse_request_reply_errno(&c->request, EPERM);
     } else if (c->code == WIRE_CODE_NOT_FOUND || c->code == WIRE_CODE_NO_PARENT) {
-        fuse_request_reply_errno(&c->request, ESTALE); /* Removed since it was opened. */
+        fuse_request_reply_errno(&c->request, ESTALE); /* The file was removed after the open. */
     }
 }
 
-/* Who lost a lease here must not leave a file in its place, which would look like that. */
+/* Return true if the caller recently lost a lease at `path`. It must not create a small file there,
+ * which would look like the lease. */
 static bool lost_it(const struct fuse_request *r, const char *path)
 {
     struct fs *fs = r->fs;
@@ -72,7 +74,7 @@ void file_ops_write(
     }
     size_t room = WIRE_FILE_BYTES_MAX - (is_append ? 0 : (size_t)at);
     if (text.size > room)
-        text.size = room; /* The rest is refused when it comes, as on any file system. */
+        text.size = room; /* A short write; the next write fails with EFBIG. */
     struct target target = target_of_inode(handle->inode);
     struct file_change *c = file_change_new(req, &target, handle->inode, handle, on_written);
     c->context = text.size;
@@ -85,11 +87,11 @@ void file_ops_write(
     file_change_fill(c, &command);
     if (inode_is_lease(handle->inode) && !handle->fs->options->files &&
         (command.flags & WIRE_F_MAKE) == 0) {
-        /* What somebody holds by a lease only he may write: on_written().  Its number would say that it is
-         * written as a file. */
+        /* Only the holder may write to a lease: see on_written(). With the token set, the cluster
+         * would treat the data as file content. */
         command.token = 0;
         command.flags &= ~WIRE_F_ANYWHERE;
-        if (fs_has_identity(handle->fs)) { /* Never the file that has the name by now. */
+        if (fs_has_identity(handle->fs)) { /* Never write to a replacement of the file. */
             command.flags |= WIRE_F_OR_NAME;
             c->target.file_id = c->target.file_id != 0 ? c->target.file_id : handle->inode->id;
         }
@@ -113,13 +115,13 @@ static void on_emptied(struct file_change *c, int error)
         /* ESTALE makes the kernel look the name up again. */
         (void)fuse_reply_err(request, c->code == WIRE_CODE_NOT_FOUND ? ESTALE : error);
     }
-    handle_unref(fs, c->handle); /* The kernel will not close it. */
+    handle_unref(fs, c->handle); /* No RELEASE follows a failed OPEN. */
 }
 
-/* The kernel was told that it is not open, so another daemon must not find it open either. */
+/* The open has failed with EINTR, so a restarted daemon must not restore the handle. */
 static void on_empty_interrupted(struct fuse_request *request)
 {
-    const struct file_change *c = (const struct file_change *)request; /* Its first member. */
+    const struct file_change *c = (const struct file_change *)request; /* The first member. */
     handle_closed(c->handle);
 }
 
@@ -155,12 +157,14 @@ static void reply_attr(struct file_change *c)
 static void on_changed(struct file_change *c, int error)
 {
     struct lease *left = leases_find(&c->request.fs->leases, c->context);
-    bool was_lease = left != NULL && left->left; /* This very change was to end it. */
+    /* This command turns the lease into a small file. */
+    bool was_lease = left != NULL && left->left;
     if (error != 0) {
         if (was_lease)
             leases_not_released(left);
         if (c->code == WIRE_CODE_NOT_FOUND)
-            fuse_request_reply_errno(&c->request, ESTALE); /* Removed since it was opened. */
+            /* The file was removed after the open. */
+            fuse_request_reply_errno(&c->request, ESTALE);
         return;
     }
     if (was_lease) {
@@ -172,8 +176,8 @@ static void on_changed(struct file_change *c, int error)
     reply_attr(c);
 }
 
-/* Was it the caller itself that took it, and not a process before or after it?  (The kernel does not tell
- * through which descriptor a mode is set.) */
+/* Return true if the calling process itself acquired the lease, not an ancestor or descendant. The
+ * kernel does not report which descriptor a mode change uses. */
 static bool is_maker(const struct file_change *c, const struct lease *lease)
 {
     struct lineage caller;
@@ -181,7 +185,7 @@ static bool is_maker(const struct file_change *c, const struct lease *lease)
     return lease->n_heirs > 0 && caller.n > 0 && process_equal(lease->heirs[0], caller.ids[0]);
 }
 
-/* May the caller make an ordinary file of the lease's? */
+/* Return true if the caller may turn the lease into an ordinary file. */
 static bool may_leave(struct file_change *c, struct lease *lease)
 {
     struct lineage caller;
@@ -199,13 +203,13 @@ static uint64_t mtime_of(const struct stat *attr, int to_set)
         return clock_wall_ns(clock_system());
     if ((to_set & FUSE_SET_ATTR_MTIME) == 0)
         return 0;
-    if (s < 0 || s > INT64_MAX / (int64_t)NS_PER_S - 1) /* Cut, as file systems do. */
+    if (s < 0 || s > INT64_MAX / (int64_t)NS_PER_S - 1) /* Clamp, as local file systems do. */
         return s < 0 ? 1 : (uint64_t)INT64_MAX;
     uint64_t ns = (uint64_t)s * NS_PER_S + (uint64_t)attr->st_mtim.tv_nsec;
     return ns > 0 ? ns : 1;
 }
 
-/* What is asked for, into the command and, for the answer, into the inode. */
+/* Copy the requested attributes into the command and, for the reply, into the inode. */
 static void
 fill_attributes(struct file_change *c, const struct stat *attr, int to_set, Hf__Command *command)
 {
@@ -228,8 +232,8 @@ fill_attributes(struct file_change *c, const struct stat *attr, int to_set, Hf__
     inode_changed(i);
 }
 
-/* Does nothing change?  Then everybody may, as on any file system.  (What another daemon was asked for stands in the
- * inode already, done or not.) */
+/* Return true if the request changes nothing, which any user may do. Replayed requests are
+ * excluded, because the previous daemon may have updated the inode without updating the cluster. */
 static bool
 is_so_already(const struct fs *fs, const struct inode *i, const struct stat *attr, int to_set)
 {
@@ -262,7 +266,7 @@ bool file_ops_setattr(
     if (!is_file && (lease == NULL || !prepares) && !cuts)
         return false;
     if (is_file && inode->file_id == 0 && (to_set & FUSE_SET_ATTR_SIZE) != 0 && attr->st_size == 0)
-        return false; /* O_TRUNC of what is no file yet. */
+        return false; /* O_TRUNC of a name that has no small file yet. */
     if ((to_set & FUSE_SET_ATTR_SIZE) != 0 && attr->st_size > (off_t)WIRE_FILE_BYTES_MAX) {
         (void)fuse_reply_err(req, EFBIG);
         return true;
@@ -279,8 +283,9 @@ bool file_ops_setattr(
             file_change_end(c, EPERM);
             return true;
         }
-        /* Who makes a file and sets its mode or owner prepares it for others, as install(1) does: it stays, and
-         * is no lock.  By chmod(1), a script that holds a lock opens its file to others. */
+        /* A creator that sets the mode or owner is preparing the file for others, as install(1)
+         * does, so the lease becomes a small file. A script that runs chmod(1) only shares its lock
+         * file. */
         if (is_maker(c, lease) && lease->n_adopters == 0) {
             leases_leaving(lease);
             c->context = command.token = lease->token;
@@ -315,7 +320,7 @@ static void on_removed(struct file_change *c, int error)
         return;
     inode_entries_changed(&fs->inodes, c->context);
     if (i != NULL && i->file_id != 0 && i->n_links > 1)
-        i->n_links--; /* It has another name, by which it is found when it is asked for. */
+        i->n_links--; /* The next GETATTR finds the file's remaining name. */
     else if (i != NULL)
         i->n_links = 0;
 }
@@ -344,10 +349,12 @@ static void on_made(struct file_change *c, int error)
     handle_changed(c->handle);
     if (error == 0)
         file_change_take_id(c);
-    fuse_request_reply_errno(&c->request, 0); /* Whoever closes a file can do nothing about it. */
+    /* The caller of close(2) could not handle an error. */
+    fuse_request_reply_errno(&c->request, 0);
 }
 
-/* Did it make a name, and nothing else?  (Who locks it makes no file.) */
+/* Return true if the handle created a name and never locked it, so that closing it creates a small
+ * file. */
 static bool makes_file(const struct handle *h)
 {
     const struct inode *i = h->inode;
@@ -361,8 +368,8 @@ bool file_ops_made(fuse_req_t req, struct handle *handle)
     Hf__Command command = HF__COMMAND__INIT;
     if (!makes_file(handle))
         return false;
-    /* `exec 9>FILE` closes a copy of the descriptor at once, and locks the file later; and so does each command that is
-     * run before that. */
+    /* `exec 9>FILE` closes a duplicate of the descriptor immediately and locks the file later. Each
+     * command that runs in between also closes a duplicate. */
     uint32_t tid = (uint32_t)fuse_req_ctx(req)->pid;
     if ((handle->maker != 0 &&
          process_of_thread(handle->fs->processes, tid).pid != handle->maker) ||
@@ -387,7 +394,7 @@ bool file_ops_made(fuse_req_t req, struct handle *handle)
 static void on_made_late(void *arg, const struct client_result *r)
 {
     (void)arg;
-    (void)r; /* There is nobody left to tell. */
+    (void)r; /* The file is closed, so an error cannot be reported. */
 }
 
 void file_ops_made_late(const struct handle *handle)

@@ -1,43 +1,48 @@
-/* What programs do to small files: write, truncate, chmod, touch, remove them, and make them by
- * opening alone. */
+/* Implements write, truncate, chmod, touch and unlink for small files, and their creation on close.
+ */
 #ifndef HOLDFAST_FS_OPS_SMALL_FILE_OPS_H
 #define HOLDFAST_FS_OPS_SMALL_FILE_OPS_H
 
 #include "fs/core/target.h"
 #include "fs/file/handle.h"
 
-/* Put bytes into the file that is open, made if nothing stands there.
+/* Write to an open file, creating the small file if it does not exist.
  *
- * @is_append: behind what is there, wherever that ends by now. */
+ * @is_append: write at the file's current end, ignoring `off`. */
 void file_ops_write(
     fuse_req_t req, struct handle *handle, struct bytes text, off_t off, bool is_append);
 
-/* OPEN with O_TRUNC of a file that has a text: the answer comes when that is gone.
+/* Handle OPEN with O_TRUNC of a file that has content; replies after the truncation.
  *
- * @fi: the answer.  Return: false: there is none; the request is to be answered. */
+ * @fi: the file info for the reply.
+ * Return: false if there is nothing to truncate; the caller must reply. */
 bool file_ops_empty(fuse_req_t req, struct handle *handle, const struct fuse_file_info *fi);
 
-/* SETATTR, but of a lease's times.  Return: false: that is not ours to answer. */
+/* Handle SETATTR of a small file. Return: false if it does not apply, for example to a lease's
+ * times; the caller must reply. */
 bool file_ops_setattr(fuse_req_t req,
                       struct inode *inode,
                       struct handle *handle,
                       const struct stat *attr,
                       int to_set);
 
-/* SETATTR of a lease's times, which has renewed it: the file that programs see there gets inode->time_ns, too. */
+/* After SETATTR has renewed a lease, store inode->time_ns as the mtime of the lease's file, and
+ * reply. */
 void file_ops_touch(fuse_req_t req, struct inode *inode);
 
-/* UNLINK of a name that nobody holds.
+/* Handle UNLINK of a small file.
  *
- * @parent: inode number of its directory.  @without: the answer where there is no file. */
+ * @parent: inode number of its directory.
+ * @without: the errno (or 0) to reply if no file exists. */
 void file_ops_remove(fuse_req_t req, const struct target *name, fuse_ino_t parent, int without);
 
-/* FLUSH: the open file made a name, and nobody has locked it: from now on it is a file.
+/* Handle FLUSH: create the small file if the open created the name and never locked it.
  *
- * Return: false: it is none; the request is to be answered. */
+ * Return: false if no file is created; the caller must reply. */
 bool file_ops_made(fuse_req_t req, struct handle *handle);
 
-/* RELEASE: the same, where another process had it open still; nobody waits for it. */
+/* On RELEASE, create the small file that FLUSH skipped because the file was still open elsewhere.
+ * Does not wait for the result. */
 void file_ops_made_late(const struct handle *handle);
 
 #endif

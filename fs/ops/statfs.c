@@ -1,5 +1,5 @@
-/* STATFS: `df -i` shows how many locks there may be and how many are held; `df`, how much small files may
- * hold, and do. */
+/* FUSE handler for STATFS. `df -i` shows the limit on holds and their number; `df` shows the space
+ * for small files and its use. */
 #include "fs/ops/ops.h"
 
 #include "fs/core/errno_table.h"
@@ -28,7 +28,8 @@ static void on_counts(void *arg, const struct client_reply *reply)
         uint64_t used = (counts->file_bytes + st.f_bsize - 1) / st.f_bsize;
         uint64_t total = counts->limits != NULL ? counts->limits->file_bytes_max : 0;
         st.f_blocks =
-            (total != 0 ? total : WIRE_FILES_BYTES_MAX) / st.f_bsize; /* 0: older nodes. */
+            /* Older nodes report no limit. */
+            (total != 0 ? total : WIRE_FILES_BYTES_MAX) / st.f_bsize;
         st.f_bfree = st.f_bavail = used < st.f_blocks ? st.f_blocks - used : 0;
         (void)fuse_reply_statfs(request, &st);
     }

@@ -1,4 +1,5 @@
-/* SYMLINK and READLINK: the Emacs idiom.  The text is the lock's note. */
+/* FUSE handlers for SYMLINK and READLINK. Programs such as Emacs lock by creating a symbolic link,
+ * whose target is stored as the lease's note. */
 #include "fs/ops/small_file_change.h"
 
 #include "fs/core/cluster_rpc.h"
@@ -38,7 +39,7 @@ void ops_symlink(fuse_req_t req, const char *text, fuse_ino_t parent, const char
 
 struct readlink {
     struct fuse_request request;
-    uint64_t token; /* Of the lease, or the id of the file. */
+    uint64_t token; /* The lease's token, or the file's ID. */
 };
 
 static void on_readlink(void *arg, const struct client_reply *reply)

@@ -5,11 +5,12 @@
 static void on_init(void *userdata, struct fuse_conn_info *conn)
 {
     struct fs *fs = userdata;
-    /* Messages come by read(2) into one buffer. */
+    /* The daemon receives requests with read(2) into a single buffer. */
     conn->want &= ~(FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE |
                     FUSE_CAP_AUTO_INVAL_DATA);
-    /* One write is one command.  The kernel cuts it where it has no page left, and each part of a writev(2) takes
-     * one, however short, or two.  libfuse's buffer has room for so much anyway. */
+    /* A written command must arrive in one request. The kernel splits a write when it runs out of
+     * pages, and each writev(2) segment uses one or two pages, however short. libfuse's buffer is
+     * this large anyway. */
     conn->max_write = 1u << 20;
     watchers_start(fs);
 }

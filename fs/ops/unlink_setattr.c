@@ -1,4 +1,4 @@
-/* UNLINK and SETATTR of locks. */
+/* FUSE handlers for UNLINK, which releases a lock, and SETATTR, which can renew a lease. */
 #include "fs/ops/ops.h"
 
 #include "fs/core/request_progress.h"
@@ -16,12 +16,12 @@
 
 static void on_unlinked(struct lease_change *a, int error)
 {
-    /* What nobody holds, or the caller has unlocked by this, may be a file; and for programs that know only
-     * files, what others have locked is one to be removed, too. */
+    /* A small file may remain if the lock was free or has just been unlocked. With `-o files`, a
+     * file that another owner has locked is removed too. */
     bool may_be_file = error == ENOENT || (error == 0 && a->unlocks) ||
                        (error == EPERM && a->request.fs->options->files);
     const struct inode *i = inode_free_lock_at(&a->request.fs->inodes, a->path);
-    if (error == 0 && i != NULL && i->file_id == 0) /* The kernel has looked it up just now. */
+    if (error == 0 && i != NULL && i->file_id == 0) /* The preceding lookup found no small file. */
         may_be_file = false;
     if (may_be_file && fs_has_files_at(a->request.fs, a->path) &&
         fuse_request_waiting(&a->request)) {
@@ -31,7 +31,7 @@ static void on_unlinked(struct lease_change *a, int error)
     }
     if (error == 0) {
         inode_entries_changed(&a->request.fs->inodes, a->context);
-        if (fuse_request_waiting(&a->request)) /* Else the kernel takes it for undone. */
+        if (fuse_request_waiting(&a->request)) /* After EINTR the kernel assumes failure. */
             watchers_unlinked(a->request.fs, inode_hold_number(a->token));
     }
     fuse_request_reply_errno(&a->request, error);
@@ -75,10 +75,10 @@ static void on_touched(struct lease_change *a, int error)
         return;
     struct inode *inode = inode_get(&fs->inodes, a->context);
     if (inode == NULL || (inode->kind == INODE_HOLD && inode->id != a->token)) {
-        (void)fuse_reply_err(request, ESTALE); /* Another file than the one that was touched. */
+        (void)fuse_reply_err(request, ESTALE); /* The renewed hold is not the touched file. */
         return;
     }
-    inode->changed_ns = clock_wall_ns(clock_system()); /* Till the cluster is asked. */
+    inode->changed_ns = clock_wall_ns(clock_system()); /* An estimate until the next query. */
     inode->time_ns = a->command.mtime_ns != 0 ? a->command.mtime_ns : inode->changed_ns;
     inode_changed(inode);
     if (fs->options->files && inode->kind == INODE_HOLD && inode->type == S_IFREG &&
@@ -88,7 +88,8 @@ static void on_touched(struct lease_change *a, int error)
         reply_attr(request, inode);
 }
 
-/* truncate(2) and O_TRUNC: there is no content, so the owner may, and nothing happens. */
+/* Return the errno (or 0) for truncating a lock. A lock has no content, so for its holder this is a
+ * no-op. */
 static int truncate_error(fuse_req_t req, const struct inode *inode, const struct handle *handle)
 {
     struct fs *fs = fuse_request_fs(req);
@@ -102,23 +103,23 @@ static int truncate_error(fuse_req_t req, const struct inode *inode, const struc
         return 0;
     const struct lease *h = leases_find(&fs->leases, inode->id);
     struct process_id process = process_of_thread(fs->processes, (uint32_t)caller->pid);
-    (void)process_lineage(fs->processes, process, &lineage); /* Unknown: n = 0. */
+    (void)process_lineage(fs->processes, process, &lineage); /* On failure, lineage.n is 0. */
     bool allowed = h != NULL && leases_authorised(&fs->leases, h, caller->uid, &lineage);
     return !allowed ? EPERM : h->state == LEASE_ENDED ? ESTALE : 0;
 }
 
-/* What stat(2) is to show of a lock that is touched.  A time that the caller names is shown as it
- * is; and since programs that lock by mkdir(2) compare, such a lock always has one. */
+/* Return the mtime for a touched lock, or 0 for the renewal time. An explicit time is kept exactly.
+ * A lock directory always gets an mtime, because programs that lock with mkdir(2) compare it. */
 static uint64_t
 mtime_of(const struct inode *inode, const struct stat *attr, int to_set, bool is_stored)
 {
     bool named = (to_set & FUSE_SET_ATTR_MTIME) != 0 && (to_set & FUSE_SET_ATTR_MTIME_NOW) == 0;
     int64_t s = attr->st_mtim.tv_sec;
     if ((to_set & (FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW)) == 0 && inode->type == S_IFDIR)
-        return inode->time_ns; /* Only the time of access. */
+        return inode->time_ns; /* Only atime is being set. */
     if (!named)
         return inode->type == S_IFDIR || is_stored ? clock_wall_ns(clock_system()) : 0;
-    if (s < 0 || s > INT64_MAX / (int64_t)NS_PER_S - 1) /* Cut, as file systems do. */
+    if (s < 0 || s > INT64_MAX / (int64_t)NS_PER_S - 1) /* Clamp, as local file systems do. */
         return s < 0 ? 1 : (uint64_t)INT64_MAX;
     uint64_t ns = (uint64_t)s * NS_PER_S + (uint64_t)attr->st_mtim.tv_nsec;
     return ns > 0 ? ns : 1;
@@ -155,7 +156,7 @@ void ops_setattr(
         file_ops_setattr(req, inode, handle, attr, to_set))
         return;
     if ((to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0)
-        error = EPERM; /* A lock's owner is its holder. */
+        error = EPERM; /* A lock's owner and mode are fixed when it is acquired. */
     else if ((to_set & FUSE_SET_ATTR_SIZE) != 0)
         error = truncate_error(req, inode, handle);
     else if ((to_set & times) != 0) {

@@ -10,7 +10,7 @@ static bool is_blank(char c)
     return c == ' ' || c == '\t' || c == '\r';
 }
 
-/* Take the next word off the front; empty at the end. */
+/* Remove and return the first word of `rest`; empty if there is none. */
 static struct bytes next_word(struct bytes *rest)
 {
     const char *p = rest->data, *end = p + rest->size;

@@ -1,10 +1,10 @@
-/* What a program writes to a lock file.  Pure.
+/* Parses the commands that programs write to a lock file. Performs no I/O.
  *
  *     renew [DURATION] [TOKEN]   keep [TOKEN]   release [TOKEN]
  *
- * DURATION has a unit ("90s"); TOKEN is a number without one.  A first word that is no command
- * makes the whole text a note; a command word with something wrong behind it is an error, so that
- * a slip of the pen never turns into a note. */
+ * DURATION has a unit ("90s"); TOKEN is a plain number. If the first word is not a command, the
+ * whole text is a note. A command with invalid arguments is an error, so that a mistyped argument
+ * never becomes a note. */
 #ifndef HOLDFAST_FS_OPS_WRITE_COMMAND_H
 #define HOLDFAST_FS_OPS_WRITE_COMMAND_H
 
@@ -17,25 +17,25 @@ enum command_verb {
     COMMAND_RENEW,
     COMMAND_KEEP,
     COMMAND_RELEASE,
-    COMMAND_RENAME, /* rename(2): nothing that is written. */
-    COMMAND_LINK,   /* link(2): likewise. */
+    COMMAND_RENAME, /* From rename(2); never parsed from text. */
+    COMMAND_LINK,   /* From link(2); never parsed from text. */
 };
 
 struct written_command {
     enum command_verb verb;
-    uint64_t ttl_ms;   /* RENEW: the new ttl; 0 = as before. */
-    uint64_t token;    /* 0 = none given. */
-    struct bytes note; /* NOTE: inside the text that was parsed. */
-    uint64_t mtime_ns; /* RENEW: what stat(2) is to show as mtime; 0 = the time of the renewal. */
-    uint64_t to_parent_id; /* The directory of `to`. */
-    const char *to;        /* RENAME, LINK: the other path. */
-    uint32_t kind;         /* LINK: of the new hold (enum wire_kind). */
-    uint64_t only;         /* LINK: nothing but the hold with this token; 0: whichever it is. */
+    uint64_t ttl_ms;       /* RENEW: the new TTL; 0 keeps the current one. */
+    uint64_t token;        /* 0 if none was given. */
+    struct bytes note;     /* NOTE: points into the parsed text. */
+    uint64_t mtime_ns;     /* RENEW: the new mtime; 0 means the time of the renewal. */
+    uint64_t to_parent_id; /* ID of the directory of `to`. */
+    const char *to;        /* RENAME, LINK: the destination path. */
+    uint32_t kind;         /* LINK: the new hold's enum wire_kind. */
+    uint64_t only;         /* LINK: the source must have this token; 0 accepts any. */
 };
 
-/* Parse one write.  One trailing newline does not count.
+/* Parse the data of one write, ignoring one trailing newline.
  *
- * Return: 0; -EINVAL a command with wrong arguments; -EFBIG a note above its bound. */
+ * Return: 0; -EINVAL if a command has invalid arguments; -EFBIG if a note is too long. */
 int command_parse(struct bytes text, struct written_command *ret_command);
 
 #endif

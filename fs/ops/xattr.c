@@ -1,6 +1,7 @@
-/* GETXATTR, LISTXATTR, SETXATTR, REMOVEXATTR.
+/* FUSE handlers for GETXATTR, LISTXATTR, SETXATTR and REMOVEXATTR.
  *
- * Names outside user.holdfast. cost the cluster nothing: `ls -l` asks for several a file. */
+ * Names outside user.holdfast. need no query, which matters because `ls -l` requests several for
+ * each file. */
 #include "fs/ops/ops.h"
 
 #include "fs/core/cluster_rpc.h"
@@ -26,7 +27,7 @@ enum xattr {
     XATTR_TTL,
     XATTR_REMAINING,
     XATTR_MODE,
-    XATTR_REPORT, /* All of it, as a read shows it on a mount without -o files. */
+    XATTR_REPORT, /* The whole report, as read(2) returns it without -o files. */
     XATTR_COUNT,
 };
 
@@ -36,21 +37,23 @@ static const char *const lock_names[XATTR_COUNT] = {
     [XATTR_MODE] = PREFIX "mode",   [XATTR_REPORT] = PREFIX "report",
 };
 
-/* Of directories: by these the command line tool finds the cluster from any of them.  They are listed
- * for the root alone, since programs that copy directories copy what is listed. */
+/* Directory attributes from which the CLI finds the cluster. Every directory has them, but only the
+ * root lists them, because copy tools copy all listed attributes. */
 static const char *const root_names[] = {PREFIX "cluster", PREFIX "mount"};
 
-/* Likewise, and not listed: what it is called in the mount.  A bind mount may show a part only. */
+/* An unlisted directory attribute: the path within the mount, of which a bind mount may show only a
+ * part. */
 static const char path_name[] = PREFIX "path";
 
-/* Likewise: who can read them can use the mount, and so its socket (fs/proxy/proxy.h). */
+/* Unlisted directory attributes: the proxy's socket and key (fs/proxy/proxy.h). Reading them proves
+ * access to the mount. */
 static const char *const socket_names[] = {PREFIX "socket", PREFIX "socket_key"};
 
 struct getxattr {
     struct fuse_request request;
-    struct inode *inode; /* With a reference. */
+    struct inode *inode; /* Holds a reference. */
     enum xattr what;
-    size_t size; /* Of the caller's buffer; 0: it asks for the size. */
+    size_t size; /* Size of the caller's buffer; 0 requests the value's size. */
 };
 
 static void reply_value(fuse_req_t req, const void *value, size_t value_size, size_t size)
@@ -103,8 +106,8 @@ static const Hf__Hold *find_owner(const Hf__Node *node, const char *owner)
     return NULL;
 }
 
-/* The hold that is asked for.  The file of flock and fcntl locks stands for all holds at its path:
- * of several the caller wants its own, if it has one. */
+/* Return the hold whose attributes to report, or NULL. A file with flock or fcntl locks can have
+ * several holds; the caller's own is preferred. */
 static const Hf__Hold *find_hold(struct getxattr *g, const Hf__Node *node)
 {
     struct fs *fs = g->request.fs;
@@ -139,7 +142,7 @@ static void on_getxattr(void *arg, const struct client_reply *reply)
     if (request != NULL && node == NULL) {
         (void)fuse_reply_err(request, error);
     } else if (request != NULL && hold == NULL) {
-        (void)fuse_reply_err(request, ENODATA); /* It has ended. */
+        (void)fuse_reply_err(request, ENODATA); /* The lock is not held. */
     } else if (request != NULL) {
         struct buf value = BUF_INIT;
         if (g->what == XATTR_REPORT)
@@ -152,7 +155,8 @@ static void on_getxattr(void *arg, const struct client_reply *reply)
     getxattr_free(g);
 }
 
-/* What is no attribute of a lock.  A lock that is a directory is on the mount like any other. */
+/* Reply for an attribute that does not describe a lock. Lock directories have the directory
+ * attributes too. */
 static void getxattr_other(fuse_req_t req, const struct inode *inode, const char *name, size_t size)
 {
     struct fs *fs = fuse_request_fs(req);
@@ -233,7 +237,7 @@ static void on_ttl_set(struct lease_change *a, int error)
     fuse_request_reply_errno(&a->request, error);
 }
 
-/* Setting the ttl renews with it. */
+/* Setting user.holdfast.ttl_ms renews the lease with that TTL. */
 void ops_setxattr(
     fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, size_t size, int flags)
 {
@@ -255,7 +259,7 @@ void ops_setxattr(
         (void)fuse_reply_err(req, error);
     else {
         if (inode->type == S_IFDIR)
-            renew.mtime_ns = inode->time_ns; /* Of a directory a new attribute is no change. */
+            renew.mtime_ns = inode->time_ns; /* Setting an attribute keeps a directory's mtime. */
         struct target target = target_of_inode(inode);
         lease_change_start(req, &target, NULL, &renew, 0, on_ttl_set);
     }

@@ -1,4 +1,4 @@
-/* One program and one node. */
+/* One proxied connection: a local client on one side ("near") and a node on the other ("far"). */
 #include "fs/proxy/proxy_internal.h"
 
 #include "raftstore/base/log.h"
@@ -13,10 +13,11 @@
 #define DIAL_MS         1000u
 #define USER_TIMEOUT_MS 10000u
 #define HELLO_BYTES_MAX 4096u
-#define BACKLOG_BYTES   (256u * 1024u)        /* Of one reader; then we read no more for him. */
-#define BACKLOG_ALL     (64u * 1024u * 1024u) /* Of all together: then he has to go. */
-#define TTL_MIN_MS      1000u /* A user cannot make the watchdog stricter than this TTL does. */
-#define REQUESTS_MAX    64u   /* That wait for their turn. */
+#define BACKLOG_BYTES   (256u * 1024u) /* Per client; above it, reading from the node pauses. */
+/* For all clients; above it, a slow client is disconnected. */
+#define BACKLOG_ALL  (64u * 1024u * 1024u)
+#define TTL_MIN_MS   1000u /* A user cannot make the watchdog stricter than this TTL does. */
+#define REQUESTS_MAX 64u   /* Queued requests per client; at this limit, reading pauses. */
 
 static const struct stream_ops near_ops, far_ops;
 
@@ -25,7 +26,7 @@ void relay_fail(struct relay_link *l, uint64_t id, Hf__Failure__Code code, const
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     Hf__Failure failure = HF__FAILURE__INIT;
     failure.code = code;
-    failure.text = (char *)(uintptr_t)text; /* Only packed. */
+    failure.text = (char *)(uintptr_t)text; /* The text is only serialized. */
     frame.id = id;
     frame.body_case = HF__NODE_FRAME__BODY_FAILURE;
     frame.failure = &failure;
@@ -49,7 +50,7 @@ void relay_link_close(struct relay_link *l)
         return;
     l->closed = true;
     dial_cancel(l->dial);
-    stream_close(l->near); /* Writes what was said last. */
+    stream_close(l->near); /* Flushes pending output. */
     stream_close(l->far);
     LIST_REMOVE(l, entry);
     if (l->admitted)
@@ -73,7 +74,7 @@ void relay_link_set_ttl(struct relay_link *l, uint64_t ttl_ms)
     l->relay->on_session(l->relay->arg);
 }
 
-/* ---- Flow --------------------------------------------------------------------------------- */
+/* ---- Flow control ---- */
 
 void relay_link_pace(struct relay_link *l)
 {
@@ -95,7 +96,7 @@ static size_t backlog_of_all(const struct relay *r)
     return bytes;
 }
 
-/* The program has not read yet what it was sent. */
+/* Apply backpressure for a client that reads too slowly. */
 static void on_backlog(struct relay_link *l)
 {
     if (backlog_of_all(l->relay) > BACKLOG_ALL) {
@@ -123,11 +124,12 @@ static void on_far_drained(void *arg)
     relay_link_pace(arg);
 }
 
-/* ---- The node ----------------------------------------------------------------------------- */
+/* ---- Node side ---- */
 
 static void dial_next(struct relay_link *l, const char *why);
 
-/* A node says who belongs to the cluster: by these names programs ask for them. */
+/* Remember the member addresses from a node's hello, because clients request nodes by these
+ * addresses. */
 static void learn_members(struct relay *r, const Hf__NodeHello *hello)
 {
     unsigned n = 0;
@@ -141,7 +143,8 @@ static void learn_members(struct relay *r, const Hf__NodeHello *hello)
         r->n_members = n;
 }
 
-/* Return: NULL: it is the node that its certificate names. */
+/* Check a node's hello against its certificate. Return: NULL if it is valid, or an error message.
+ */
 static const char *check_node(const struct relay_link *l, const Hf__NodeFrame *frame)
 {
     const struct identity *identity = stream_identity(l->far);
@@ -197,7 +200,7 @@ static void on_far_ended(void *arg, int status)
     struct relay_link *l = arg;
     l->far = NULL;
     if (l->greeted)
-        relay_link_close(l); /* The program connects anew, and knows what it has no answer to. */
+        relay_link_close(l); /* The client reconnects and retries its own requests. */
     else
         dial_next(l, uv_strerror(status));
 }
@@ -225,7 +228,8 @@ static void on_dialed(void *arg, int status, struct stream *s)
     buf_add(stream_out(s), l->hello.data, l->hello.size);
 }
 
-/* @why: the last attempt failed; NULL = it is the first. */
+/* Connect to the next candidate node, or fail the connection if none is left.
+ * @why: the error of the previous attempt; NULL for the first attempt. */
 static void dial_next(struct relay_link *l, const char *why)
 {
     struct address a;
@@ -241,9 +245,9 @@ static void dial_next(struct relay_link *l, const char *why)
     refuse(l, HF__FAILURE__CODE__UNKNOWN, text);
 }
 
-/* ---- Which node --------------------------------------------------------------------------- */
+/* ---- Node selection ---- */
 
-/* All that the mount knows, the one that it talks to first. */
+/* Make all known nodes candidates: the leader first, then connected nodes, then the rest. */
 static void choose_any(struct relay_link *l, const struct client_node *known, unsigned n)
 {
     for (int round = 0; round < 3; round++)
@@ -255,8 +259,8 @@ static void choose_any(struct relay_link *l, const struct client_node *known, un
         }
 }
 
-/* One by its address, as the cluster or the mount's own source has it; to be reached as the mount
- * reaches it. */
+/* Make the node with address `member` the only candidate. The address may come from the member list
+ * or from the mount's source; the mount's own address for that node is preferred. */
 static void
 choose(struct relay_link *l, const char *member, const struct client_node *known, unsigned n)
 {
@@ -292,9 +296,9 @@ static void find_node(struct relay_link *l, const char *member)
         dial_next(l, NULL);
 }
 
-/* ---- The program -------------------------------------------------------------------------- */
+/* ---- Client side ---- */
 
-/* In a time that tells nothing. */
+/* Return true if `given` is the socket's key. */
 static bool is_key(const char *given, const char *key)
 {
     size_t size = strlen(key);
@@ -365,7 +369,7 @@ static const struct stream_ops near_ops = {
     .drained = on_near_drained,
 };
 
-/* Who it is, by the kernel.  Return: 0; negative errno. */
+/* Get the client's credentials from the kernel. Return: 0 or a negative errno. */
 static int read_user(struct relay_link *l)
 {
     struct ucred cred;
@@ -382,7 +386,7 @@ static int read_user(struct relay_link *l)
     l->user.is_owner = cred.uid == 0 || cred.uid == geteuid() || l->relay->is_open;
     size = 0;
     if (getsockopt(fd, SOL_SOCKET, SO_PEERGROUPS, NULL, &size) == 0)
-        return 0; /* None. */
+        return 0; /* No supplementary groups. */
     if (errno != ERANGE)
         return -errno;
     l->user.groups = xmalloc(size);

@@ -1,4 +1,5 @@
-/* What must be known to judge a request is asked for with the mount's own eyes: all at once. */
+/* Fetches the facts that the proxy needs to authorize a request, with concurrent queries under the
+ * mount's own identity. */
 #include "fs/proxy/proxy_internal.h"
 
 #include "raftstore/wire/pack.h"
@@ -10,15 +11,15 @@
 
 struct relay_check {
     struct relay_link *link;
-    unsigned n_open; /* Questions without an answer. */
+    unsigned n_open; /* Queries in flight. */
     struct relay_facts facts;
-    struct relay_asked *asked; /* Of each fact. */
+    struct relay_asked *asked; /* One for each entry of `facts`. */
 };
 
 struct relay_asked {
     struct relay_check *check;
     struct relay_fact *fact;
-    char *owner; /* OWNER: owned. */
+    char *owner; /* RELAY_OWNER: the owner text. Owned. */
 };
 
 static void check_free(struct relay_check *k)
@@ -65,7 +66,7 @@ static void learn_place(struct relay_fact *f, const Hf__Node *node)
     }
     uint32_t kind = node->n_holds > 0 ? node->holds[0]->kind : WIRE_KIND_API;
     if (kind == WIRE_KIND_DIRECTORY || kind == WIRE_KIND_MKDIR)
-        f->type = WIRE_NODE_DIRECTORY; /* It is one, in which there is nothing yet. */
+        f->type = WIRE_NODE_DIRECTORY; /* A lock directory counts as an empty directory. */
 }
 
 static void learn_uid(struct relay_fact *f, const struct relay_user *u, uint32_t uid)
@@ -74,7 +75,7 @@ static void learn_uid(struct relay_fact *f, const struct relay_user *u, uint32_t
     f->is_there = true;
 }
 
-/* Holds, and those who wait to get one, with this owner's text. */
+/* Record which users have holds or waiters with the queried owner text. */
 static void learn_owners(struct relay_asked *a, const Hf__Node *node)
 {
     const struct relay_user *u = &a->check->link->user;
@@ -84,7 +85,7 @@ static void learn_owners(struct relay_asked *a, const Hf__Node *node)
         if (bytes_equal(pack_bytes(node->waiters[i]->owner), bytes_str(a->owner)))
             learn_uid(a->fact, u, node->waiters[i]->uid);
     if (node->waiters_total > node->n_waiters)
-        a->fact->status = -EOVERFLOW; /* Who else waits is not known. */
+        a->fact->status = -EOVERFLOW; /* The list of waiters is truncated. */
 }
 
 static void on_answer(void *arg, const struct client_reply *reply)
@@ -94,7 +95,7 @@ static void on_answer(void *arg, const struct client_reply *reply)
     struct relay_fact *f = a->fact;
     f->status = reply->status;
     if (reply->status == 0 && f->question == RELAY_HOLD) {
-        /* A small file's number is no hold's: then there is none. */
+        /* The token may identify a small file, which has no hold. */
         if (q->n_nodes > 0 && q->nodes[0]->n_holds > 0)
             learn_uid(f, &a->check->link->user, q->nodes[0]->holds[0]->uid);
     } else if (reply->status == 0 && q->n_nodes == 0) {
@@ -142,7 +143,7 @@ void relay_check_begin(struct relay_link *l, const struct relay_questions *quest
         memcpy(f->path, q->path.size > 0 ? q->path.data : "", q->path.size);
         f->path[q->path.size] = '\0';
     }
-    k->n_open = 1; /* Until all are asked. */
+    k->n_open = 1; /* Prevents completion until all queries are sent. */
     for (size_t i = 0; i < questions->n; i++) {
         int r = ask(&k->asked[i], &questions->list[i]);
         k->facts.list[i].status = r;

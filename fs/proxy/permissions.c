@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#define NOBODY "-" /* No owner's text of ours: those of hosts and processes are longer. */
+#define NOBODY "-" /* An owner text that matches no hold: generated ones are longer. */
 
 static const char cant_walk[] = "a directory above it is closed to you";
 
@@ -29,9 +29,9 @@ bool relay_user_reads(const struct relay_user *u, const Hf__Node *node)
     return true;
 }
 
-/* ---- Questions ---------------------------------------------------------------------------- */
+/* ---- Required lookups ---- */
 
-/* Has this owner's text our uid in the place where `holdfast` puts it? */
+/* Return true if the owner text ends with this user's uid in the format that the CLI generates. */
 static bool is_own_text(const struct relay_user *u, struct bytes owner)
 {
     char end[16];
@@ -55,9 +55,10 @@ static void ask(struct relay_questions *q, struct relay_ask a)
         q->list[q->n++] = a;
 }
 
-/* The next directory on the way to a path, after the one with `size` bytes of it; SIZE_MAX = the root.
+/* Advance *size to the length of the next ancestor directory of `path`. Start with SIZE_MAX; the
+ * first result is 0, the root.
  *
- * Return: false: there is none between. */
+ * Return: false if no ancestor is left. */
 static bool next_directory(struct bytes path, size_t *size)
 {
     if (path.size == 0)
@@ -110,7 +111,7 @@ void relay_ask_command(const struct relay_user *u,
     }
 }
 
-/* ---- Judging ------------------------------------------------------------------------------ */
+/* ---- Authorization ---- */
 
 static const struct relay_fact *
 fact_of(const struct relay_facts *facts, enum relay_question question, struct bytes path)
@@ -122,7 +123,8 @@ fact_of(const struct relay_facts *facts, enum relay_question question, struct by
     return NULL;
 }
 
-/* Is everything known?  What the cluster does not let the mount see, it lets nobody here. */
+/* Check that all lookups succeeded. If the cluster denied one to the mount, the request is denied
+ * too. */
 static enum relay_verdict check_facts(const struct relay_facts *facts, const char **ret_why)
 {
     enum relay_verdict verdict = RELAY_YES;
@@ -137,11 +139,11 @@ static enum relay_verdict check_facts(const struct relay_facts *facts, const cha
     return verdict;
 }
 
-/* Go down to a path.
+/* Check search permission on each existing ancestor of `path`.
  *
- * @ret_last: the last directory on the way that is there; NULL: none is known.
- * @ret_whole: it is the path's own.
- * Return: false: one is closed to him. */
+ * @ret_last: the deepest existing ancestor; NULL if none is known.
+ * @ret_whole: true if that ancestor is the parent of `path`.
+ * Return: false if the user may not search an ancestor. */
 static bool walk(const struct relay_user *u,
                  const struct relay_facts *facts,
                  struct bytes path,
@@ -212,7 +214,7 @@ static bool judge_acquire(const struct relay_user *u,
     return true;
 }
 
-/* Of a hold that is there already. */
+/* Authorize a command on an existing hold. */
 static bool judge_hold(const struct relay_facts *facts, Hf__Command *c, const char **ret_why)
 {
     static uint8_t nobody[] = NOBODY;
@@ -225,7 +227,8 @@ static bool judge_hold(const struct relay_facts *facts, Hf__Command *c, const ch
             return false;
         }
     }
-    if (none) { /* The answer is that it isn't held, or what it was before, if this was asked before. */
+    /* Match no hold: the result is "not held", or the cached result of a retried command. */
+    if (none) {
         c->owner = pack_binary(bytes_of(nobody, sizeof nobody - 1));
         c->flags |= c->token != 0 ? WIRE_F_OWNER : 0;
     }

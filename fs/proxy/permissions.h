@@ -1,25 +1,25 @@
-/* What an ordinary user may ask the cluster for by way of the mount: what the file system offers him.
- * Pure.
+/* Decides which requests an unprivileged user may send through the mount's proxy: those that the
+ * file system would allow. Performs no I/O.
  *
- * | request                           | allowed if                                                  |
- * |-----------------------------------|-------------------------------------------------------------|
- * | status, members, sessions, counts | always: `.holdfast` tells everybody                         |
- * | show, list                        | he can walk there; what he can't read is left out           |
- * | follow events                     | he can walk to `.holdfast/events`, which tells the same     |
- * | open, keep, close a session       | it is one of his own                                        |
- * | acquire                           | he could make the file, or lock one that is there           |
- * | renew, release, convert, note     | the hold is his                                             |
- * | all else                          | never                                                       |
+ * | request                           | allowed if                                               |
+ * |-----------------------------------|----------------------------------------------------------|
+ * | status, members, sessions, counts | always: `.holdfast` shows them to all users              |
+ * | show, list                        | the user can reach the path; unreadable data is omitted  |
+ * | subscribe to events               | the user can reach `.holdfast/events`, which shows them  |
+ * | open, keep alive, close a session | the session belongs to the user                          |
+ * | acquire                           | the user could create the file, or lock the existing one |
+ * | renew, release, convert, note     | the hold belongs to the user                             |
+ * | anything else                     | never                                                    |
  *
- * He can walk to a path if he may search each directory above it.  He could make the file if its
- * directory is writable for him, and lock one that is there if he may read or write it; but a lease, as
- * O_EXCL makes it, is always a new file.  Missing parents need the right to write to the last directory
- * that exists.  The tree of a directory with the sticky bit is its owner's: others would keep people from what is
- * theirs.
+ * Reaching a path needs search permission on every ancestor. Creating a file needs write permission
+ * on its directory, or on the deepest existing ancestor if parents are missing. Locking an existing
+ * file needs read or write permission on it, but a lease always counts as a new file, as with
+ * O_EXCL. Only the owner may lock the tree of a sticky directory, because that lock blocks other
+ * users' files.
  *
- * An owner's text names a hold to whoever knows it, and everybody can read it.  So one that another user
- * has at that path is refused.  A text that ends in ":UID:" and 16 hexadecimal digits is its user's
- * alone, and needs no question. */
+ * An owner text identifies a hold, and all users can read it, so a text that another user has at
+ * the path is rejected. A text that ends in ":UID:" and 16 hexadecimal digits belongs to that user
+ * and needs no lookup. */
 #ifndef HOLDFAST_FS_PROXY_PERMISSIONS_H
 #define HOLDFAST_FS_PROXY_PERMISSIONS_H
 
@@ -31,25 +31,25 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* May he read what stands there? */
+/* Return true if the user may read the node's directory, or its file and all its holds. */
 bool relay_user_reads(const struct relay_user *u, const Hf__Node *node);
 
-/* ---- What must be known ------------------------------------------------------------------- */
+/* ---- Required lookups ---- */
 
 enum relay_question {
-    RELAY_PLACE, /* What stands at the path? */
-    RELAY_OWNER, /* Who has this owner's text there? */
-    RELAY_HOLD,  /* Whose is the hold with this token? */
+    RELAY_PLACE, /* Look up the type, owner and mode at the path. */
+    RELAY_OWNER, /* Look up which users have this owner text at the path. */
+    RELAY_HOLD,  /* Look up which user has the hold with this token. */
 };
 
-/* Of each path of a command: its directories, itself, and its owner. */
+/* For each path of a command: its ancestors, the path itself, and its owner. */
 #define RELAY_FACTS_MAX (WIRE_POOL_MAX * 18u)
 
 struct relay_ask {
     enum relay_question question;
     struct bytes path;  /* Borrowed from the request. */
-    struct bytes owner; /* OWNER. */
-    uint64_t token;     /* HOLD. */
+    struct bytes owner; /* RELAY_OWNER only. */
+    uint64_t token;     /* RELAY_HOLD only. */
 };
 
 struct relay_questions {
@@ -57,7 +57,8 @@ struct relay_questions {
     size_t n;
 };
 
-/* To judge a command, or a query of what stands at a path.  None: it needs no question. */
+/* List the lookups that are needed to authorize a command or a path query. The list may be empty.
+ */
 void relay_ask_command(const struct relay_user *u,
                        const Hf__Command *c,
                        struct relay_questions *ret_questions);
@@ -66,12 +67,12 @@ void relay_ask_query(const Hf__Query *q, struct relay_questions *ret_questions);
 struct relay_fact {
     char *path; /* Owned. */
     enum relay_question question;
-    int status;    /* Of the answer, as client_reply.status. */
-    uint32_t type; /* PLACE: enum wire_node_type. */
-    bool stands;   /* PLACE: a file, held or not. */
+    int status;    /* The lookup's client_reply.status. */
+    uint32_t type; /* RELAY_PLACE: enum wire_node_type. */
+    bool stands;   /* RELAY_PLACE: a small file or a hold exists. */
     uint32_t uid, gid, perm;
-    bool is_there; /* OWNER, HOLD: there is such a hold, or one who waits for it, */
-    bool is_own;   /* and all of them are this user's. */
+    bool is_there; /* RELAY_OWNER, RELAY_HOLD: a matching hold or waiter exists. */
+    bool is_own;   /* All matching holds and waiters belong to the requesting user. */
 };
 
 struct relay_facts {
@@ -79,24 +80,24 @@ struct relay_facts {
     size_t n;
 };
 
-/* ---- Judging ------------------------------------------------------------------------------ */
+/* ---- Authorization ---- */
 
 enum relay_verdict {
     RELAY_YES,
-    RELAY_NO,      /* *ret_why says why. */
-    RELAY_UNKNOWN, /* The cluster did not answer: later, perhaps. */
+    RELAY_NO,      /* *ret_why has the error message. */
+    RELAY_UNKNOWN, /* A lookup failed; the client may retry. */
 };
 
-/* Is it one of the commands that he may send at all? */
+/* Return true if an unprivileged user may send this kind of command at all. */
 bool relay_offers(const Hf__Command *c, const char **ret_why);
 
 /* May an ordinary user send a SHOW or LIST query of this form?  It must name its target by path. */
 bool relay_offers_query(const Hf__Query *q);
 
-/* With the answers to relay_ask_command().  What is unsure by then is made so that it can't touch
- * others' holds.
+/* Authorize a command, given the results of the lookups from relay_ask_command().
  *
- * @c: its gid is set as for a new file. */
+ * @c: modified. An acquire gets the gid that a new file would get. A command for a hold that was
+ * not found is changed so that it cannot match another user's later hold. */
 enum relay_verdict relay_judge_command(const struct relay_user *u,
                                        const struct relay_facts *facts,
                                        Hf__Command *c,

@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #define SWEEP_MS    5000u
-#define GREETING_MS 10000u /* From connecting to the node's hello. */
-#define STUCK_MS    30000u /* Without reading anything. */
+#define GREETING_MS 10000u /* Timeout from accepting a client to the node's hello. */
+#define STUCK_MS    30000u /* Timeout for a client that does not drain its backlog. */
 
 static void on_prepare(uv_prepare_t *prepare)
 {
@@ -46,7 +46,7 @@ static uint64_t descriptors_max(void)
     return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : UINT64_MAX;
 }
 
-/* Is it one of a comma list? */
+/* Return true if a comma-separated list contains `word`. */
 static bool has_word(const struct buf *list, const char *word)
 {
     const char *at = (const char *)list->data, *end = at + list->size;
@@ -61,7 +61,7 @@ static bool has_word(const struct buf *list, const char *word)
     return false;
 }
 
-/* Take over the descriptor.  Return: 0 or a negative errno. */
+/* Listen on `fd`, taking ownership of it. Return: 0 or a negative errno. */
 static int listen_on(struct relay *r, int fd)
 {
     int status = uv_pipe_open(&r->server, fd);
@@ -87,7 +87,7 @@ struct relay *relay_open(struct fs *fs, const struct relay_config *config)
     LIST_INIT(&r->links);
     stream_hub_init(&r->hub, fs->loop);
     stream_hub_set_tls(&r->hub, tls);
-    (void)uv_pipe_init(fs->loop, &r->server, 0); /* These three never fail. */
+    (void)uv_pipe_init(fs->loop, &r->server, 0); /* These three calls cannot fail. */
     (void)uv_prepare_init(fs->loop, &r->prepare);
     (void)uv_timer_init(fs->loop, &r->sweep);
     r->server.data = r->prepare.data = r->sweep.data = r;
@@ -96,12 +96,12 @@ struct relay *relay_open(struct fs *fs, const struct relay_config *config)
         LOG_ERROR("cannot accept connections on the mount's socket", "path=%s error=%d",
                   log_quote(bytes_str(config->path)), -status);
         relay_close(r);
-        return r; /* To be freed when the loop has ended. */
+        return r; /* The caller frees it after the event loop ends. */
     }
     (void)uv_prepare_start(&r->prepare, on_prepare);
     (void)uv_timer_start(&r->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
     fs->socket = config->path;
-    if (fs->life.socket_key[0] == '\0') { /* Programs go on with that of another daemon. */
+    if (fs->life.socket_key[0] == '\0') { /* After a restart, clients keep using the saved key. */
         (void)snprintf(fs->life.socket_key, sizeof fs->life.socket_key, "%016" PRIx64 "%016" PRIx64,
                        random_system(), random_system());
         saved_changed(&fs->saved, &fs->life.saved);

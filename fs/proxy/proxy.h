@@ -1,19 +1,21 @@
-/* The mount's door for programs of this host that speak the cluster's protocol, as `holdfast` does.
+/* A proxy through which local clients of the cluster protocol, such as the CLI, use the mount's
+ * connection settings and credentials.
  *
- *     program --unix socket, in the clear--> mount --TCP, TLS as the mount has it--> a node
+ *     client --Unix socket, plaintext--> mount --TCP, with the mount's TLS settings--> node
  *
- * A program connects as it would to a node.  Its hello names a node by its address (or none: any) and
- * has the mount's key.  The mount opens a connection of its own for it and passes frames on, both
- * ways: nothing is answered from memory, and nothing is sent twice.  So what the client library counts
- * its deadlines from, the moment at which it sent a request, is as true as without the mount.
+ * A client connects as it would to a node. Its hello contains the mount's key and, optionally, the
+ * address of a node. The proxy opens a separate node connection for each client and forwards frames
+ * in both directions. It never responds from a cache and never resends, so the client's deadlines,
+ * which count from the time of sending, remain valid.
  *
- * Who may.  Socket and key are attributes of the mount's directories: who can read one of them can use
- * the mount, and nobody else knows the key.  Without allow_other only the user who mounted is let in.
- * Root and that user may do what the mount itself may.  So may everybody where the nodes ask nobody who
- * he is: a refusal would keep him from nothing.  All others may do what the file system would let them do (permissions.h); who they are is told by the kernel, and put into what they send.
+ * Access: the socket's path and key are extended attributes of the mount's directories, so only
+ * users of the mount know the key. Without allow_other, only the mounting user is admitted. Root
+ * and that user have all of the mount's rights. So do all users if the nodes do not authenticate
+ * clients, because they could connect directly. Other users may do what the file system would allow
+ * (permissions.h); the proxy gets their identity from the kernel and writes it into their commands.
  *
- * Bounds: connections in all and of each user, frames (wire/frame.h), what waits for a slow reader,
- * the time until a connection must have said who it is.  All on the loop's thread. */
+ * The proxy limits connections (in total and per user), frame sizes (wire/frame.h), the backlog of
+ * a slow client, and the handshake time. It runs on the event loop's thread. */
 #ifndef HOLDFAST_FS_PROXY_PROXY_H
 #define HOLDFAST_FS_PROXY_PROXY_H
 
@@ -22,18 +24,18 @@
 struct relay;
 
 struct relay_config {
-    int listen_fd;           /* The supervisor's socket (socket_dir.h); the relay closes it. */
-    const char *path;        /* Of that socket; outlives the relay. */
-    const char *host;        /* The host that the mount represents; outlives the relay. */
+    int listen_fd;           /* The supervisor's socket (socket_dir.h); the proxy closes it. */
+    const char *path;        /* The socket's path; must outlive the proxy. */
+    const char *host;        /* The host that the mount represents; must outlive the proxy. */
     struct tls_context *tls; /* For connections to nodes; NULL: plaintext. */
     void (*on_session)(void *arg); /* relay_shortest_ttl_ms() may have decreased. */
     void *arg;
 };
 
-/* Accept connections, and set fs->socket and fs->socket_key.  A failure is logged, and the mount
+/* Accept connections, and set fs->socket and fs->socket_key. A failure is logged, and the mount
  * continues without the socket.
  *
- * Return: the relay, for relay_close() and relay_free(). */
+ * Return: the proxy, for relay_close() and relay_free(). */
 struct relay *relay_open(struct fs *fs, const struct relay_config *config);
 
 /* Return: the shortest session TTL among the connected clients; 0 if none has a session. */
@@ -42,10 +44,11 @@ uint64_t relay_shortest_ttl_ms(const struct relay *r);
 /* New connections to nodes use these certificates from now on.  NULL is accepted for `r`. */
 void relay_set_tls(struct relay *r, struct tls_context *tls);
 
-/* Close all connections, before the client is closed.  NULL is accepted. */
+/* Close all connections. Call this before closing the mount's client. NULL is ignored. */
 void relay_close(struct relay *r);
 
-/* When the loop has ended, and the client is gone.  NULL is accepted. */
+/* Free the proxy after the event loop has ended and the mount's client is closed. NULL is ignored.
+ */
 void relay_free(struct relay *r);
 
 #endif

@@ -1,14 +1,14 @@
-/* The parts of the relay; for relay*.c only.
+/* Declarations shared by the files that implement the mount's proxy for local clients.
  *
- *     proxy.c          the socket, who connects, and when it has to end
- *     socket_dir.c    the listening socket, in the supervisor
- *     quota.c    limits on connections
- *     connection.c     one program and one node: hellos, frames both ways
- *     legacy_clients.c   clients of version 0.2.0 that no longer send the key
- *     request.c  what an ordinary user asks for, in order
- *     lookup.c    asking the cluster what must be known for that
- *     permissions.c    judging it; pure
- *     response.c   what he may see of the answers; sessions */
+ *     proxy.c           accepting connections, timeouts, shutdown
+ *     socket_dir.c      the listening socket, in the supervisor
+ *     quota.c           limits on connections
+ *     connection.c      one client and its node: handshake and forwarding
+ *     legacy_clients.c  clients of version 0.2.0 that no longer send the key
+ *     request.c         authorizing and forwarding requests in order
+ *     lookup.c          querying the facts that authorization needs
+ *     permissions.c     the authorization rules
+ *     response.c        filtering responses; tracking sessions */
 #ifndef HOLDFAST_FS_PROXY_PROXY_INTERNAL_H
 #define HOLDFAST_FS_PROXY_PROXY_INTERNAL_H
 
@@ -18,17 +18,18 @@
 #include "raftstore/stream/dial.h"
 #include "raftstore/stream/stream.h"
 
-#define RELAY_NODES_MAX   64u /* That are tried, or known by their hellos. */
-#define RELAY_AWAITED_MAX 64u /* Answers of one program that are looked at. */
+#define RELAY_NODES_MAX   64u /* Limit on candidate nodes and on remembered members. */
+#define RELAY_AWAITED_MAX 64u /* Limit on intercepted responses pending per client. */
 
-/* A session that was opened here by an ordinary user: nobody else may speak in its name. */
+/* A session that an unprivileged user opened through the proxy. No other unprivileged user may use
+ * it. */
 struct relay_session {
     struct saved saved;
-    uint64_t id; /* Key. */
+    uint64_t id; /* Session ID; the hash key. */
     uid_t uid;
     uint64_t ttl_ms;
-    uint64_t used_ms; /* Loop time. */
-    bool restored;    /* It was opened through an earlier daemon. */
+    uint64_t used_ms; /* Event loop time of the last use. */
+    bool restored;    /* The session was opened through an earlier daemon. */
     UT_hash_handle hh;
 };
 
@@ -44,19 +45,19 @@ struct relay {
     void *arg;
     struct stream_hub hub;
     uv_pipe_t server;
-    uv_prepare_t prepare; /* Writes what was put out, before the loop waits. */
+    uv_prepare_t prepare; /* Flushes output before the event loop blocks. */
     uv_timer_t sweep;
     LIST_HEAD(, relay_link) links;
     struct relay_quota quota;
-    bool is_open; /* Everybody could connect to the nodes himself: in the clear, over TCP. */
-    struct relay_session *sessions;             /* uthash. */
-    struct relay_node members[RELAY_NODES_MAX]; /* As a node told them last. */
+    bool is_open; /* Any user could connect to the nodes directly, over plaintext TCP. */
+    struct relay_session *sessions;             /* Hash table by ID. */
+    struct relay_node members[RELAY_NODES_MAX]; /* From the most recent node hello. */
     unsigned n_members;
-    bool read_only; /* The mount is: nobody can make a file there. */
+    bool read_only; /* The mount is read-only, so acquires are rejected. */
     bool closed;
 };
 
-/* One request that waits for its turn. */
+/* A request that is queued for authorization. */
 struct relay_request {
     TAILQ_ENTRY(relay_request) entry;
     size_t size;
@@ -66,52 +67,52 @@ struct relay_request {
 enum relay_awaited_what { RELAY_OPEN, RELAY_KEEPALIVE, RELAY_SHOW, RELAY_LIST, RELAY_TOKEN };
 
 struct relay_awaited {
-    uint64_t id; /* That the node was given: ours alone, so that no other answer is taken for it. */
-    uint64_t own; /* That the program gave. */
+    uint64_t id;  /* The proxy's own frame ID, which no client request can have. */
+    uint64_t own; /* The client's original frame ID. */
     enum relay_awaited_what what;
-    uint64_t ttl_ms; /* OPEN. */
+    uint64_t ttl_ms; /* RELAY_OPEN: the session's TTL. */
 };
 
 struct relay_link {
     LIST_ENTRY(relay_link) entry;
     struct relay *relay;
     struct relay_user user;
-    unsigned n_refs;     /* Its own, and one of a check under way. */
-    struct stream *near; /* To the program. */
-    struct stream *far;  /* To the node; NULL before. */
+    unsigned n_refs;     /* One until the connection closes, and one for a running `check`. */
+    struct stream *near; /* The connection to the client. */
+    struct stream *far;  /* The connection to the node; NULL until established. */
     struct dial *dial;
-    struct relay_node *nodes; /* To be tried; owned. */
+    struct relay_node *nodes; /* Candidate nodes. Owned. */
     unsigned n_nodes, n_tried;
-    struct buf hello; /* For the node: a frame. */
-    bool greeted;     /* The node's hello came. */
-    bool admitted;    /* It counts against the quota. */
+    struct buf hello; /* The hello frame to send to the node. */
+    bool greeted;     /* The node's hello has arrived. */
+    bool admitted;    /* The connection counts against the quota. */
     bool closed;
-    bool far_paused;         /* The program reads slowly. */
-    uint64_t session_ttl_ms; /* Of the client's session; 0: unknown, or it has none. */
+    bool far_paused;         /* Reading from the node is paused for a slow client. */
+    uint64_t session_ttl_ms; /* TTL of the client's session; 0 if unknown or none. */
     uint64_t began_ms;
-    uint64_t stuck_ms; /* Since when it has taken nothing; 0 = it does. */
+    uint64_t stuck_ms; /* When the client's backlog exceeded the limit; 0 once drained. */
     TAILQ_HEAD(, relay_request) requests;
     unsigned n_requests;
-    struct relay_check *check; /* Of the first of them; NULL = none. */
+    struct relay_check *check; /* The lookups for the first queued request, or NULL. */
     struct relay_awaited awaited[RELAY_AWAITED_MAX];
     unsigned n_awaited;
-    uint64_t n_ids; /* Given so far. */
+    uint64_t n_ids; /* Number of proxy frame IDs assigned. */
 };
 
 /* ---- connection.c ------------------------------------------------------------------------- */
 
-/* Somebody has connected. */
+/* Accept a client connection. */
 void relay_link_accept(struct relay *r, uv_stream_t *server);
 void relay_link_close(struct relay_link *l);
 void relay_link_unref(struct relay_link *l);
 
-/* Tell the program why its request, or its connection (id 0), is refused. */
+/* Send a failure to the client for request `id`, or for the whole connection if `id` is 0. */
 void relay_fail(struct relay_link *l, uint64_t id, Hf__Failure__Code code, const char *text);
 
-/* The client has a session with this TTL. */
+/* Record the TTL of the client's session. */
 void relay_link_set_ttl(struct relay_link *l, uint64_t ttl_ms);
 
-/* Read on, or not for now. */
+/* Pause or resume reading from the client, according to the queue and the node's backlog. */
 void relay_link_pace(struct relay_link *l);
 
 /* ---- legacy_clients.c ----------------------------------------------------------------------- */
@@ -121,38 +122,39 @@ bool relay_legacy_admits(const struct relay_link *l, const Hf__ClientHello *hell
 
 /* ---- request.c ---------------------------------------------------------------------- */
 
-/* A frame of the program.  Return: 0; a negative errno that ends the connection. */
+/* Handle a frame from the client. Return: 0; a negative errno, which closes the connection. */
 int relay_request(struct relay_link *l, struct bytes body);
 
-/* Carry out what waits, up to the first that needs a check. */
+/* Process queued requests until one has to wait for lookups. */
 void relay_requests_run(struct relay_link *l);
 void relay_requests_clear(struct relay_link *l);
 
 /* ---- lookup.c ------------------------------------------------------------------------ */
 
-/* Find out what must be known to judge a request.  relay_checked() follows, from the loop. */
+/* Start the lookups for the first queued request. relay_checked() is called with the results. */
 void relay_check_begin(struct relay_link *l, const struct relay_questions *questions);
 void relay_checked(struct relay_link *l, const struct relay_facts *facts);
 
 /* ---- response.c ----------------------------------------------------------------------- */
 
-/* Numbers of frames from here on are the relay's. */
+/* Frame IDs from this value up are reserved for the proxy. */
 #define RELAY_IDS (UINT64_C(1) << 62)
 
-/* Look at the answer to this frame when it comes.
+/* Register a request whose response must be intercepted.
  *
- * Return: the id to send it with; 0: too many are awaited. */
+ * Return: the frame ID to send the request with; 0 if too many responses are pending. */
 uint64_t
 relay_await(struct relay_link *l, uint64_t id, enum relay_awaited_what what, uint64_t ttl_ms);
 
-/* A frame of the node.  Return: true: the program was told what it may know. */
+/* Intercept a frame from the node if it was registered. Return: true if it was handled; otherwise
+ * the caller forwards it. */
 bool relay_answer(struct relay_link *l, struct bytes body);
 
-/* Is it this user's?  Then it was used just now. */
+/* Return true if the session belongs to this user, and if so mark it as used. */
 bool relay_session_is_own(struct relay *r, uint64_t id, uid_t uid);
 void relay_sessions_sweep(struct relay *r);
 
-/* Those that were opened while another daemon served the mount. */
+/* Restore the sessions that users opened through the previous daemon. */
 void relay_sessions_restore(struct relay *r);
 bool relay_has_restored_session(const struct relay *r, uid_t uid);
 void relay_sessions_free(struct relay *r);

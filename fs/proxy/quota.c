@@ -7,7 +7,7 @@
 #include <uthash.h>
 
 struct relay_quota_user {
-    uid_t uid; /* Key. */
+    uid_t uid; /* Hash key. */
     unsigned n;
     UT_hash_handle hh;
 };

@@ -1,5 +1,7 @@
-/* What a program asks for.  Commands and questions about paths of an ordinary user are judged one
- * after the other, in the order in which they came; keepalives and the like pass them by. */
+/* Handles the requests of the proxy's clients.
+ *
+ * An unprivileged user's lock commands and path queries are authorized one at a time, in order of
+ * arrival. Keepalives and other requests that need no lookup bypass that queue. */
 #include "fs/proxy/proxy_internal.h"
 
 #include "fs/ops/rate_limit.h"
@@ -17,7 +19,7 @@ static void forward(struct relay_link *l, struct bytes body)
     frame_add(stream_out(l->far), body);
 }
 
-/* The frame with this command in the place of its own. */
+/* Forward a frame with its command replaced by `c`. */
 static void
 forward_command(struct relay_link *l, const Hf__ClientFrame *frame, const Hf__Command *c)
 {
@@ -32,7 +34,7 @@ forward_command(struct relay_link *l, const Hf__ClientFrame *frame, const Hf__Co
     buf_deinit(&packed);
 }
 
-/* A query whose answer is looked at. */
+/* Forward a query whose response must be filtered. */
 static void
 forward_awaited(struct relay_link *l, Hf__ClientFrame *frame, enum relay_awaited_what what)
 {
@@ -45,12 +47,13 @@ forward_awaited(struct relay_link *l, Hf__ClientFrame *frame, enum relay_awaited
     pack_add_frame(stream_out(l->far), &frame->base);
 }
 
-/* Who asks is what the kernel says, whatever the program does. */
+/* Overwrite the command's identity fields with the credentials that the kernel reported. */
 static void set_user(const struct relay_link *l, Hf__Command *c)
 {
     const struct relay *r = l->relay;
     if (c->op == WIRE_OP_SESSION_OPEN && (!l->user.is_owner || r->hub.tls != NULL))
-        c->host = pack_binary(bytes_str(r->host)); /* A mount's certificate speaks for that one. */
+        /* The mount's certificate is valid only for this host. */
+        c->host = pack_binary(bytes_str(r->host));
     if (c->op != WIRE_OP_ACQUIRE)
         return;
     c->uid = l->user.uid;
@@ -60,7 +63,7 @@ static void set_user(const struct relay_link *l, Hf__Command *c)
     c->perm &= 0777u;
 }
 
-/* ---- Those that wait for their turn ------------------------------------------------------- */
+/* ---- Authorization queue ---- */
 
 static void put_off(struct relay_link *l, struct bytes body)
 {
@@ -85,7 +88,7 @@ void relay_requests_clear(struct relay_link *l)
         drop_first(l);
 }
 
-/* It was judged: it goes on, or the program hears why not. */
+/* Forward an authorized request, or send the client a failure. */
 static void settle(struct relay_link *l,
                    Hf__ClientFrame *frame,
                    const Hf__Command *c,
@@ -109,8 +112,8 @@ static void settle(struct relay_link *l,
                         frame->query->what == HF__QUERY__WHAT__LIST ? RELAY_LIST : RELAY_SHOW);
 }
 
-/* What he must be allowed to ask.  What happens in the cluster is told by the file `.holdfast/events`,
- * too: who can walk to that may follow it here. */
+/* Return the query to authorize for a frame. A subscription needs search permission on the root, as
+ * does reading the same events from `.holdfast/events`. */
 static const Hf__Query *query_of(const Hf__ClientFrame *frame, Hf__Query *room)
 {
     if (frame->body_case == HF__CLIENT_FRAME__BODY_QUERY)
@@ -121,10 +124,10 @@ static const Hf__Query *query_of(const Hf__ClientFrame *frame, Hf__Query *room)
     return room;
 }
 
-/* Judge the first of those that wait.
+/* Authorize the first queued request.
  *
- * @facts: NULL: nothing is known yet.
- * Return: false: it needs a check, which has begun. */
+ * @facts: the lookup results; NULL if no lookup has run yet.
+ * Return: false if lookups were needed and have been started. */
 static bool take_first(struct relay_link *l, const struct relay_facts *facts)
 {
     static const struct relay_facts none;
@@ -134,7 +137,7 @@ static bool take_first(struct relay_link *l, const struct relay_facts *facts)
     Hf__Query room;
     const char *why = "";
     arena_init(&arena);
-    /* It was read before. */
+    /* The frame was validated before it was queued. */
     Hf__ClientFrame *frame = (Hf__ClientFrame *)pack_parse(&arena, &hf__client_frame__descriptor,
                                                            bytes_of(q->body, q->size));
     Hf__Command *c = frame->body_case != HF__CLIENT_FRAME__BODY_COMMAND
@@ -179,9 +182,9 @@ void relay_checked(struct relay_link *l, const struct relay_facts *facts)
     relay_link_pace(l);
 }
 
-/* ---- What comes --------------------------------------------------------------------------- */
+/* ---- Incoming requests ---- */
 
-/* As a node answers for a session that is another's: which is nothing to tell. */
+/* Respond as a node does for an unknown session, which does not reveal that another user has it. */
 static void no_session(struct relay_link *l, uint64_t id)
 {
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;

@@ -1,5 +1,5 @@
-/* Answers of the cluster that an ordinary user may not see as they are, and the sessions that he
- * opened. */
+/* Filters the responses that unprivileged proxy clients receive, and tracks the sessions that they
+ * open. */
 #include "fs/proxy/proxy_internal.h"
 
 #include "raftstore/wire/frame.h"
@@ -7,8 +7,8 @@
 
 #include "saved.pb-c.h"
 
-#define SESSION_REST_MS 60000u /* Beyond its ttl: longer than any clock is wrong by. */
-#define SESSIONS_MAX    65536u /* As many as a cluster has. */
+#define SESSION_REST_MS 60000u /* Retention beyond a session's TTL; exceeds any clock error. */
+#define SESSIONS_MAX    65536u /* The cluster's own limit on sessions. */
 
 uint64_t
 relay_await(struct relay_link *l, uint64_t id, enum relay_awaited_what what, uint64_t ttl_ms)
@@ -20,7 +20,8 @@ relay_await(struct relay_link *l, uint64_t id, enum relay_awaited_what what, uin
     return ours;
 }
 
-/* The first field of a NodeFrame; 0: it answers nothing. */
+/* Return the ID of a packed NodeFrame, which is its first field; 0 if the frame is not a response.
+ */
 static uint64_t id_of(struct bytes body)
 {
     const uint8_t *p = body.data;
@@ -51,7 +52,8 @@ static bool take(struct relay_link *l, uint64_t id, struct relay_awaited *ret)
 
 static void pack_session(const struct saved *saved, struct buf *out)
 {
-    const struct relay_session *s = (const struct relay_session *)saved; /* Its first member. */
+    /* `saved` is the first member. */
+    const struct relay_session *s = (const struct relay_session *)saved;
     Saved__Session m = SAVED__SESSION__INIT;
     m.id = s->id;
     m.uid = s->uid;
@@ -59,7 +61,8 @@ static void pack_session(const struct saved *saved, struct buf *out)
     pack_add(out, &m.base);
 }
 
-/* @place: of its record; 0: it has none yet. */
+/* Track a session.
+ * @place: the location of its saved record; 0 for a new session. */
 static void add_session(struct relay *r, uint64_t id, uid_t uid, uint64_t ttl_ms, uint64_t place)
 {
     static const struct saved_type type = {.kind = SAVED_SESSION, .pack = pack_session};
@@ -78,7 +81,7 @@ static void on_opened(struct relay_link *l, const Hf__Result *result, uint64_t t
     if (result->code == WIRE_CODE_OK && result->session_id != 0 &&
         HASH_COUNT(l->relay->sessions) < SESSIONS_MAX)
         add_session(l->relay, result->session_id, l->user.uid, ttl_ms, 0);
-    /* Of one that we don't know its owner hears that it is no more. */
+    /* An untracked session's commands fail with WIRE_CODE_NO_SESSION. */
 }
 
 static bool take_session(void *arg, const ProtobufCMessage *message, uint64_t place)
@@ -139,16 +142,18 @@ void relay_sessions_free(struct relay *r)
     }
 }
 
-/* ---- What may be read --------------------------------------------------------------------- */
+/* ---- Filtering ---- */
 
-/* The name may be known, since its directory can be listed; who holds it may not. */
+/* Hide a node's holders, waiters and file. Its name stays, because the user may list the directory.
+ */
 static void blank(Hf__Node *node)
 {
     node->n_holds = node->n_waiters = 0;
     node->file = NULL;
 }
 
-/* Return: NULL: he may see what is left; else why not. */
+/* Remove what the user may not read from a response. Return: NULL, or an error message if the whole
+ * response is denied. */
 static const char *
 filter(const struct relay_user *u, enum relay_awaited_what what, Hf__QueryReply *q)
 {

@@ -17,10 +17,11 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define TRIES_MAX  100 /* Mounts at one place: of other containers that share the directory. */
+#define TRIES_MAX  100 /* Mounts in different containers can share a path and this directory. */
 #define NAME_BYTES 32
 
-/* Where a user has what lasts for as long as he is logged in, or else what lasts. */
+/* Return the parent of the user's socket directories: the runtime directory, or else one in the
+ * state directory. May return NULL. */
 static char *name_parent(void)
 {
     const char *runtime = getenv("XDG_RUNTIME_DIR");
@@ -31,12 +32,13 @@ static char *name_parent(void)
     char *state = options_data_default(false, getenv("XDG_STATE_HOME"), getenv("HOME"));
     char *path = state != NULL ? xasprintf("%s/run", state) : NULL;
     if (state != NULL)
-        (void)host_make_directory(state); /* What failed is said below. */
+        (void)host_make_directory(state); /* make_parent() reports a failure. */
     free(state);
     return path;
 }
 
-/* Make the directory of all this user's mounts.  Others can go through it, and not list it. */
+/* Create the parent of this user's socket directories. Other users may search it, but not list it.
+ */
 static int make_parent(char **ret)
 {
     struct stat st;
@@ -47,7 +49,7 @@ static int make_parent(char **ret)
     if (r == 0 && lstat(path, &st) < 0)
         r = -errno;
     if (r == 0 && (!S_ISDIR(st.st_mode) || st.st_uid != geteuid() || (st.st_mode & 022) != 0))
-        r = -EPERM; /* Others could put their own socket in the place of ours. */
+        r = -EPERM; /* Another user could replace the socket. */
     if (r < 0)
         free(path);
     else
@@ -55,14 +57,15 @@ static int make_parent(char **ret)
     return r;
 }
 
-/* "locks-1a2b3c4d": for people, and one of this place alone. */
+/* Return a directory name such as "locks-1a2b3c4d": the mount point's base name and a hash of its
+ * path. */
 static char *name_of(const char *mount)
 {
     const char *slash = strrchr(mount, '/');
     char name[NAME_BYTES + 1];
     uint32_t hash = UINT32_C(0x811c9dc5); /* FNV-1a. */
     (void)snprintf(name, sizeof name, "%s",
-                   slash != NULL ? slash + 1 : mount); /* Cut on purpose. */
+                   slash != NULL ? slash + 1 : mount); /* Truncation is intended. */
     for (char *p = name; *p != '\0'; p++)
         if (!isalnum((unsigned char)*p) && *p != '-' && *p != '_')
             *p = '_';
@@ -71,7 +74,8 @@ static char *name_of(const char *mount)
     return xasprintf("%s-%08x", name, hash);
 }
 
-/* Return: 0; -EAGAIN if another mount uses it; another negative errno. */
+/* Create and lock a socket directory. Return: 0; -EAGAIN if another mount uses it; another negative
+ * errno. */
 static int lock_directory(struct relay_place *p, const char *directory, mode_t mode)
 {
     struct stat st, now;
@@ -83,7 +87,7 @@ static int lock_directory(struct relay_place *p, const char *directory, mode_t m
     if (fd < 0)
         return errno == ENOENT ? -EAGAIN : -errno;
     int r = flock(fd, LOCK_EX | LOCK_NB) < 0 ? -errno : 0;
-    /* The one before us may have taken it away between the two. */
+    /* The previous user may have removed the directory between open() and flock(). */
     if (r == 0 && (fstat(fd, &st) < 0 || lstat(directory, &now) < 0 || st.st_ino != now.st_ino))
         r = -EAGAIN;
     if (r == 0 && fchmod(fd, mode) < 0)
@@ -203,7 +207,7 @@ void relay_place_leave(struct relay_place *p)
 {
     if (p->lock_fd >= 0) {
         (void)unlink(p->socket);
-        (void)rmdir(p->directory); /* While it is locked: nobody else has begun to use it. */
+        (void)rmdir(p->directory); /* The lock ensures that no other mount uses it. */
     }
     relay_place_unlock(p);
     close_socket(p);

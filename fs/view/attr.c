@@ -12,8 +12,8 @@ static bool is_releasing(const struct fs *fs, const Hf__Hold *hold)
     return hold->session_bound && lockers_release(fs, pack_bytes(hold->owner));
 }
 
-/* Does a lease that the cluster still shows count for nothing here?  Not while somebody waits to hear that it is
- * released: others may see it held until then. */
+/* Return true if a lease that is being released is already hidden on this mount. It stays visible
+ * while a caller waits for the release, because other hosts may still see it as held. */
 static bool is_gone(const struct lease *h)
 {
     return h->state == LEASE_RELEASING && (!h->for_request || h->left);
@@ -58,7 +58,7 @@ void attr_update_hold(struct inode *inode, const Hf__Hold *hold)
     inode->size = inode->type == S_IFLNK ? (off_t)hold->note.len : 0;
 }
 
-/* By a lease, whose text the file is: then it is no file of its own yet. */
+/* Return true if the node has a hold with this token. */
 static bool is_held(const Hf__Node *node, uint64_t token)
 {
     for (size_t i = 0; i < node->n_holds; i++) {
@@ -88,7 +88,7 @@ void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node)
     inode->perm = f->perm & 0777u;
     inode->time_ns = f->mtime_ns;
     inode->changed_ns = f->changed_wall_ms * NS_PER_MS;
-    /* What is held shows a report instead of its text, whose size nobody knows before. */
+    /* A held lock shows a report instead of its content, and the report's size is not known yet. */
     inode->size = fs->options->files || node->n_holds == 0 ? (off_t)f->size : 0;
 }
 
@@ -145,7 +145,7 @@ double attr_timeout_s(const struct fs *fs, const struct inode *inode)
         return attr_directory_fresh_s(fs, inode);
     if (inode->kind == INODE_FREE && inode->file_id == 0 && fs->options->files)
         return 0; /* A file can appear at any moment. */
-    /* fstat(2) and lseek(2) must see at once what another host does to an open file. */
+    /* fstat(2) and lseek(2) must immediately see another host's changes to an open file. */
     return inode->file_id != 0 && inode->n_open > 0 ? 0 : ATTR_LOCK_TIMEOUT_S;
 }
 
@@ -167,7 +167,8 @@ struct inode *attr_file_inode(
     return inode;
 }
 
-/* Does the lease stand for the name, or is it only held on a file that has its own inode? */
+/* Return true if the name resolves to the lease's inode, and false if the lease is held on a file
+ * that has its own inode. */
 static bool is_shown_as_lease(struct fs *fs, const Hf__Hold *hold, const Hf__File *file)
 {
     const struct inode *known = inode_get(&fs->inodes, inode_hold_number(hold->token));
@@ -184,13 +185,13 @@ lease_inode(struct fs *fs, struct inode *directory, const char *path, const Hf__
     struct inode *inode = inode_hold(&fs->inodes, hold->token, path);
     const struct lease *own = leases_find(&fs->leases, hold->token);
     struct process_id process;
-    if (own == NULL || strcmp(own->at->path, path) == 0) /* Else the mount has newer news. */
+    if (own == NULL || strcmp(own->at->path, path) == 0) /* Otherwise the local path is newer. */
         inode_found(&fs->inodes, inode, directory, path);
     inode->is_local = own != NULL || owner_parse(&fs->namer, pack_bytes(hold->owner), &process);
     return inode;
 }
 
-/* A reply has the current path of the name, and so of its directory. */
+/* Update a directory's path from the current path of one of its entries. */
 static void follow_directory(struct fs *fs, struct inode *directory, char *path)
 {
     char *slash = strrchr(path, '/');

@@ -20,7 +20,7 @@ void lock_text_time(uint64_t wall_ms, struct buf *out)
     buf_printf(out, "%s.%03uZ", text, (unsigned)(wall_ms % 1000));
 }
 
-/* One line's value: control bytes and backslashes as \xNN, so that it stays one line. */
+/* Append a key=value line. Control bytes and backslashes are escaped as \xNN. */
 static void add_value(struct buf *out, const char *key, ProtobufCBinaryData value)
 {
     buf_printf(out, "%s=", key);
@@ -28,7 +28,8 @@ static void add_value(struct buf *out, const char *key, ProtobufCBinaryData valu
     buf_add(out, "\n", 1);
 }
 
-/* A lease outlives the session that told its host; the owner text of a mount begins with it. */
+/* Return the holder's host. A lease can outlive the session that supplied the host name; a mount's
+ * owner text then provides it. */
 static ProtobufCBinaryData host_of(const Hf__Hold *h)
 {
     const uint8_t *slash = h->host.len == 0 && h->kind != WIRE_KIND_API && h->owner.len > 0

@@ -1,4 +1,5 @@
-/* What `cat LOCK` shows: key=value lines, one block per hold.  Pure. */
+/* Formats the report that `cat LOCK` prints: key=value lines, one block per hold. Performs no I/O.
+ */
 #ifndef HOLDFAST_FS_VIEW_LOCK_REPORT_H
 #define HOLDFAST_FS_VIEW_LOCK_REPORT_H
 
@@ -8,12 +9,11 @@
 
 #include <stdint.h>
 
-/* Append the report of what stands at a path; nothing for a free lock.  Of several holders each
- * has its block, parted by an empty line; "holders=" tells how many there are, and "limit=" how
- * many a semaphore allows. */
+/* Append the report for a lock; a free lock adds nothing. Blocks are separated by an empty line.
+ * "holders=" is the number of holders, and "limit=" is a semaphore's capacity. */
 void lock_text_add(const Hf__Node *node, struct buf *out);
 
-/* Append an instant of the wall clock: "2026-11-24T06:20:01.123Z". */
+/* Append a wall-clock time in the format "2026-11-24T06:20:01.123Z". */
 void lock_text_time(uint64_t wall_ms, struct buf *out);
 
 #endif

@@ -15,19 +15,19 @@
 
 #define SWEEP_MS 1000u
 
-/* A file that may be watched, or a name that has ended, to be looked at in a moment. */
+/* A file that may be watched, or a released name, to be examined after WATCHERS_AGE_MS. */
 struct candidate {
     STAILQ_ENTRY(candidate) link;
     uint64_t number;
     uint64_t since_ms; /* Loop time. */
-    char *path;  /* Owned.  A name that was released here, perhaps not by unlink(2); or NULL. */
-    mode_t mode; /* Of that. */
-    bool probed; /* The kernel did not forget it. */
+    char *path;  /* A name released on this mount, perhaps not by unlink(2); or NULL. Owned. */
+    mode_t mode; /* File type of `path`. */
+    bool probed; /* The kernel kept the inode after a probe. */
 };
 
-/* A file of somebody else's hold that somebody here seems to watch. */
+/* The file of another client's hold that a local process appears to watch. */
 struct watched {
-    uint64_t number; /* Key. */
+    uint64_t number; /* Inode number; the hash key. */
     struct fs *fs;
     uint64_t probed_ms; /* Loop time. */
     struct follower follower;
@@ -38,7 +38,7 @@ static void on_timer(uv_timer_t *timer);
 
 static void pack(const struct saved *s, struct buf *out)
 {
-    const struct watchers *w = (const struct watchers *)s; /* Its first member. */
+    const struct watchers *w = (const struct watchers *)s; /* `saved` is the first member. */
     uint64_t gone[GONE_SAVED];
     Saved__Watchers m = SAVED__WATCHERS__INIT;
     m.n_gone = w->n_gone < GONE_SAVED ? w->n_gone : GONE_SAVED;
@@ -107,7 +107,7 @@ void watchers_free(struct watchers *w)
     free(w);
 }
 
-/* ---- What the kernel knows ---- */
+/* ---- Kernel state ---- */
 
 static bool is_remembered(const struct watchers *w, uint64_t number)
 {
@@ -129,7 +129,7 @@ void watchers_unlinked(struct fs *fs, uint64_t number)
         i->unlinked = true;
         inode_changed(i);
     }
-    /* Of a file that the kernel forgets nobody is told but with dirwatch. */
+    /* After FORGET, only dirwatch or a followed file could report the deletion again. */
     if (fs->options->dirwatch || fs->watchers->watched != NULL)
         watchers_replayed(fs, number);
 }
@@ -151,7 +151,7 @@ void watchers_replayed(struct fs *fs, uint64_t number)
     HASH_FIND(hh, w->watched, &number, sizeof number, one);
     if (one != NULL)
         unwatch(w, one);
-    /* The file of a path with session locks may come again. */
+    /* Remember only leases: the inode of a path with session locks can reappear. */
     if ((number & INODE_HOLD_BIT) != 0 && !is_remembered(w, number))
         remember(w, number);
 }
@@ -216,15 +216,15 @@ struct look {
     uint64_t number;
 };
 
-/* Does the file's hold stand? */
+/* Return true if the file that inode `i` represents still exists according to `node`. */
 static bool stands(const struct inode *i, const Hf__Node *node)
 {
     if (node->n_holds < node->holds_total)
-        return true; /* Not all are told. */
+        return true; /* The list of holds is truncated. */
     if (node->type == WIRE_NODE_DIRECTORY && (i->is_draft || i->kind == INODE_DIRECTORY))
-        return true; /* Something was made in it. */
+        return true; /* The lock directory became a real directory. */
     if (node->file != NULL && (i->kind == INODE_FREE || node->file->id == i->id))
-        return true; /* The lock is free, and its file stays. */
+        return true; /* The file remains when the lock is free. */
     for (size_t k = 0; k < node->n_holds; k++) {
         const Hf__Hold *h = node->holds[k];
         if (i->kind == INODE_HOLD ? h->token == i->id : h->session_bound)
@@ -278,7 +278,7 @@ static struct watched *watched_of(struct follower *f)
 
 static void on_file_news(struct follower *f, enum path_events_news news, uint64_t index)
 {
-    (void)news; /* Whichever: its end may have passed us by. */
+    (void)news; /* In every case, the end of the hold may have been missed. */
     (void)index;
     look(watched_of(f));
 }
@@ -292,7 +292,7 @@ static void on_file_event(struct follower *f, const Hf__Event *e)
         unwatch(fs->watchers, one);
     } else if (i->kind == INODE_FREE || (i->is_draft && e->type == WIRE_EFFECT_ENDED)) {
         if (e->type == WIRE_EFFECT_ENDED || e->type == WIRE_EFFECT_REMOVED)
-            look(one); /* There may be others. */
+            look(one); /* Other holders may remain. */
     } else if (e->token == i->id && e->type == WIRE_EFFECT_ENDED) {
         watchers_tell_deleted(fs, one->number, i->path, i->type);
         unwatch(fs->watchers, one);
@@ -323,7 +323,7 @@ static void watch(struct fs *fs, const struct inode *i)
     path_events_start(&fs->path_events, &one->follower, i->path);
 }
 
-/* May somebody's watch on it hang on our knowing what others do? */
+/* Return true if a watch on this inode depends on events from other clients. */
 static bool needs_news(struct fs *fs, const struct inode *i)
 {
     if (i->kind == INODE_FREE)
@@ -332,9 +332,9 @@ static bool needs_news(struct fs *fs, const struct inode *i)
     return own == NULL || own->state == LEASE_ENDED;
 }
 
-/* The kernel still knows it: does somebody watch it?
+/* Probe or follow an inode that the kernel still caches, because a process may be watching it.
  *
- * Return: false: that can't be found out now. */
+ * Return: false if the probe queue is full. */
 static bool consider(struct fs *fs, struct inode *i, bool probed)
 {
     if (i->kind != INODE_DIRECTORY && i->n_open == 0 && !is_gone(fs->watchers, i->number)) {
@@ -369,12 +369,12 @@ void watchers_known(struct fs *fs, struct inode *inode)
     if (w->closed || inode->known_ms != 0 || inode->kind == INODE_DIRECTORY || inode->n_open > 0)
         return;
     if (inode->kind == INODE_HOLD && !inode->ended && !needs_news(fs, inode))
-        return; /* Our own hold: its end will be known, whatever it is. */
+        return; /* The mount always learns when its own lease ends. */
     inode->known_ms = uv_now(fs->loop);
     (void)add_candidate(w, inode->number, NULL, 0);
 }
 
-/* What somebody watches is found as it was the first time. */
+/* Watched files are rediscovered by probing, as for a new lookup. */
 void watchers_restored(struct fs *fs)
 {
     struct inode *i, *next;
@@ -395,18 +395,18 @@ void watchers_on_done(void *fs, const struct notice *n)
     add_candidate(w, n->number, NULL, 0)->probed = true;
 }
 
-/* Return: false: not now. */
+/* Process one candidate. Return: false if it must be retried later. */
 static bool look_at(struct watchers *w, const struct candidate *c)
 {
     struct inode *i = watchers_inode(w->fs, c->number);
     if (c->path != NULL)
         watchers_tell_deleted(w->fs, c->number, c->path, c->mode);
-    else if (i != NULL && i->known_ms == c->since_ms) /* Else it is another one, and younger. */
+    else if (i != NULL && i->known_ms == c->since_ms) /* Otherwise a newer candidate exists. */
         return consider(w->fs, i, c->probed);
     return true;
 }
 
-/* Files that the kernel has forgotten are watched by nobody. */
+/* Stop following files that the kernel has forgotten, and probe the others periodically. */
 static void sweep(struct watchers *w)
 {
     struct watched *one, *next;
@@ -418,7 +418,7 @@ static void sweep(struct watchers *w)
             unwatch(w, one);
         } else if (now - one->probed_ms >= WATCHERS_PROBE_MS) {
             one->probed_ms = now;
-            (void)notifier_probe(w->fs->notifier, i->path, i->number); /* Else the next time. */
+            (void)notifier_probe(w->fs->notifier, i->path, i->number); /* Best effort. */
         }
     }
 }
@@ -445,7 +445,7 @@ static void on_timer(uv_timer_t *timer)
         (void)uv_timer_start(timer, on_timer, SWEEP_MS, 0);
 }
 
-/* ---- What ends here ---- */
+/* ---- This mount's holds ---- */
 
 bool watchers_is_ours(const struct fs *fs, const Hf__Event *e)
 {
@@ -458,13 +458,13 @@ void watchers_on_own_event(struct fs *fs, const Hf__Event *e)
     struct watchers *w = fs->watchers;
     if (w->closed || e->type != WIRE_EFFECT_ENDED || e->deadline_ns == 0 ||
         !watchers_is_ours(fs, e))
-        return; /* A lock that hangs on the session leaves no file of its own. */
+        return; /* A session-bound lock has no file of its own. */
     const struct lease *lease = leases_find(&w->fs->leases, e->token);
     if (lease != NULL && lease->left)
-        return; /* Its file is there still. */
+        return; /* The lease's file still exists. */
     if (lease != NULL && lease->is_draft && lease->state == LEASE_LIVE &&
         e->code == WIRE_CODE_RELEASED)
-        return; /* So is its directory: something was made in it. */
+        return; /* The directory still exists, because an entry was created in it. */
     uint64_t number = inode_hold_number(e->token);
     struct inode *i = watchers_inode(fs, number);
     if (i == NULL && !fs->options->dirwatch)
@@ -476,7 +476,7 @@ void watchers_on_own_event(struct fs *fs, const Hf__Event *e)
         inode_changed(i);
     }
     if (e->code == WIRE_CODE_RELEASED && fs->options->dirwatch)
-        add_candidate(w, number, path, mode); /* Most likely by unlink(2): that will be known. */
+        add_candidate(w, number, path, mode); /* Wait: an unlink(2) reports itself. */
     else if (e->code == WIRE_CODE_RELEASED)
         watchers_known(fs, i);
     else if (fs->options->dirwatch || i->n_open == 0)

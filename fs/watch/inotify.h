@@ -1,23 +1,22 @@
-/* What inotify watchers on this mount hear of, and when.
+/* Decides which inotify events to generate on this mount for changes that the kernel did not see.
  *
- * On a lock file.  IN_DELETE_SELF when its hold ends, wherever and however that happens.  The
- * kernel does not say what is watched.  But a file that it still knows WATCHERS_AGE_MS after it was
- * looked up or closed last, that nobody has open, and that it does not forget when it is made to
- * (notifier_probe()), is one that a watcher keeps.  The path of such a one, if it is not our own
- * hold, is followed, as long as that is so; files that were only looked at cost the cluster
- * nothing.  Of a file that is open the watchers hear after the last close, as on a local disk.
+ * Lock files get IN_DELETE_SELF when their hold ends, on any host and for any reason. The kernel
+ * does not report which files are watched. A file counts as watched if it is not open, the kernel
+ * still caches it WATCHERS_AGE_MS after its last lookup or close, and it survives a probe
+ * (notifier_probe()). While that is so, the mount subscribes to the path's events, unless the hold
+ * is its own. Files that were only looked up cost the cluster nothing. As on a local disk, an open
+ * file gets the event after its last close.
  *
- * On a directory, with `-o dirwatch`.  Everything is followed ("").  IN_CREATE, IN_DELETE and
- * IN_MOVED_* for locks of other mounts, of other programs, and for what ends here without an
- * unlink; IN_CREATE and IN_DELETE for files that others make and remove, and IN_CREATE also for the
- * first change of one that nobody here has seen yet; but only for directories that the kernel knows, in others there can be no watcher.  Of
- * what is done by system calls in this mount the kernel tells itself: never twice.
+ * Directories get events with `-o dirwatch`, which subscribes to all paths. IN_CREATE, IN_DELETE
+ * and IN_MOVED_* report the locks of other clients, and local locks that end without an unlink.
+ * IN_CREATE and IN_DELETE report small files that other clients create and remove; IN_CREATE also
+ * reports the first change to a file that this mount has not seen. Only directories that the kernel
+ * caches can be watched, so others are skipped. The kernel itself reports system calls on this
+ * mount, and those events are not duplicated.
  *
- * A lock's file that stays when the lock is free is not deleted, and nobody is told so.  Nor is anybody
- * told that a file was written into (IN_MODIFY).
- *
- * Told by the notifier.  Not told: directories made or removed elsewhere; what happened while
- * events were lost (a gap), but for files that are watched. */
+ * No event is generated for a released lock whose file remains, for writes (IN_MODIFY), for
+ * directories created or removed elsewhere, or for missed cluster events, except on watched files.
+ * inotify_thread.h delivers the events. */
 #ifndef HOLDFAST_FS_WATCH_INOTIFY_H
 #define HOLDFAST_FS_WATCH_INOTIFY_H
 
@@ -25,35 +24,35 @@
 #include "fs/watch/inotify_thread.h"
 
 #define WATCHERS_AGE_MS   50u
-#define WATCHERS_PROBE_MS 10000u /* A followed file is probed again. */
+#define WATCHERS_PROBE_MS 10000u /* Interval between probes of a followed file. */
 
 struct watchers;
 
 struct watchers *watchers_new(struct fs *fs);
-void watchers_start(struct fs *fs); /* The mount is there. */
+void watchers_start(struct fs *fs); /* Call once the file system is mounted. */
 void watchers_close(struct watchers *w);
 void watchers_free(struct watchers *w);
 
-/* In another daemon: what was told.  And once the mount is served: what the kernel knows may be watched.
- * Return: 0. */
+/* After a daemon restart, watchers_restore() loads the record of delivered events and returns 0.
+ * Once the mount is serving, watchers_restored() looks for watched files. */
 int watchers_restore(struct fs *fs);
 void watchers_restored(struct fs *fs);
 
-/* The kernel was told of this file, or has closed it: somebody may watch it from now on. */
+/* Note that the kernel has looked up or closed this file, so a process may now be watching it. */
 void watchers_known(struct fs *fs, struct inode *inode);
 
-/* An event of our own session. */
+/* Handle an event of the mount's own session. */
 void watchers_on_own_event(struct fs *fs, const Hf__Event *event);
 
-/* The kernel has removed the name of this hold's file (inode number): for a program that asked for
- * it, or since the notifier replayed it. */
+/* Record that the kernel has removed the name of inode `number`, because a program unlinked it or
+ * because the inotify thread replayed the removal. */
 void watchers_unlinked(struct fs *fs, uint64_t number);
 void watchers_replayed(struct fs *fs, uint64_t number);
 
-/* A notice was given. */
+/* Callback for a notice that the inotify thread has processed. */
 void watchers_on_done(void *fs, const struct notice *n);
 
-/* Has the kernel, by now, seen by itself what this notice tells? */
+/* Return true if the kernel has already seen the removal of this notice's file. */
 bool watchers_is_over(struct fs *fs, const struct notice *n);
 
 #endif

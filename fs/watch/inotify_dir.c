@@ -1,4 +1,4 @@
-/* What directory watchers hear of, with -o dirwatch: see inotify.h. */
+/* Generates inotify events for watched directories with `-o dirwatch` (see inotify.h). */
 #include "fs/watch/inotify_internal.h"
 
 #include "fs/core/cluster_rpc.h"
@@ -13,16 +13,16 @@
 
 #include <stdlib.h>
 
-/* A path with locks that hang on others' sessions, or can have several holders, or with a file that
- * stays. */
+/* A path whose existence needs a query: it has other sessions' locks, can have several holders, or
+ * has a small file. */
 struct crowded_path {
-    struct saved saved; /* The first. */
-    char *path;         /* Key; owned. */
-    bool is_new;        /* Something was written there: is it a file that nobody was told of yet? */
-    uint32_t uid;       /* Of whoever wrote it. */
+    struct saved saved; /* Must be first. */
+    char *path;         /* Hash key. Owned. */
+    bool is_new;        /* A write occurred, and the file may not have been reported yet. */
+    uint32_t uid;       /* User ID of the writer. */
     bool asking;
     bool ask_again;
-    bool failed; /* The last look had no answer. */
+    bool failed; /* The last query failed. */
     UT_hash_handle hh;
 };
 
@@ -69,7 +69,7 @@ static struct crowded_path *crowd_add(struct watchers *w, const char *path)
     return c;
 }
 
-/* Is anybody left? */
+/* Query whether the path still has a holder or a file. */
 static void crowd_look(struct fs *fs, struct crowded_path *c)
 {
     Hf__Query query = HF__QUERY__INIT;
@@ -100,14 +100,16 @@ static bool is_known(const struct fs *fs, const char *path, const Hf__File *file
     return i != NULL && i->n_lookups > 0 && file != NULL && i->file_id == file->id;
 }
 
-/* Return: false: there is nothing to be followed at this path (any more). */
+/* Report the creation or deletion that `node` implies. Return: false if the path needs no more
+ * tracking. */
 static bool crowd_tell(struct fs *fs, struct crowded_path *c, const Hf__Node *node)
 {
     bool none = node->holds_total == 0 && node->n_holds == 0 && node->file == NULL;
     bool tells = watchers_directory_is_known(fs, c->path);
     if (c->is_new) {
         if (none || (node->file != NULL && node->file->hold_token != 0))
-            return false; /* It came and went; or it is a lease's, which is told of by itself. */
+            /* The file is already gone, or belongs to a lease, which has its own events. */
+            return false;
         c->is_new = false;
         saved_changed(&fs->saved, &c->saved);
         if (tells && !is_known(fs, c->path, node->file))
@@ -141,7 +143,7 @@ static void on_crowd(void *arg, const struct client_reply *reply)
     free(l);
 }
 
-/* Does a lock of this mount, or a file that was seen here, make the path a file already? */
+/* Return true if the path already exists locally, through a lock of this mount or a known file. */
 static bool stands_here(struct fs *fs, const char *path)
 {
     const struct inode *i = inode_free_lock_at(&fs->inodes, path);
@@ -173,14 +175,15 @@ static void crowd_event(struct fs *fs, const Hf__Event *e, const char *path)
         crowd_look(fs, c);
 }
 
-/* A file that another one takes the place of was removed before: who watches the directory is told
- * of both. */
+/* Handle an event for a small file. A replaced file is removed first, so watchers get both events.
+ */
 static void file_event(struct fs *fs, const Hf__Event *e, const char *path)
 {
     struct crowded_path *c = crowd_find(fs->watchers, path);
     if (e->type == WIRE_EFFECT_REMOVED) {
         const struct inode *i = inode_free_lock_at(&fs->inodes, path);
-        /* The number of its lease, if it ended with one: that end is told only once. */
+        /* Use the lease's inode number, so that a lease that ended with the file is reported once.
+         */
         uint64_t number = i != NULL ? i->number : inode_hold_number(e->token);
         watchers_tell_deleted(fs, number, path, S_IFREG);
     } else if (c == NULL) {
@@ -188,7 +191,7 @@ static void file_event(struct fs *fs, const Hf__Event *e, const char *path)
         c->is_new = true;
         c->uid = e->uid;
     } else if (!c->is_new) {
-        return; /* It has changed. */
+        return; /* Only the content changed. */
     }
     if (c != NULL) {
         c->is_new = true;
@@ -231,7 +234,7 @@ void watchers_on_everything(struct follower *f, const Hf__Event *e)
     bool changes = e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_ENDED ||
                    e->type == WIRE_EFFECT_RENAMED || is_file;
     if (!changes || (is_file ? cluster_did_to_file(fs, e) : watchers_is_ours(fs, e)))
-        return; /* Its kernel has seen it, or watchers_on_own_event() tells. */
+        return; /* The kernel saw the change, or watchers_on_own_event() reports it. */
     char *path = pack_text(e->path);
     if (is_file)
         file_event(fs, e, path);
@@ -268,7 +271,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
         c->saved.place = place;
         c->is_new = m->is_new;
         c->uid = m->uid;
-        c->failed = true; /* To be looked at as soon as its events come. */
+        c->failed = true; /* Query the path once the subscription is active. */
     }
     free(path);
     return good;

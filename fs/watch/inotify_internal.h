@@ -1,16 +1,14 @@
-/* What the two halves of the watchers share:
+/* State shared by the two files that generate inotify events, and private to them.
  *
- *     inotify.c             files: those that somebody seems to watch, and what ends here
- *     inotify_dir.c   directories: everything that others do, with -o dirwatch
- *
- * Nothing else includes this. */
+ *     inotify.c      watched files, and the end of this mount's holds
+ *     inotify_dir.c  other clients' changes in directories, with -o dirwatch */
 #ifndef HOLDFAST_FS_WATCH_INOTIFY_INTERNAL_H
 #define HOLDFAST_FS_WATCH_INOTIFY_INTERNAL_H
 
 #include "fs/watch/inotify.h"
 
-#define GONE_MAX   8192u /* Files that are remembered as removed. */
-#define GONE_SAVED 64u   /* Of them, for another daemon: what is told may lag behind so far. */
+#define GONE_MAX   8192u /* Number of removed files to remember. */
+#define GONE_SAVED 64u   /* Number of those saved for a restarted daemon, whose events may lag. */
 
 struct candidate; /* inotify.c */
 struct watched;
@@ -18,40 +16,41 @@ struct crowded_path; /* inotify_dir.c */
 STAILQ_HEAD(candidate_list, candidate);
 
 struct gone {
-    uint64_t number; /* Key. */
+    uint64_t number; /* Inode number; the hash key. */
     UT_hash_handle hh;
 };
 
 struct watchers {
-    struct saved saved; /* The first. */
+    struct saved saved; /* Must be first. */
     struct fs *fs;
     bool closed;
     uv_timer_t timer;
     uint64_t swept_ms;                /* Loop time. */
-    struct candidate_list candidates; /* The oldest first. */
-    struct watched *watched;          /* uthash. */
-    struct follower all;              /* dirwatch: everything. */
-    struct crowded_path *crowds;      /* uthash. */
-    struct gone *gone;                /* uthash. */
-    struct gone ring[GONE_MAX];       /* Of which `gone` is made; used in turn. */
-    unsigned n_gone;                  /* Counts on. */
+    struct candidate_list candidates; /* Oldest first. */
+    struct watched *watched;          /* Hash table by inode number. */
+    struct follower all;              /* With dirwatch: the subscription to all paths. */
+    struct crowded_path *crowds;      /* Hash table by path. */
+    struct gone *gone;                /* Hash table of removed files. */
+    struct gone ring[GONE_MAX];       /* Ring buffer that stores the entries of `gone`. */
+    unsigned n_gone;                  /* Total number of entries ever added. */
 };
 
-/* The kernel's inode, if it has it. */
+/* Return the inode if the kernel has a reference to it; otherwise NULL. */
 struct inode *watchers_inode(struct fs *fs, uint64_t number);
 
-/* Does the kernel know the directory that this path is in?  In others nobody can watch. */
+/* Return true if the kernel caches the parent directory of `path`. Other directories cannot be
+ * watched. */
 bool watchers_directory_is_known(struct fs *fs, const char *path);
 
-/* A file's hold has ended: tell those who can hear it.
+/* Report the deletion of a file whose hold has ended, if a watcher could receive the event.
  *
- * @path, @mode: of a file that is not known here. */
+ * `path` and `mode` are used if the inode is unknown. */
 void watchers_tell_deleted(struct fs *fs, uint64_t number, const char *path, mode_t mode);
 
-/* Is it of a hold of this mount? */
+/* Return true if the event concerns a hold of this mount. */
 bool watchers_is_ours(const struct fs *fs, const Hf__Event *e);
 
-/* What watchers.all follows: everything. */
+/* Callbacks of the dirwatch subscription to all paths. */
 void watchers_on_everything(struct follower *f, const Hf__Event *e);
 void watchers_on_everything_news(struct follower *f, enum path_events_news news, uint64_t index);
 void watchers_free_crowds(struct watchers *w);

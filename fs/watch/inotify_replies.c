@@ -20,7 +20,7 @@ bool notifier_asks(fuse_req_t req)
     return true;
 }
 
-/* Is `name` in the directory the path that the change is about? */
+/* Return true if `name` in directory `parent` is `path`. */
 static bool names(struct fs *fs, fuse_ino_t parent, const char *name, const char *path)
 {
     char *joined = NULL;
@@ -31,7 +31,7 @@ static bool names(struct fs *fs, fuse_ino_t parent, const char *name, const char
     return same;
 }
 
-/* The file that the change is about, with a reference. */
+/* Return the inode that a notice refers to, with a reference. */
 static struct inode *subject(struct fs *fs, const struct notice *n)
 {
     struct inode *i = inode_get(&fs->inodes, n->number);
@@ -41,7 +41,7 @@ static struct inode *subject(struct fs *fs, const struct notice *n)
         i = inode_hold(&fs->inodes, n->number & ~INODE_HOLD_BIT, n->path);
     else
         i = inode_free_lock(&fs->inodes, n->path);
-    if (i->n_lookups == 0) { /* Nobody has seen it: until somebody looks it up, this will do. */
+    if (i->n_lookups == 0) { /* Placeholder attributes until the first real lookup. */
         i->type = n->mode;
         i->uid = n->uid;
         i->perm = n->mode == S_IFLNK ? 0777 : 0600;
@@ -56,7 +56,7 @@ static void reply_entry(fuse_req_t req, struct inode *i, bool as_ours)
     struct fs *fs = fuse_request_fs(req);
     struct fuse_entry_param e = {.ino = i->number};
     attr_inode(i, &e.attr);
-    if (as_ours) { /* The kernel lets us remove it, and then the last of it. */
+    if (as_ours) { /* Pass the kernel's permission check, and make this the last link. */
         e.attr.st_uid = geteuid();
         e.attr.st_nlink = i->type == S_IFDIR ? 2 : 1;
     }
@@ -65,7 +65,7 @@ static void reply_entry(fuse_req_t req, struct inode *i, bool as_ours)
         inode_forget(&fs->inodes, i->number, 1);
 }
 
-/* A directory on the way to it. */
+/* Return the inode of an intermediate directory in a notice's path, or NULL. */
 static struct inode *directory_of(struct fs *fs, fuse_ino_t parent, const char *name)
 {
     char *path = NULL;

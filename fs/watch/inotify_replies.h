@@ -1,23 +1,24 @@
-/* Answers to the notifier's thread: what it is told makes the kernel see the change that it is at.
+/* Replies to the FUSE requests of the inotify thread, so that the kernel sees the change that the
+ * thread is replaying.
  *
- * Its requests never reach the cluster, change nothing that is known here, and are answered before
- * the next one is read: a directory that it has locked is unlocked at once. */
+ * These requests never reach the cluster and change no lock state. Each gets its reply before the
+ * next request is read, so a directory that the thread has locked is unlocked immediately. */
 #ifndef HOLDFAST_FS_WATCH_INOTIFY_REPLIES_H
 #define HOLDFAST_FS_WATCH_INOTIFY_REPLIES_H
 
 #include "fs/core/fs.h"
 
-/* Does this request come from the thread?  Each operation asks first, and then leaves it to the
- * function below. */
+/* Return true if the request comes from the inotify thread. Each FUSE handler checks this first,
+ * and then delegates to one of the functions below. */
 bool notifier_asks(fuse_req_t req);
 
 void notifier_answer_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 void notifier_answer_getattr(fuse_req_t req, fuse_ino_t ino);
 
-/* MKNOD, MKDIR, SYMLINK. */
+/* Reply to MKNOD, MKDIR or SYMLINK. */
 void notifier_answer_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t type);
 
-/* UNLINK, RMDIR. */
+/* Reply to UNLINK or RMDIR. */
 void notifier_answer_unlink(fuse_req_t req, fuse_ino_t parent, const char *name);
 void notifier_answer_rename(fuse_req_t req,
                             fuse_ino_t parent,

@@ -21,7 +21,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define THREAD_WAKE_FD 3 /* In the thread's table. */
+#define THREAD_WAKE_FD 3 /* The eventfd's number in the thread's own descriptor table. */
 
 struct notifier {
     uv_loop_t *loop;
@@ -29,21 +29,21 @@ struct notifier {
     char secret[NOTIFIER_SECRET_BYTES + 1];
     void (*on_done)(void *arg, const struct notice *n);
     void *arg;
-    bool started; /* There is a thread, and `wake` is to be closed. */
+    bool started; /* The thread exists, and `wake` must be closed. */
     bool closed;
-    int wake_fd;    /* An eventfd; -1 = none. */
-    uv_poll_t wake; /* Something is in `finished`, or the thread has ended. */
+    int wake_fd;    /* An eventfd, or -1. */
+    uv_poll_t wake; /* Fires when `finished` has entries or the thread has exited. */
     pthread_t thread;
-    _Atomic pid_t thread_id; /* 0 = does not run. */
-    pthread_mutex_t mutex;   /* Of all that follows, but for `stats`. */
-    pthread_cond_t more;     /* Something is in `queue`, or `stop`. */
+    _Atomic pid_t thread_id; /* 0 while the thread is not running. */
+    pthread_mutex_t mutex;   /* Protects all following fields except `stats`. */
+    pthread_cond_t more;     /* Signaled when work is queued or `stop` is set. */
     bool stop;
     bool ended;
     struct notice_list queue;
     unsigned n_queued;
-    struct notice_list probes; /* When `queue` is empty. */
+    struct notice_list probes; /* Processed only when `queue` is empty. */
     unsigned n_probes;
-    struct notice *last_of_path; /* uthash: of those in `queue`, the last of each path. */
+    struct notice *last_of_path; /* Hash table: the last notice in `queue` for each path. */
     struct notice *current;
     struct notice_list finished;
     struct notifier_stats stats;
@@ -56,8 +56,7 @@ static void notice_free(struct notice *notice)
     free(notice);
 }
 
-/* ---- The thread: system calls only.  Nothing may be logged here: its descriptors are not the
- * loop's. ---- */
+/* ---- Thread side. Must not log, because the thread has its own descriptor table. ---- */
 
 static int open_directory(int root, const char *path)
 {
@@ -102,7 +101,7 @@ static int change(int directory, int to, const struct notice *n)
 /* The thread's descriptor for the root directory of the mount. */
 struct mount_root {
     int fd;        /* -1: closed. */
-    bool is_clone; /* Of a detached bind mount, which does not make the mount busy. */
+    bool is_clone; /* `fd` is a detached bind mount, which does not make the mount busy. */
 };
 
 /* umount(2) fails with EBUSY while a descriptor refers to the mount, so use a detached bind mount.
@@ -125,7 +124,8 @@ static void mount_root_close(struct mount_root *root)
     root->fd = -1;
 }
 
-/* Return: 0 or a positive errno; ENOTCONN: what is at the mount point is not our mount. */
+/* Replay one notice as a system call.
+ * Return: 0 or a positive errno; ENOTCONN if the mount point no longer has this mount. */
 static int replay(const struct notifier *t, int root, const struct notice *n)
 {
     struct stat st;
@@ -189,10 +189,10 @@ static void finish(struct notifier *t, struct notice *n, int wake_fd)
     }
 }
 
-/* A descriptor table of our own, with nothing in it but what wakes the loop (*ret_wake_fd, always
- * set).  Nothing can block before that is so.
+/* Give the thread a private descriptor table that keeps only the standard streams and the eventfd
+ * (*ret_wake_fd, always set). The thread must not block before this call.
  *
- * Return: 0 or a positive errno, with which nothing may be replayed. */
+ * Return: 0, or a positive errno, in which case no notice may be replayed. */
 static int be_alone(const struct notifier *t, int *ret_wake_fd)
 {
     *ret_wake_fd = t->wake_fd;
@@ -204,15 +204,15 @@ static int be_alone(const struct notifier *t, int *ret_wake_fd)
     return syscall(SYS_close_range, THREAD_WAKE_FD + 1u, ~0u, 0u) == 0 ? 0 : errno;
 }
 
-/* Whoever dies of a fault first waits for all its threads, if a core may be dumped: also for one that waits for the mount,
- * and so for us.  Then there must be no core. */
+/* True while the thread may be inside a system call on the mount. A core dump waits for all
+ * threads, and this thread would wait for the crashed daemon, so on_fault() disables the dump. */
 static _Atomic bool in_mount;
 
 static void on_fault(int number)
 {
     if (in_mount)
         (void)prctl(PR_SET_DUMPABLE, 0);
-    (void)raise(number); /* It has its default effect again. */
+    (void)raise(number); /* SA_RESETHAND has restored the default action. */
 }
 
 static void take_faults(void)
@@ -223,7 +223,7 @@ static void take_faults(void)
     struct sigaction before;
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
         if (sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler == SIG_DFL)
-            (void)sigaction(numbers[i], &action, NULL); /* Else it is a sanitizer's. */
+            (void)sigaction(numbers[i], &action, NULL); /* Keeps a sanitizer's handler. */
 }
 
 static void rest(uint64_t us)
@@ -271,7 +271,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* ---- The loop ---- */
+/* ---- Event loop side ---- */
 
 static void free_list(struct notice_list *list)
 {
@@ -305,7 +305,7 @@ static void on_wake(uv_poll_t *poll, int status, int events)
     uint64_t n_wakes;
     (void)status; /* An eventfd has no errors. */
     (void)events;
-    (void)!read(t->wake_fd, &n_wakes, sizeof n_wakes); /* Non-blocking: only resets it. */
+    (void)!read(t->wake_fd, &n_wakes, sizeof n_wakes); /* Non-blocking; resets the counter. */
     TAILQ_INIT(&list);
     (void)pthread_mutex_lock(&t->mutex);
     TAILQ_CONCAT(&list, &t->finished, link);
@@ -340,7 +340,7 @@ struct notifier *notifier_new(uv_loop_t *loop,
     TAILQ_INIT(&t->queue);
     TAILQ_INIT(&t->probes);
     TAILQ_INIT(&t->finished);
-    (void)pthread_mutex_init(&t->mutex, NULL); /* Neither fails on Linux. */
+    (void)pthread_mutex_init(&t->mutex, NULL); /* These calls cannot fail on Linux. */
     (void)pthread_cond_init(&t->more, NULL);
     (void)snprintf(t->secret, sizeof t->secret, "%016" PRIx64 "%016" PRIx64, random_system(),
                    random_system());
@@ -352,7 +352,7 @@ static bool start(struct notifier *t)
     sigset_t all, before;
     if (t->started)
         return true;
-    t->closed = true; /* If it does not work, it is not tried again. */
+    t->closed = true; /* A failed start is not retried. */
     t->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (t->wake_fd < 0 || uv_poll_init(t->loop, &t->wake, t->wake_fd) < 0)
         return false;
@@ -363,7 +363,7 @@ static bool start(struct notifier *t)
     }
     take_faults();
     (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_BLOCK, &all, &before); /* Signals are the loop's. */
+    (void)pthread_sigmask(SIG_BLOCK, &all, &before); /* The event loop handles all signals. */
     int r = pthread_create(&t->thread, NULL, run, t);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (r == 0) {
@@ -376,7 +376,8 @@ static bool start(struct notifier *t)
     return false;
 }
 
-/* Did the name come in a notice that waits, to go with this one? */
+/* Under load, cancel a deletion against the queued creation of the same file. Return: true if the
+ * creation was removed. */
 static bool coalesce(struct notifier *t, struct notice *n)
 {
     struct notice *last;
@@ -392,7 +393,7 @@ static bool coalesce(struct notifier *t, struct notice *n)
     return true;
 }
 
-/* Takes it over. */
+/* Queue a notice. Takes ownership of `n`. */
 static void add(struct notifier *t, struct notice *n)
 {
     struct notice *last;
@@ -455,7 +456,7 @@ void notifier_renamed(
 bool notifier_probe(struct notifier *n, const char *path, uint64_t number)
 {
     if (n->closed || !start(n))
-        return true; /* It can't be told, now or later. */
+        return true; /* Probing is impossible, so a retry would not help. */
     struct notice *notice = notice_new(NOTICE_PROBE, path, NULL, number, 0);
     (void)pthread_mutex_lock(&n->mutex);
     bool room = n->n_probes < NOTIFIER_PROBES_MAX;

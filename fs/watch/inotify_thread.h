@@ -1,28 +1,28 @@
-/* Tells the kernel of changes that it did not see, so that inotify watchers here hear of them.
+/* A thread that replays remote changes as local system calls, so that the kernel generates inotify
+ * events for them.
  *
- * The kernel makes inotify events of system calls of its own machine only.  A daemon's word
- * (FUSE_NOTIFY_DELETE) makes IN_DELETE_SELF, but none any more once somebody has looked for the
- * name after the lock's end (measured, Linux 6.18), and never anything for a directory's watchers.
- * So each change is replayed as a system call in our own mount: mknod, unlink, rename and their
- * kin, on a thread of its own.  The requests that this makes the kernel send are recognised by that
- * thread's id, which nobody can forge, and answered from memory (inotify_replies.h): nothing reaches the
- * cluster.
+ * The kernel generates inotify events only for local system calls. FUSE_NOTIFY_DELETE produces
+ * IN_DELETE_SELF, but not once a process has looked up the name after the lock ended (measured on
+ * Linux 6.18), and it never produces directory events. The thread therefore calls mknod, unlink,
+ * rename and similar functions on the mount. The resulting FUSE requests are recognized by the
+ * thread's ID, which cannot be forged, and are served from memory (inotify_replies.h) without
+ * contacting the cluster.
  *
- * Why this can't hang:
- * - The thread may sit for long in a system call, waiting for a directory that another process has
- *   locked with a request that waits for the cluster.  The loop never waits for the thread.
- * - The thread has a descriptor table of its own without /dev/fuse in it.  So when the process
- *   ends, by SIGKILL too, the last reference to /dev/fuse goes while the thread still sits there;
- *   the kernel then fails all requests, the directory is unlocked, and the thread can end.  (A
- *   write(2) to /dev/fuse, as FUSE_NOTIFY_DELETE is one, would hold that reference itself.)
- * - A process that dies of a fault does not wait for the thread: it leaves no core then.
+ * Why this cannot deadlock:
+ * - The thread can block for a long time on a directory that another process has locked while its
+ *   request waits for the cluster.  The event loop never waits for the thread.
+ * - The thread has its own descriptor table, without /dev/fuse.  When the process exits, even by
+ *   SIGKILL, the last reference to /dev/fuse is dropped while the thread is still blocked.  The
+ *   kernel then fails all requests, which unlocks the directory and lets the thread exit.  (A
+ *   write(2) to /dev/fuse, such as FUSE_NOTIFY_DELETE, would itself hold that reference.)
+ * - A crashing process does not wait for the thread: it skips the core dump instead.
  *
- * Why it touches nothing else: the mount point is opened as a path only, and before each change
- * a secret name is looked up in it, for which our loop alone has the right answer; the change
- * goes through that same descriptor, never across a mount point or a symbolic link.
+ * Why this cannot modify another file system: the mount point is opened with O_PATH, and each
+ * change first looks up a secret name that only this daemon replies to correctly. The change uses
+ * the same descriptor, and never crosses a mount point or symbolic link.
  *
  * Effect on umount(2): the descriptor refers to a detached bind mount, so the mount itself is busy
- * only during open_tree(2), which sends no FUSE request.  A daemon without CAP_SYS_ADMIN cannot
+ * only during open_tree(2), which sends no FUSE request. A daemon without CAP_SYS_ADMIN cannot
  * create a bind mount, and keeps the mount busy for the duration of each change. */
 #ifndef HOLDFAST_FS_WATCH_INOTIFY_THREAD_H
 #define HOLDFAST_FS_WATCH_INOTIFY_THREAD_H
@@ -34,81 +34,83 @@
 #include <uthash.h>
 #include <uv.h>
 
-#define NOTIFIER_QUEUE_MAX    4096u /* Notices that wait; what comes on top is dropped. */
-#define NOTIFIER_COALESCE     256u  /* From here on a name that came and went is not told of. */
-#define NOTIFIER_BURST        64u   /* After so many the thread rests: */
+#define NOTIFIER_QUEUE_MAX    4096u /* Queue capacity; further notices are dropped. */
+#define NOTIFIER_COALESCE     256u  /* From this queue length, a create and a delete cancel out. */
+#define NOTIFIER_BURST        64u   /* The thread pauses after this many notices. */
 #define NOTIFIER_PAUSE_MS     5u
 #define NOTIFIER_PROBES_MAX   1024u
-#define NOTIFIER_PROBE_US     500u /* Rest after each probe. */
+#define NOTIFIER_PROBE_US     500u /* Pause after each probe. */
 #define NOTIFIER_SECRET_BYTES 32u
 
 enum notice_type {
     NOTICE_CREATED,
     NOTICE_DELETED,
     NOTICE_RENAMED,
-    NOTICE_PROBE, /* Nothing has happened; see notifier_probe(). */
+    NOTICE_PROBE, /* Reports no change; see notifier_probe(). */
 };
 
 struct notice {
     enum notice_type type;
     mode_t mode;     /* S_IFREG, S_IFDIR or S_IFLNK. */
-    uint64_t number; /* Of the inode. */
-    uint32_t uid;    /* CREATED: of the holder. */
+    uint64_t number; /* Inode number. */
+    uint32_t uid;    /* NOTICE_CREATED: the holder's user ID. */
     char *path;      /* Owned. */
-    char *to;        /* RENAMED: the new path; owned. */
-    int error;       /* When it was done: 0 or a positive errno. */
+    char *to;        /* NOTICE_RENAMED: the new path. Owned. */
+    int error;       /* Result of the replay: 0 or a positive errno. */
     TAILQ_ENTRY(notice) link;
-    UT_hash_handle hh; /* By path: the last one of a path that waits. */
+    UT_hash_handle hh; /* In `last_of_path`, if this is the last queued notice of its path. */
 };
 TAILQ_HEAD(notice_list, notice);
 
 struct notifier;
 
-/* Nothing runs before the first notice.
+/* Create the notice queue. The thread starts with the first notice.
  *
- * @dir: the mount point, absolute; lives as long.
- * @on_done: from the loop, for each that was tried; may be NULL. */
+ * @dir: absolute path of the mount point; must outlive the result.
+ * @on_done: called on the event loop after each attempted notice; may be NULL. */
 struct notifier *notifier_new(uv_loop_t *loop,
                               const char *dir,
                               void (*on_done)(void *arg, const struct notice *n),
                               void *arg);
 
-/* Tell the kernel, in the order of the calls. */
+/* Queue a change for replay. Changes are replayed in call order. */
 void notifier_created(
     struct notifier *n, const char *path, uint64_t number, mode_t mode, uint32_t uid);
 void notifier_deleted(struct notifier *n, const char *path, uint64_t number, mode_t mode);
 void notifier_renamed(
     struct notifier *n, const char *path, const char *to, uint64_t number, mode_t mode);
 
-/* Let the kernel forget what it knows of a file, if it can: a name that it is told does not exist
- * is dropped from its cache (it will be looked up again), and its inode with it, unless that is
- * open, or watched.  Comes behind everything else.
+/* Try to evict a file from the kernel's cache. The thread looks up the name and gets ENOENT, so the
+ * kernel drops the name, and also the inode unless it is open or watched. Probes have the lowest
+ * priority.
  *
- * Return: false: too many are under way. */
+ * Return: false if the probe queue is full. */
 bool notifier_probe(struct notifier *n, const char *path, uint64_t number);
 
-/* Is this the thread? */
+/* Return true if `thread_id` is the inotify thread. */
 bool notifier_is_caller(const struct notifier *n, pid_t thread_id);
 
-/* What the thread is at, while one of its requests is unanswered; NULL: nothing. */
+/* Return the notice being replayed, or NULL. Valid only while a request of the thread awaits its
+ * reply. */
 const struct notice *notifier_current(struct notifier *n);
 
-/* The name by which the thread recognises our mount, and the errno that says "yes". */
+/* Return the secret name by which the thread recognizes this mount. Its lookup fails with
+ * NOTIFIER_YES. */
 const char *notifier_secret(const struct notifier *n);
 #define NOTIFIER_YES EXFULL
 
 struct notifier_stats {
-    uint64_t done;      /* Probes too. */
-    uint64_t coalesced; /* Not told of, since they were over. */
-    uint64_t dropped;   /* The queue was full. */
+    uint64_t done;      /* Notices processed, including probes. */
+    uint64_t coalesced; /* Notices skipped because a create and a delete canceled out. */
+    uint64_t dropped;   /* Notices dropped because the queue was full. */
 };
 struct notifier_stats notifier_stats(struct notifier *n);
 
-/* Take nothing more, and let the thread end.  The mount must be gone, so that no system call can
- * hang; the loop has a handle of ours until the thread has ended. */
+/* Reject further notices and ask the thread to exit. Unmount first, so that no system call can
+ * hang. The event loop stays active until the thread has exited. */
 void notifier_close(struct notifier *n);
 
-/* When the loop has run out. */
+/* Free the queue after the event loop has finished. */
 void notifier_free(struct notifier *n);
 
 #endif

@@ -18,19 +18,19 @@
 
 struct poller {
     struct handle *handle;
-    LIST_ENTRY(poller) link; /* Of fs.pollers. */
+    LIST_ENTRY(poller) link; /* In fs.pollers. */
     struct follower follower;
-    struct fuse_pollhandle *wake; /* NULL: nobody ever waited. */
-    uv_timer_t *timer;            /* Looks for the lease's jeopardy; NULL: no lease. */
-    bool in_jeopardy;             /* The lease was, when it was looked at last. */
-    bool asking;                  /* A look at the lock is under way. */
-    bool ask_again;               /* And another one is wanted behind it. */
-    uint64_t asked_index;         /* h->seen_index, when it was asked. */
+    struct fuse_pollhandle *wake; /* NULL until a caller blocks in poll. */
+    uv_timer_t *timer;            /* Detects the lease's jeopardy; NULL without a lease. */
+    bool in_jeopardy;             /* The lease was in jeopardy at the last check. */
+    bool asking;                  /* A query of the lock is in flight. */
+    bool ask_again;               /* Send another query when that one completes. */
+    uint64_t asked_index;         /* handle.seen_index when the query was sent. */
 };
 
-/* ---- What is known ---- */
+/* ---- Event mask ---- */
 
-/* Does somebody wait for what this descriptor holds? */
+/* Return true if another owner waits for a range that this descriptor holds. */
 static bool is_wanted(const struct handle *h, const Hf__Node *node)
 {
     for (size_t i = 0; i < node->n_holds; i++) {
@@ -82,10 +82,10 @@ static unsigned events_of(const struct poller *p)
 static void wake(struct poller *p)
 {
     if (p->wake != NULL && !p->handle->fs->closed)
-        (void)fuse_lowlevel_notify_poll(p->wake); /* Fails only when the mount is gone. */
+        (void)fuse_lowlevel_notify_poll(p->wake); /* Fails only after unmount. */
 }
 
-/* ---- Looking at the lock ---- */
+/* ---- Querying the lock ---- */
 
 static void look(struct poller *p);
 
@@ -95,12 +95,12 @@ static void on_look(void *arg, const struct client_reply *reply)
     struct poller *p = h->poller;
     struct fs *fs = h->fs;
     bool answered = reply->status == 0 && reply->query != NULL && reply->query->n_nodes > 0;
-    if (p == NULL) { /* Closed meanwhile. */
+    if (p == NULL) { /* The file was closed during the query. */
         handle_unref(fs, h);
         return;
     }
     p->asking = false;
-    /* Logs grow: this is another one, of a cluster that was made anew. */
+    /* A log index never decreases, so a lower one means that the cluster was recreated. */
     if (answered && reply->query->index < p->asked_index) {
         h->seen_index = h->news_index = 0;
         handle_changed(h);
@@ -146,7 +146,7 @@ static void look(struct poller *p)
 
 static void on_news(struct follower *f, enum path_events_news news, uint64_t index)
 {
-    (void)news; /* Whichever: something may have passed us by. */
+    (void)news; /* In every case, a change may have been missed. */
     (void)index;
     look((struct poller *)((char *)f - offsetof(struct poller, follower)));
 }
@@ -168,9 +168,9 @@ static void on_event(struct follower *f, const Hf__Event *e)
         wake(p);
     } else if (own && e->type == WIRE_EFFECT_ENDED) {
         h->wanted = false;
-        wake(p); /* Perhaps it is lost. */
+        wake(p); /* The lock may have been lost. */
     } else if (own && e->type == WIRE_EFFECT_RENAMED) {
-        wake(p); /* Who asks again is told what happens to its new name. */
+        wake(p); /* The next poll subscribes to the new name. */
     } else if (!own && is_change(e->type) && e->index > h->seen_index) {
         h->has_news = true;
         h->news_index = e->index;
@@ -178,7 +178,7 @@ static void on_event(struct follower *f, const Hf__Event *e)
     }
     handle_changed(h);
     if (h->wanted && (e->type == WIRE_EFFECT_REFUSED || e->type == WIRE_EFFECT_GRANTED))
-        look(p); /* One waits no longer. */
+        look(p); /* A waiter has left the queue. */
 }
 
 void poll_on_read(struct handle *h, const Hf__Node *node, uint64_t index)
@@ -217,7 +217,7 @@ void poll_on_slice(struct handle *h, size_t size, off_t off)
 
 static void on_timer(uv_timer_t *timer);
 
-/* When to look at the lease next. */
+/* Schedule the next check of the lease for jeopardy. */
 static void set_timer(struct poller *p)
 {
     const struct lease *l = p->handle->lease;
@@ -230,7 +230,8 @@ static void set_timer(struct poller *p)
     }
     uint64_t now = clock_boot_ns(clock_system());
     uint64_t at = client_lease_jeopardy_boot_ns(l->deadline);
-    /* In jeopardy: is it over?  The next one is news again. */
+    /* During jeopardy, check often for its end, so that the next jeopardy wakes the caller again.
+     */
     uint64_t ms = at > now ? (at - now) / NS_PER_MS + 1 : LEASE_LOOK_MIN_MS;
     (void)uv_timer_start(p->timer, on_timer, ms, 0);
 }
@@ -271,7 +272,8 @@ void poll_wake_session(struct fs *fs)
     }
 }
 
-/* libfuse has no function for it, where it was another process that it gave the handle to. */
+/* Writes the notification directly, because libfuse cannot notify a poll handle that another
+ * process received. */
 void poll_wake_number(const struct fs *fs, uint64_t number)
 {
     struct fuse_notify_poll_wakeup_out body = {.kh = number};
@@ -280,10 +282,10 @@ void poll_wake_number(const struct fs *fs, uint64_t number)
     if (number == 0)
         return;
     ssize_t n = writev(fuse_session_fd(fs->session), parts, 2);
-    (void)n; /* Fails only when the mount is gone. */
+    (void)n; /* Fails only after unmount. */
 }
 
-/* ---- The kernel asks ---- */
+/* ---- Poll requests ---- */
 
 static void on_timer_closed(uv_handle_t *timer)
 {
@@ -331,7 +333,7 @@ void poll_close(struct fs *fs)
     }
 }
 
-/* Follow the path; its name may be another one than the last time. */
+/* Create the handle's poller if needed, and subscribe to the file's current path. */
 static struct poller *begin(struct handle *h)
 {
     struct path_events *events = &h->fs->path_events;
@@ -351,7 +353,7 @@ void poll_restored(struct fs *fs)
     {
         if (h->poll_number == 0)
             continue;
-        (void)begin(h); /* Before the first event comes. */
+        (void)begin(h); /* Subscribe before the first event arrives. */
         poll_wake_number(fs, h->poll_number);
     }
 }
