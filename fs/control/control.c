@@ -108,7 +108,7 @@ static void on_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
 {
     struct fs *fs = fuse_request_fs(req);
     struct stat st;
-    if (ino == INODE_ROOT && !notifier_asks(req) &&
+    if (ino == INODE_ROOT && !inotify_is_replay_request(req) &&
         attr_directory_fresh_s(fs, inode_get(&fs->inodes, ino)) == 0) {
         root_getattr(req);
         return;

@@ -147,10 +147,10 @@ control_handle_new(struct control *c, uint64_t number, enum control_file file, c
 void control_reply_text(fuse_req_t req, const struct buf *text, size_t size, off_t off);
 
 /* Generate the text of a file, and reply to a READ from it (status.c). */
-void control_ask(fuse_req_t req, struct control_handle *h, size_t size, off_t off);
+void control_query_text(fuse_req_t req, struct control_handle *h, size_t size, off_t off);
 
 /* Generate the text of a file and pass it to control_open_done(). */
-void control_ask_for_open(fuse_req_t req, struct control_handle *h);
+void control_query_for_open(fuse_req_t req, struct control_handle *h);
 
 /* locks.c */
 /* Return the snapshot of FUSE node @node, or NULL if it is a directory, `events` or unknown. */

@@ -84,7 +84,7 @@ void control_open(fuse_req_t req, fuse_ino_t node, enum control_file file, char 
         control_open_done(req, h, &text, 0);
         buf_deinit(&text);
     } else {
-        control_ask_for_open(req, h);
+        control_query_for_open(req, h);
     }
 }
 
@@ -141,6 +141,6 @@ void control_read(fuse_req_t req, struct control_handle *h, size_t size, off_t o
         control_handle_changed(h);
         control_reply_text(req, &h->text, size, off);
     } else {
-        control_ask(req, h, size, off);
+        control_query_text(req, h, size, off);
     }
 }

@@ -162,12 +162,12 @@ static bool attr_of(const struct fs *fs, const Hf__Node *node, struct stat *ret)
 
 /* ---- LOOKUP ------------------------------------------------------------------------------- */
 
-struct looking_up {
+struct view_lookup {
     struct fuse_request request;
     char *path; /* Owned. */
 };
 
-static void reply_entry(struct looking_up *l, const struct stat *attr)
+static void reply_entry(struct view_lookup *l, const struct stat *attr)
 {
     struct control *c = l->request.fs->control;
     fuse_req_t request = fuse_request_take(&l->request);
@@ -183,7 +183,7 @@ static void reply_entry(struct looking_up *l, const struct stat *attr)
         control_locks_forget(c, v->number, 1);
 }
 
-static void lookup_done(struct looking_up *l, int error)
+static void lookup_done(struct view_lookup *l, int error)
 {
     fuse_request_reply_errno(&l->request, error);
     free(l->path);
@@ -192,7 +192,7 @@ static void lookup_done(struct looking_up *l, int error)
 
 static void on_looked_up(void *arg, const struct client_reply *reply)
 {
-    struct looking_up *l = arg;
+    struct view_lookup *l = arg;
     struct stat attr;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
@@ -210,7 +210,7 @@ void control_locks_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         (void)fuse_reply_err(req, r == -EPERM ? ENOENT : -r);
         return;
     }
-    struct looking_up *l = xcalloc(1, sizeof *l);
+    struct view_lookup *l = xcalloc(1, sizeof *l);
     l->path = path;
     fuse_request_init(&l->request, req, NULL);
     r = cluster_show(&l->request, &(struct target){.path = path}, on_looked_up, l);
@@ -250,7 +250,7 @@ void control_locks_page_free(struct control_page *p)
     free(p);
 }
 
-struct reading {
+struct view_readdir {
     struct fuse_request request;
     struct control_handle *handle; /* Holds a reference. */
     size_t size;
@@ -259,7 +259,7 @@ struct reading {
     size_t used;
 };
 
-static void reading_done(struct reading *r, int error)
+static void readdir_done(struct view_readdir *r, int error)
 {
     fuse_req_t request = fuse_request_take(&r->request);
     if (request != NULL && error != 0 && r->used == 0)
@@ -272,7 +272,7 @@ static void reading_done(struct reading *r, int error)
 }
 
 /* Append an entry to the reply. Return: false if the buffer is full. */
-static bool add_entry(struct reading *r, const char *name, const struct stat *attr)
+static bool add_entry(struct view_readdir *r, const char *name, const struct stat *attr)
 {
     size_t n = fuse_add_direntry(r->request.req, r->out + r->used, r->size - r->used, name, attr,
                                  (off_t)(r->off + 1));
@@ -306,23 +306,23 @@ static void take_page(const struct fs *fs, struct control_page *p, const Hf__Que
     p->more = reply->more && reply->n_nodes > 0;
 }
 
-static void read_on(struct reading *r);
+static void readdir_continue(struct view_readdir *r);
 
 static void on_page(void *arg, const struct client_reply *reply)
 {
-    struct reading *r = arg;
+    struct view_readdir *r = arg;
     int error = errno_of_status(reply->status);
     if (error == 0)
         error = errno_of_code(ERRNO_DIRECTORY, reply->query->code);
     if (error != 0 || !fuse_request_waiting(&r->request)) {
-        reading_done(r, error);
+        readdir_done(r, error);
         return;
     }
     take_page(r->request.fs, r->handle->page, reply->query);
-    read_on(r);
+    readdir_continue(r);
 }
 
-static void ask_page(struct reading *r)
+static void query_page(struct view_readdir *r)
 {
     struct fs *fs = r->request.fs;
     const struct control_page *p = r->handle->page;
@@ -338,12 +338,12 @@ static void ask_page(struct reading *r)
             : errno_of_status(client_query(fs->client, &query, fuse_request_timeout_ms(&r->request),
                                            false, on_page, r));
     if (error != 0)
-        reading_done(r, error);
+        readdir_done(r, error);
 }
 
 /* Fill the reply buffer; called again after each page is fetched. Seeking back before the current
  * page restarts the listing. */
-static void read_on(struct reading *r)
+static void readdir_continue(struct view_readdir *r)
 {
     struct control_page *p = r->handle->page;
     if (r->off < p->first)
@@ -351,14 +351,14 @@ static void read_on(struct reading *r)
     while (p->first != 0 && r->off - p->first < p->n) {
         const struct control_entry *e = &p->entries[r->off - p->first];
         if (!add_entry(r, e->name, &e->attr)) {
-            reading_done(r, 0);
+            readdir_done(r, 0);
             return;
         }
     }
     if (p->first == 0 || p->more)
-        ask_page(r);
+        query_page(r);
     else
-        reading_done(r, 0);
+        readdir_done(r, 0);
 }
 
 /* Return the inode number of the directory whose path is the first @size bytes of @path. */
@@ -384,7 +384,7 @@ void control_locks_readdir(fuse_req_t req, struct control_handle *h, size_t size
     const struct stat directory = {.st_mode = S_IFDIR,
                                    .st_ino = directory_ino(h->control, h->path, strlen(h->path))};
     const struct stat parent = {.st_mode = S_IFDIR, .st_ino = parent_ino(h->control, h->path)};
-    struct reading *r = xcalloc(1, sizeof *r);
+    struct view_readdir *r = xcalloc(1, sizeof *r);
     r->handle = h;
     h->n_refs++;
     r->size = size;
@@ -397,7 +397,7 @@ void control_locks_readdir(fuse_req_t req, struct control_handle *h, size_t size
         page_clear(h->page); /* A rewind fetches a fresh listing. */
     if ((r->off == 0 && !add_entry(r, ".", &directory)) ||
         (r->off == 1 && !add_entry(r, "..", &parent)))
-        reading_done(r, 0);
+        readdir_done(r, 0);
     else
-        read_on(r);
+        readdir_continue(r);
 }

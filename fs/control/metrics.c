@@ -15,7 +15,7 @@ struct control_counts control_count(struct fs *fs)
         .leases = fs->leases.n_live,
         .locks =
             {[LOCKER_FLOCK] = fs->n_held[LOCKER_FLOCK], [LOCKER_FCNTL] = fs->n_held[LOCKER_FCNTL]},
-        .waiting = locking_n_waiting(fs),
+        .waiting = flock_n_waiting(fs),
     };
 }
 

@@ -20,7 +20,7 @@
 #define PAGE_MAX  1024u /* Sessions per query. */
 #define NODES_MAX 64u   /* Maximum number of locally known nodes to list. */
 
-struct asking {
+struct text_request {
     struct fuse_request request;
     struct control_handle *handle; /* Holds a reference. */
     size_t size;
@@ -30,7 +30,7 @@ struct asking {
 };
 
 /* Reply with the generated text, or with a positive errno, and free the request. */
-static void asking_done(struct asking *a, int error)
+static void text_request_done(struct text_request *a, int error)
 {
     struct control_handle *h = a->handle;
     fuse_req_t request = fuse_request_take(&a->request);
@@ -52,8 +52,8 @@ static void asking_done(struct asking *a, int error)
 }
 
 /* Send a query. Return: 0; a positive errno, in which case `cb` is not called. */
-static int
-ask(struct asking *a, const Hf__Query *query, bool quick, bool on_leader, client_reply_cb cb)
+static int send_query(
+    struct text_request *a, const Hf__Query *query, bool quick, bool on_leader, client_reply_cb cb)
 {
     struct fs *fs = a->request.fs;
     uint64_t ms = fuse_request_timeout_ms(&a->request);
@@ -140,20 +140,21 @@ static void status_text(struct control *c, const Hf__Status *status, struct buf 
 
 static void on_status(void *arg, const struct client_reply *reply)
 {
-    struct asking *a = arg;
+    struct text_request *a = arg;
     const Hf__Status *status = reply->status == 0 ? reply->query->status : NULL;
     status_text(a->handle->control, status, &a->text);
-    asking_done(a, 0);
+    text_request_done(a, 0);
 }
 
-static void ask_status(struct asking *a)
+static void query_status(struct text_request *a)
 {
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__STATUS;
-    if (client_info(a->request.fs->client).connected && ask(a, &query, true, false, on_status) == 0)
+    if (client_info(a->request.fs->client).connected &&
+        send_query(a, &query, true, false, on_status) == 0)
         return;
     status_text(a->handle->control, NULL, &a->text);
-    asking_done(a, 0);
+    text_request_done(a, 0);
 }
 
 /* ---- members ---------------------------------------------------------------------------- */
@@ -192,30 +193,30 @@ static void members_known(struct client *client, struct buf *out)
 
 static void on_members(void *arg, const struct client_reply *reply)
 {
-    struct asking *a = arg;
+    struct text_request *a = arg;
     struct client *client = a->request.fs->client;
     uint64_t leader_id = client_info(client).leader_id;
     for (size_t i = 0; reply->status == 0 && i < reply->query->n_members; i++)
         member_line(reply->query->members[i], leader_id, &a->text);
     if (a->text.size == 0)
         members_known(client, &a->text);
-    asking_done(a, 0);
+    text_request_done(a, 0);
 }
 
-static void ask_members(struct asking *a)
+static void query_members(struct text_request *a)
 {
     struct client *client = a->request.fs->client;
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__MEMBERS;
-    if (client_in_touch(client) && ask(a, &query, true, true, on_members) == 0)
+    if (client_in_touch(client) && send_query(a, &query, true, true, on_members) == 0)
         return;
     members_known(client, &a->text);
-    asking_done(a, 0);
+    text_request_done(a, 0);
 }
 
 /* ---- sessions --------------------------------------------------------------------------- */
 
-static void ask_sessions(struct asking *a, uint64_t after);
+static void query_sessions(struct text_request *a, uint64_t after);
 
 static void session_line(const Hf__Session *s, uint64_t own_id, struct buf *out)
 {
@@ -233,10 +234,10 @@ static void session_line(const Hf__Session *s, uint64_t own_id, struct buf *out)
 
 static void on_sessions(void *arg, const struct client_reply *reply)
 {
-    struct asking *a = arg;
+    struct text_request *a = arg;
     int error = errno_of_status(reply->status);
     if (error != 0 || !fuse_request_waiting(&a->request)) {
-        asking_done(a, error);
+        text_request_done(a, error);
         return;
     }
     const Hf__QueryReply *page = reply->query;
@@ -244,45 +245,45 @@ static void on_sessions(void *arg, const struct client_reply *reply)
     for (size_t i = 0; i < page->n_sessions; i++)
         session_line(page->sessions[i], own_id, &a->text);
     if (page->more && page->n_sessions > 0)
-        ask_sessions(a, page->sessions[page->n_sessions - 1]->session_id);
+        query_sessions(a, page->sessions[page->n_sessions - 1]->session_id);
     else
-        asking_done(a, 0);
+        text_request_done(a, 0);
 }
 
 /* Query the page of sessions that follows session `after`. */
-static void ask_sessions(struct asking *a, uint64_t after)
+static void query_sessions(struct text_request *a, uint64_t after)
 {
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SESSIONS;
     query.session_id = after;
     query.limit = PAGE_MAX;
-    int error = ask(a, &query, false, false, on_sessions);
+    int error = send_query(a, &query, false, false, on_sessions);
     if (error != 0)
-        asking_done(a, error);
+        text_request_done(a, error);
 }
 
 /* ---- Below `locks` ---------------------------------------------------------------------- */
 
 static void on_lock(void *arg, const struct client_reply *reply)
 {
-    struct asking *a = arg;
+    struct text_request *a = arg;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
     if (node != NULL)
         lock_text_add(node, &a->text);
-    asking_done(a, error);
+    text_request_done(a, error);
 }
 
-static void ask_lock(struct asking *a)
+static void query_lock(struct text_request *a)
 {
     int error = cluster_show(&a->request, &(struct target){.path = a->handle->path}, on_lock, a);
     if (error != 0)
-        asking_done(a, error);
+        text_request_done(a, error);
 }
 
 static void start(fuse_req_t req, struct control_handle *h, size_t size, off_t off, bool is_open)
 {
-    struct asking *a = xcalloc(1, sizeof *a);
+    struct text_request *a = xcalloc(1, sizeof *a);
     a->handle = h;
     h->n_refs++;
     a->size = size;
@@ -290,21 +291,21 @@ static void start(fuse_req_t req, struct control_handle *h, size_t size, off_t o
     a->is_open = is_open;
     fuse_request_init(&a->request, req, NULL);
     if (h->file == CONTROL_STATUS)
-        ask_status(a);
+        query_status(a);
     else if (h->file == CONTROL_MEMBERS)
-        ask_members(a);
+        query_members(a);
     else if (h->file == CONTROL_LOCKS)
-        ask_lock(a);
+        query_lock(a);
     else
-        ask_sessions(a, 0);
+        query_sessions(a, 0);
 }
 
-void control_ask(fuse_req_t req, struct control_handle *h, size_t size, off_t off)
+void control_query_text(fuse_req_t req, struct control_handle *h, size_t size, off_t off)
 {
     start(req, h, size, off, false);
 }
 
-void control_ask_for_open(fuse_req_t req, struct control_handle *h)
+void control_query_for_open(fuse_req_t req, struct control_handle *h)
 {
     start(req, h, 0, 0, true);
 }

@@ -14,7 +14,7 @@
 
 #include <errno.h>
 
-static void on_answer(void *arg, const struct client_result *result);
+static void on_response(void *arg, const struct client_result *result);
 
 /* ---- Commands ---- */
 
@@ -86,10 +86,10 @@ uint64_t lock_request_agent(const struct lock_request *r)
 
 bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command *command)
 {
-    if (r->orphan || r->step == STEP_YIELD || step == STEP_YIELD)
+    if (r->orphan || r->step == STEP_DROP_SHARED || step == STEP_DROP_SHARED)
         locker_changed(r->locker);
     r->step = step;
-    int error = lock_command_send(lock_request_fs(r), command, on_answer, r, &r->command);
+    int error = lock_command_send(lock_request_fs(r), command, on_response, r, &r->command);
     if (error != 0) {
         settle_lease(r, false, false);
         lock_request_finish(r, error);
@@ -99,17 +99,17 @@ bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command
     return true;
 }
 
-void lock_request_ask(struct lock_request *r, enum step step)
+void lock_request_send_step(struct lock_request *r, enum step step)
 {
     struct locker *l = r->locker;
     Hf__Command command;
     ProtobufCBinaryData path;
-    bool releases = step == STEP_YIELD || step == STEP_UNLOCK;
+    bool releases = step == STEP_DROP_SHARED || step == STEP_UNLOCK;
     lock_command_fill(&command, &path, l, releases ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE,
                       r->want.start, r->want.end);
     if (!releases) {
         command.mode = (uint32_t)r->want.mode;
-        command.wait_ms = step == STEP_ASK && r->want.sleep ? UINT64_MAX : 0;
+        command.wait_ms = step == STEP_ACQUIRE && r->want.sleep ? UINT64_MAX : 0;
         command.agent = lock_request_agent(r);
         command.pid = r->want.pid;
         command.uid = r->request.caller.uid;
@@ -120,10 +120,11 @@ void lock_request_ask(struct lock_request *r, enum step step)
         bool may_overtake =
             command.wait_ms != 0 && client_level(lock_request_fs(r)->client) >= WIRE_LEVEL_FAIRNESS;
         if (command.token == 0 && !may_overtake)
-            command.token = lock_beside(lock_request_fs(r), l->path, command.uid, r->process);
+            command.token =
+                related_lock_token(lock_request_fs(r), l->path, command.uid, r->process);
     }
     if (lock_request_send(r, step, &command) && !releases) /* Overlaps with the Raft commit. */
-        locker_set_process(l, r->request.caller.uid, r->process);
+        lock_owner_set_process(l, r->request.caller.uid, r->process);
 }
 
 struct lock_request *lock_request_new(struct fs *fs)
@@ -149,20 +150,20 @@ static bool is_covered(struct lock_request *r, bool alone)
         return true;
     if (!alone || l->ranges.n > 0 || r->want.mode == RANGE_NONE)
         return false;
-    struct locker *on = locker_support(r->handle, l->kind, r->process);
+    struct locker *on = lock_owner_find_covering(r->handle, l->kind, r->process);
     if (on == NULL || on->leaner != NULL || !TAILQ_EMPTY(&on->requests) ||
         !client_session_live(lock_request_fs(r)->client))
         return false;
     locker_lean(l, on);
-    locker_set_process(l, r->request.caller.uid, r->process);
+    lock_owner_set_process(l, r->request.caller.uid, r->process);
     return true;
 }
 
 /* Return true if the lock owner holds nothing, locally or possibly in the cluster. */
-static bool has_nothing(const struct locker *l)
+static bool is_idle(const struct locker *l)
 {
     return l->ranges.n == 0 && l->adopted == NULL && l->leans == NULL && l->leaner == NULL &&
-           l->handle != NULL && !locking_is_asking(l);
+           l->handle != NULL && !flock_has_sent_command(l);
 }
 
 void lock_request_begin(struct lock_request *r)
@@ -172,9 +173,9 @@ void lock_request_begin(struct lock_request *r)
     uint64_t end;
     enum range_mode mode = byte_ranges_piece(&l->ranges, want->start, want->end, &end);
     bool alone = TAILQ_FIRST(&l->requests) == r && TAILQ_NEXT(r, link) == NULL;
-    if (has_nothing(l) &&
+    if (is_idle(l) &&
         !lock_request_was_begun(r)) /* The file may have been renamed since the last lock. */
-        locker_go_to(l, r->handle);
+        lock_owner_retarget(l, r->handle);
     /* A queued unlock that was interrupted or timed out counts as done. It must therefore be sent
      * even if the session is in doubt, because the session may resume. */
     bool late = !fuse_request_waiting(&r->request);
@@ -186,22 +187,22 @@ void lock_request_begin(struct lock_request *r)
     if (!late && (r->handle->lost || !locker_check(l))) {
         lock_request_finish(r, ESTALE);
     } else if (l->adopted != NULL) {
-        locker_set(l, want->start, want->end, want->mode);
+        lock_owner_set(l, want->start, want->end, want->mode);
         lock_request_finish(r, 0);
     } else if (alone && !late && mode == want->mode && end == want->end &&
                !lock_request_was_begun(r)) {
         lock_request_finish(r, 0); /* The range already has this mode. */
     } else if (is_covered(r, alone)) {
-        locker_set(l, want->start, want->end, want->mode);
+        lock_owner_set(l, want->start, want->end, want->mode);
         if (l->leans != NULL && l->ranges.n == 0)
-            locking_unlean(l);
+            flock_uncover(l);
         lock_request_finish(r, 0);
     } else if (want->mode == RANGE_NONE) {
-        lock_request_ask(r, STEP_UNLOCK);
+        lock_request_send_step(r, STEP_UNLOCK);
     } else if (want->kind == LOCKER_FLOCK && mode == RANGE_SHARED && want->mode != mode) {
-        lock_request_ask(r, STEP_TRY);
+        lock_request_send_step(r, STEP_TRY_UPGRADE);
     } else {
-        lock_request_ask(r, STEP_ASK);
+        lock_request_send_step(r, STEP_ACQUIRE);
     }
 }
 
@@ -211,19 +212,19 @@ void lock_request_granted(struct lock_request *r)
     if (lock_request_fs(r)->closed) {
         lock_request_finish(r, EIO); /* Closing the session releases the lock. */
     } else if (r->orphan && r->in_place) {
-        r->step = STEP_KEPT;
+        r->step = STEP_AWAIT_RESTART;
         locker_changed(l);
     } else if (r->orphan) {
         lock_request_undo(r);
     } else if (l->lost) {
         /* The range may overlap a hold that must last until the grace period ends. */
         if (!locker_holds(l) || !grace_session_pending(lock_request_fs(r)))
-            locking_send_release(l, r->want.start, r->want.end);
+            flock_send_release(l, r->want.start, r->want.end);
         lock_request_finish(r, ESTALE);
     } else if (!client_session_live(lock_request_fs(r)->client)) {
         r->step = STEP_SESSION;
     } else {
-        locker_set(l, r->want.start, r->want.end, r->want.mode);
+        lock_owner_set(l, r->want.start, r->want.end, r->want.mode);
         lock_request_finish(r, 0);
     }
 }
@@ -252,7 +253,7 @@ void lock_request_undo(struct lock_request *r)
                           mode == RANGE_NONE ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE, at, end);
         command.mode = (uint32_t)mode;
         if (mode != r->want.mode && mode != RANGE_EXCLUSIVE &&
-            lock_command_give_back(lock_request_fs(r), &command, on_undone, r) == 0)
+            lock_command_send_release(lock_request_fs(r), &command, on_undone, r) == 0)
             r->n_undo++;
         if (end == r->want.end)
             break;
@@ -280,43 +281,43 @@ static void request_conflict(struct lock_request *r)
     }
 }
 
-static void answer_try(struct lock_request *r, uint32_t code)
+static void handle_upgrade_failure(struct lock_request *r, uint32_t code)
 {
     if (code != WIRE_CODE_CONFLICT && code != WIRE_CODE_DELAYED) {
         lock_request_finish(r, errno_of_code(ERRNO_LOCK, code));
     } else if (r->orphan) {
         lock_request_finish(r, 0);
     } else { /* Like Linux, drop the old lock before acquiring the new one: see flock(2). */
-        locker_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
-        lock_request_ask(r, STEP_YIELD);
+        lock_owner_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
+        lock_request_send_step(r, STEP_DROP_SHARED);
     }
 }
 
-static void answer_yield(struct lock_request *r)
+static void handle_shared_dropped(struct lock_request *r)
 {
     if (r->orphan)
         lock_request_finish(r, 0);
     else if (!r->want.sleep)
         lock_request_finish(r, EAGAIN);
     else
-        lock_request_ask(r, STEP_ASK);
+        lock_request_send_step(r, STEP_ACQUIRE);
 }
 
 /* Handle a response that reports the end of the session, and so of all its locks. */
-static void answer_no_session(struct lock_request *r)
+static void handle_session_loss(struct lock_request *r)
 {
     if (r->step == STEP_UNLOCK) /* An unlocked range must not be reported as lost. */
-        locker_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
+        lock_owner_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
     if (r->orphan)
         lock_request_finish(r, 0);
     else if (r->step == STEP_UNLOCK)
         lock_request_finish(r, r->locker->lost ? ESTALE : 0);
-    else if (r->locker->lost || r->step == STEP_TRY)
+    else if (r->locker->lost || r->step == STEP_TRY_UPGRADE)
         lock_request_finish(r, ESTALE);
-    else if (r->step == STEP_YIELD)
-        answer_yield(r);
+    else if (r->step == STEP_DROP_SHARED)
+        handle_shared_dropped(r);
     else
-        lock_request_ask(r, STEP_ASK);
+        lock_request_send_step(r, STEP_ACQUIRE);
 }
 
 /* The kernel caches a file's size and times briefly, and an earlier holder may have changed them
@@ -341,8 +342,8 @@ static void on_file_checked(void *arg, const struct client_reply *reply)
                          (node->file != NULL && node->file->n_links > 1));
     r->sent = false;
     if (r->restart) {
-        locking_send_release(r->locker, r->want.start, r->want.end);
-        lock_request_start_anew(r);
+        flock_send_release(r->locker, r->want.start, r->want.end);
+        lock_request_restart(r);
         return;
     }
     if (reply->status == 0 && !is_elsewhere) {
@@ -387,7 +388,7 @@ static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
     return false;
 }
 
-static void answer_granted(struct lock_request *r, const Hf__Result *result)
+static void handle_grant(struct lock_request *r, const Hf__Result *result)
 {
     struct fs *fs = lock_request_fs(r);
     struct locker *l = r->locker;
@@ -403,9 +404,9 @@ static void answer_granted(struct lock_request *r, const Hf__Result *result)
     }
     if (has_left || is_doubted) {
         r->doubted_file_id = result->file_id;
-        locking_send_release(l, 0, RANGE_END);
+        flock_send_release(l, 0, RANGE_END);
         locker_rename(l);
-        lock_request_ask(r, STEP_ASK);
+        lock_request_send_step(r, STEP_ACQUIRE);
         return;
     }
     bind_inode_to_file(fs, inode, result->file_id);
@@ -423,11 +424,11 @@ static void answer_granted(struct lock_request *r, const Hf__Result *result)
         lock_request_granted(r);
 }
 
-static void on_answer(void *arg, const struct client_result *result)
+static void on_response(void *arg, const struct client_result *result)
 {
     struct lock_request *r = arg;
     uint32_t code = result->status == 0 ? result->result->code : WIRE_CODE_INVALID;
-    bool locks = r->step == STEP_TRY || r->step == STEP_ASK;
+    bool locks = r->step == STEP_TRY_UPGRADE || r->step == STEP_ACQUIRE;
     quota_log(lock_request_fs(r), result);
     r->sent = false;
     /* Only a lock on the lease's own file replaces the lease. */
@@ -435,24 +436,24 @@ static void on_answer(void *arg, const struct client_result *result)
                     (result->result->file_id == 0 || result->result->file_id == r->lease->file_id);
     settle_lease(r, has_left, result->status != 0);
     if (locks && code == WIRE_CODE_OK)
-        locker_granted_on(r->locker, result->result->file_id);
+        lock_owner_granted_on(r->locker, result->result->file_id);
     if (r->restart) {
         if (locks && code == WIRE_CODE_OK)
-            locking_send_release(r->locker, r->want.start, r->want.end);
-        lock_request_start_anew(r);
+            flock_send_release(r->locker, r->want.start, r->want.end);
+        lock_request_restart(r);
     } else if (result->status != 0) {
         lock_request_finish(r, errno_of_status(result->status));
     } else if (client_is_session_loss(code)) {
-        answer_no_session(r);
+        handle_session_loss(r);
     } else if (locks && code == WIRE_CODE_OK) {
-        answer_granted(r, result->result);
-    } else if (r->step == STEP_TRY) {
-        answer_try(r, code);
-    } else if (r->step == STEP_YIELD) {
-        answer_yield(r);
+        handle_grant(r, result->result);
+    } else if (r->step == STEP_TRY_UPGRADE) {
+        handle_upgrade_failure(r, code);
+    } else if (r->step == STEP_DROP_SHARED) {
+        handle_shared_dropped(r);
     } else if (r->step == STEP_UNLOCK) {
         bool gone = code == WIRE_CODE_NOT_HELD || code == WIRE_CODE_NOT_OWNER;
-        locker_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
+        lock_owner_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
         lock_request_finish(r, gone ? 0 : errno_of_code(ERRNO_LOCK, code));
     } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_DELAYED) {
         request_conflict(r);

@@ -5,9 +5,10 @@
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
-#define ANSWER_MS 200u /* Timeout of the response; the leader has stopped waiting by then. */
+#define RESPONSE_TIMEOUT_MS                                                                        \
+    200u /* Timeout of the response; the leader has stopped waiting by then. */
 
-static void on_told(void *arg, const struct client_result *result)
+static void on_response(void *arg, const struct client_result *result)
 {
     (void)arg;
     (void)result; /* The leader proceeds even without a response. */
@@ -28,5 +29,6 @@ void locking_on_inquiry(struct fs *fs, const Hf__Event *event)
     command.n_paths = 1;
     command.owner = event->owner;
     command.kind = event->kind;
-    (void)client_upkeep(fs->client, &command, ANSWER_MS, on_told, NULL, NULL); /* Best effort. */
+    (void)client_upkeep(fs->client, &command, RESPONSE_TIMEOUT_MS, on_response, NULL,
+                        NULL); /* Best effort. */
 }

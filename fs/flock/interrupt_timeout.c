@@ -36,12 +36,12 @@ static void request_free(struct lock_request *r)
         free(r);
 }
 
-bool locking_is_asking(const struct locker *l)
+bool flock_has_sent_command(const struct locker *l)
 {
     const struct lock_request *r;
     TAILQ_FOREACH(r, &l->requests, link)
     {
-        if (r->step != STEP_LINE)
+        if (r->step != STEP_WAIT_FOR_CANCEL)
             return true;
     }
     return false;
@@ -49,10 +49,10 @@ bool locking_is_asking(const struct locker *l)
 
 bool locking_may_begin(const struct locker *l)
 {
-    return l->n_orphans == 0 && (!l->file->is_moving || locking_is_asking(l));
+    return l->n_orphans == 0 && (!l->file->is_moving || flock_has_sent_command(l));
 }
 
-void locking_run_line(struct locker *l)
+void flock_run_queue(struct locker *l)
 {
     struct lock_request *r, *next;
     if (l->visited)
@@ -63,7 +63,7 @@ void locking_run_line(struct locker *l)
     {
         if (!locking_may_begin(l))
             break;
-        if (r->step == STEP_LINE)
+        if (r->step == STEP_WAIT_FOR_CANCEL)
             lock_request_begin(r);
     }
     l->visited = false;
@@ -83,7 +83,7 @@ void lock_request_finish(struct lock_request *r, int error)
     if (was_orphan)
         l->n_orphans--;
     if (was_orphan && l->n_orphans == 0)
-        locking_run_line(l);
+        flock_run_queue(l);
     locker_unref(l);
 }
 
@@ -108,9 +108,9 @@ static void stop_timer(struct lock_request *r)
 }
 
 /* Return true if the request releases a range. Such a request is never canceled. */
-static bool gives_back(const struct lock_request *r)
+static bool is_release(const struct lock_request *r)
 {
-    return r->step == STEP_UNLOCK || r->step == STEP_YIELD || r->step == STEP_UNDO;
+    return r->step == STEP_UNLOCK || r->step == STEP_DROP_SHARED || r->step == STEP_UNDO;
 }
 
 void lock_request_cancel_orphan(struct lock_request *r)
@@ -120,21 +120,21 @@ void lock_request_cancel_orphan(struct lock_request *r)
         locker_changed(r->locker);
     }
     r->in_place = false;
-    if (r->step == STEP_KEPT)
+    if (r->step == STEP_AWAIT_RESTART)
         lock_request_undo(r);
-    else if (r->sent && !gives_back(r))
+    else if (r->sent && !is_release(r))
         client_cancel(lock_request_fs(r)->client, r->command);
 }
 
 /* Apply the request's unlock or downgrade to the local ranges, whether or not the cluster has. */
-static void give_up(struct lock_request *r)
+static void apply_downgrade(struct lock_request *r)
 {
     const struct byte_ranges *held = &r->locker->ranges;
     uint64_t at = r->want.start, end;
     for (;;) {
         enum range_mode mode = byte_ranges_piece(held, at, r->want.end, &end);
         if (mode > r->want.mode)
-            locker_set(r->locker, at, end, r->want.mode);
+            lock_owner_set(r->locker, at, end, r->want.mode);
         if (end == r->want.end)
             return;
         at = end + 1;
@@ -146,8 +146,8 @@ static void give_up(struct lock_request *r)
  * Return: false if there is no command to cancel; the request may have been freed. */
 static bool become_orphan(struct lock_request *r)
 {
-    if (r->step == STEP_LINE && r->want.mode == RANGE_NONE) {
-        give_up(r); /* The unlock is sent when its turn comes. */
+    if (r->step == STEP_WAIT_FOR_CANCEL && r->want.mode == RANGE_NONE) {
+        apply_downgrade(r); /* The unlock is sent when its turn comes. */
         locker_changed(r->locker);
         return false;
     }
@@ -156,7 +156,7 @@ static bool become_orphan(struct lock_request *r)
         return false;
     }
     if (r->restart)
-        return false; /* lock_request_start_anew() will finish the request. */
+        return false; /* lock_request_restart() will finish the request. */
     r->orphan = true;
     r->locker->n_orphans++;
     locker_changed(r->locker);
@@ -166,8 +166,8 @@ static bool become_orphan(struct lock_request *r)
         lock_request_undo(r);
         return false;
     }
-    if (r->step == STEP_UNLOCK || r->step == STEP_ASK)
-        give_up(r);
+    if (r->step == STEP_UNLOCK || r->step == STEP_ACQUIRE)
+        apply_downgrade(r);
     return true;
 }
 
@@ -219,19 +219,19 @@ static void on_timer(uv_timer_t *timer)
 void lock_request_interrupted(struct fuse_request *request)
 {
     struct lock_request *r = (struct lock_request *)request;
-    bool waits = r->want.sleep && r->step == STEP_ASK;
+    bool waits = r->want.sleep && r->step == STEP_ACQUIRE;
     if (!become_orphan(r))
         return;
     if (waits) {
         r->in_place = true;
-        lock_request_set_timer(r, LOCKING_PLACE_MS);
+        lock_request_set_timer(r, FLOCK_RESTART_WAIT_MS);
     } else {
         lock_request_cancel_orphan(r);
     }
 }
 
 struct lock_request *
-lock_request_find_place(struct locker *l, const struct lock_want *want, pid_t thread)
+lock_request_find_interrupted(struct locker *l, const struct lock_want *want, pid_t thread)
 {
     struct lock_request *r;
     TAILQ_FOREACH(r, &l->requests, link)
@@ -243,13 +243,13 @@ lock_request_find_place(struct locker *l, const struct lock_want *want, pid_t th
     return NULL;
 }
 
-bool locking_has_place(const struct handle *h,
-                       uint64_t owner,
-                       const struct lock_want *want,
-                       pid_t thread)
+bool flock_has_queue_position(const struct handle *h,
+                              uint64_t owner,
+                              const struct lock_want *want,
+                              pid_t thread)
 {
     struct locker *l = locker_find(h, want->kind, owner);
-    return l != NULL && lock_request_find_place(l, want, thread) != NULL;
+    return l != NULL && lock_request_find_interrupted(l, want, thread) != NULL;
 }
 
 void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *h)
@@ -267,9 +267,9 @@ void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *
     fuse_request_init(&r->request, req, lock_request_interrupted);
     r->process = fuse_request_process(&r->request);
     lock_request_watch_tree(r);
-    locker_set_process(l, r->request.caller.uid, r->process);
+    lock_owner_set_process(l, r->request.caller.uid, r->process);
     /* The grant may have been broken unnoticed, because no program held it yet. Acquire again: the
      * cluster grants a surviving hold a second time. */
-    if (r->step == STEP_KEPT)
-        lock_request_ask(r, STEP_ASK);
+    if (r->step == STEP_AWAIT_RESTART)
+        lock_request_send_step(r, STEP_ACQUIRE);
 }

@@ -98,15 +98,16 @@ bool lock_file_may_move(const struct lock_file *f)
         return true;
     LIST_FOREACH(l, &f->lockers, in_file)
     {
-        bool is_asking = !TAILQ_EMPTY(&l->requests);
+        bool has_requests = !TAILQ_EMPTY(&l->requests);
         /* A request by name may reach the cluster after the rename. */
-        if (fs_has_identity(f->fs) ? locker_holds(l) && is_asking : locker_holds(l) || is_asking)
+        if (fs_has_identity(f->fs) ? locker_holds(l) && has_requests
+                                   : locker_holds(l) || has_requests)
             return false;
     }
     return true;
 }
 
-bool lockers_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id)
+bool lock_owners_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id)
 {
     const struct locker *l;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {

@@ -9,7 +9,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-bool lockers_release(const struct fs *fs, struct bytes owner)
+bool lock_owner_is_releasing(const struct fs *fs, struct bytes owner)
 {
     const struct lock_release *release;
     HASH_FIND(hh, fs->releases_by_text, owner.data, owner.size, release);
@@ -23,7 +23,7 @@ struct locker *locker_with_text(const struct fs *fs, struct bytes text)
     return l != NULL && l->handle == NULL ? l->leaner : l;
 }
 
-struct locker *locker_find_owner(const struct fs *fs, struct bytes text)
+struct locker *lock_owner_find_holder(const struct fs *fs, struct bytes text)
 {
     struct locker *l = locker_with_text(fs, text);
     if (l != NULL && !locker_holds(l))
@@ -56,21 +56,21 @@ void locker_adopt(struct locker *l, struct lease *lease)
     lease_ref(lease);
 }
 
-struct target locker_target(const struct locker *l)
+struct target lock_owner_target(const struct locker *l)
 {
     uint64_t file_id = l->granted_file_id != 0 ? l->granted_file_id : l->file->file_id;
     return (struct target){l->path, l->parent_id, file_id, false};
 }
 
-void locker_granted_on(struct locker *l, uint64_t file_id)
+void lock_owner_granted_on(struct locker *l, uint64_t file_id)
 {
-    if (file_id == 0 || file_id == locker_target(l).file_id)
+    if (file_id == 0 || file_id == lock_owner_target(l).file_id)
         return;
     l->granted_file_id = file_id;
     locker_changed(l);
 }
 
-static struct locker *locker_find_fcntl(const struct handle *h, uint64_t kernel_owner)
+static struct locker *lock_owner_find_fcntl(const struct handle *h, uint64_t kernel_owner)
 {
     struct target target = target_of_inode(h->inode);
     struct lock_file *f = lock_file_find(h->fs, &target);
@@ -94,7 +94,7 @@ struct locker *locker_find(const struct handle *h, enum locker_kind kind, uint64
         if (l->kind == kind && (kind == LOCKER_FLOCK || l->kernel_owner == kernel_owner))
             return l;
     }
-    return kind == LOCKER_FCNTL ? locker_find_fcntl(h, kernel_owner) : NULL;
+    return kind == LOCKER_FCNTL ? lock_owner_find_fcntl(h, kernel_owner) : NULL;
 }
 
 void locker_changed(struct locker *l)
@@ -102,9 +102,9 @@ void locker_changed(struct locker *l)
     saved_changed(&l->file->fs->saved, &l->saved);
 }
 
-void locker_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode)
+void lock_owner_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode)
 {
-    locker_ranges_set(l, start, end, mode);
+    lock_owner_ranges_set(l, start, end, mode);
     locker_changed(l);
 }
 
@@ -161,9 +161,9 @@ struct locker *locker_add_again(struct fs *fs,
     l->parent_id = target->parent_id;
     l->file = lock_file_get(fs, target);
     lock_file_ref(l->file);
-    locker_ranges_init(l);
+    lock_owner_ranges_init(l);
     TAILQ_INIT(&l->requests);
-    saved_begin(&fs->saved, &l->saved, &locker_saved_type, 0);
+    saved_begin(&fs->saved, &l->saved, &lock_owner_saved_type, 0);
     return l;
 }
 
@@ -173,7 +173,7 @@ void locker_attach(struct locker *l)
     LIST_INSERT_HEAD(&l->handle->lockers, l, in_handle);
 }
 
-struct locker *locker_new(struct handle *h, enum locker_kind kind, uint64_t kernel_owner)
+struct locker *lock_owner_new(struct handle *h, enum locker_kind kind, uint64_t kernel_owner)
 {
     struct target target = target_of_inode(h->inode);
     struct locker *l = locker_add_again(h->fs, &target, kind, kernel_owner);
@@ -217,7 +217,7 @@ bool locker_move(struct locker *l)
 }
 
 struct locker *
-locker_support(const struct handle *h, enum locker_kind kind, struct process_id process)
+lock_owner_find_covering(const struct handle *h, enum locker_kind kind, struct process_id process)
 {
     struct locker *l;
     LIST_FOREACH(l, &h->lockers, in_handle)
@@ -247,7 +247,7 @@ void locker_lean(struct locker *l, struct locker *on)
     locker_changed(l);
 }
 
-void locker_unlean(struct locker *l)
+void lock_owner_uncover(struct locker *l)
 {
     struct locker *on = l->leans;
     if (on == NULL)
@@ -258,7 +258,7 @@ void locker_unlean(struct locker *l)
     locker_rename(l);
 }
 
-void locker_detach(struct locker *l)
+void lock_owner_detach(struct locker *l)
 {
     byte_ranges_uncount(&l->ranges);
     file_leave(l);
@@ -272,7 +272,7 @@ void lockers_forget(struct handle *h)
 {
     struct locker *l;
     while ((l = LIST_FIRST(&h->lockers)) != NULL)
-        locker_detach(l);
+        lock_owner_detach(l);
 }
 
 void locker_ref(struct locker *l)
@@ -310,7 +310,7 @@ void locker_rename(struct locker *l)
     locker_changed(l);
 }
 
-void locker_set_process(struct locker *l, uid_t uid, struct process_id process)
+void lock_owner_set_process(struct locker *l, uid_t uid, struct process_id process)
 {
     struct lineage lineage;
     if (l->uid == uid && process_equal(l->process, process))
@@ -350,7 +350,7 @@ bool locker_check(struct locker *l)
     return false;
 }
 
-bool locker_authorised(const struct locker *l, uid_t uid, const struct lineage *caller)
+bool lock_owner_authorized(const struct locker *l, uid_t uid, const struct lineage *caller)
 {
     const struct fs *fs = l->file->fs;
     if (l->uid != uid)
@@ -359,10 +359,10 @@ bool locker_authorised(const struct locker *l, uid_t uid, const struct lineage *
                            : heirs_authorise(fs->processes, l->heirs, l->n_heirs, caller);
 }
 
-struct locker *locker_find_authorised(struct fs *fs,
-                                      const struct target *target,
-                                      uid_t uid,
-                                      const struct lineage *caller)
+struct locker *lock_owner_find_authorized(struct fs *fs,
+                                          const struct target *target,
+                                          uid_t uid,
+                                          const struct lineage *caller)
 {
     struct lock_file *f = lock_file_find(fs, target);
     if (target->file_id == 0 && (f == NULL || LIST_EMPTY(&f->lockers)))
@@ -372,13 +372,13 @@ struct locker *locker_find_authorised(struct fs *fs,
         return NULL;
     LIST_FOREACH(l, &f->lockers, in_file)
     {
-        if (locker_holds(l) && locker_authorised(l, uid, caller))
+        if (locker_holds(l) && lock_owner_authorized(l, uid, caller))
             return l;
     }
     return NULL;
 }
 
-struct locker *locker_of_handle(const struct handle *h)
+struct locker *lock_owner_of_handle(const struct handle *h)
 {
     struct locker *l;
     LIST_FOREACH(l, &h->lockers, in_handle)
@@ -403,10 +403,10 @@ static void follow(struct locker *l, const struct target *target)
     lock_file_unref(old);
 }
 
-void lockers_bind(struct fs *fs,
-                  const struct target *name,
-                  const struct target *file,
-                  const struct inode *inode)
+void lock_owners_bind(struct fs *fs,
+                      const struct target *name,
+                      const struct target *file,
+                      const struct inode *inode)
 {
     struct lock_file *f = lock_file_find(fs, name);
     struct locker *l, *next;
@@ -426,7 +426,7 @@ void lockers_bind(struct fs *fs,
     lock_file_unref(f);
 }
 
-bool lockers_on_inode(const struct fs *fs, const struct inode *inode)
+bool lock_owners_on_inode(const struct fs *fs, const struct inode *inode)
 {
     struct target target = target_of_inode(inode);
     const struct lock_file *f = lock_file_find(fs, &target);
@@ -441,7 +441,7 @@ bool lockers_on_inode(const struct fs *fs, const struct inode *inode)
     return false;
 }
 
-void locker_go_to(struct locker *l, const struct handle *h)
+void lock_owner_retarget(struct locker *l, const struct handle *h)
 {
     struct target target = target_of_inode(h->inode);
     if (l->is_of_file == h->is_of_file && l->parent_id == target.parent_id &&
@@ -489,5 +489,5 @@ void bind_inode_to_file(struct fs *fs, struct inode *inode, uint64_t file_id)
     struct target name = target_of_inode(inode);
     inode_bind(&fs->inodes, inode, file_id);
     struct target file = target_of_inode(inode);
-    lockers_bind(fs, &name, &file, inode);
+    lock_owners_bind(fs, &name, &file, inode);
 }

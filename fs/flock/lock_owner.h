@@ -104,34 +104,34 @@ bool lock_file_may_move(const struct lock_file *f);
 
 /* Does this mount hold or request the name `path` through a descriptor of a file other than
  * `file_id`, which has the name now?  The cluster would move that lock with a rename of the name. */
-bool lockers_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id);
+bool lock_owners_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id);
 
 /* Move lock owners from a name to a file: those of `inode` (may be NULL), which has just been bound
  * to the file, and all holders if this mount is renaming the name. */
-void lockers_bind(struct fs *fs,
-                  const struct target *name,
-                  const struct target *file,
-                  const struct inode *inode);
+void lock_owners_bind(struct fs *fs,
+                      const struct target *name,
+                      const struct target *file,
+                      const struct inode *inode);
 
 /* Return the file or name that a lock owner's commands address. */
-struct target locker_target(const struct locker *l);
+struct target lock_owner_target(const struct locker *l);
 
 /* Record the file on which the cluster has granted a request (0: a name without a file). */
-void locker_granted_on(struct locker *l, uint64_t file_id);
+void lock_owner_granted_on(struct locker *l, uint64_t file_id);
 
 /* Retarget an idle lock owner (no ranges, no commands in flight) to the file of a handle. */
-void locker_go_to(struct locker *l, const struct handle *h);
+void lock_owner_retarget(struct locker *l, const struct handle *h);
 
 /* Return the lock owner with this owner text, whether or not it holds a range; or NULL. */
 struct locker *locker_with_text(const struct fs *fs, struct bytes text);
 
 /* Return the lock owner that holds a range under this owner text, which may be the covered owner;
  * or NULL. */
-struct locker *locker_find_owner(const struct fs *fs, struct bytes text);
+struct locker *lock_owner_find_holder(const struct fs *fs, struct bytes text);
 
 /* Return true if a release of all holds of this owner text is in flight. The cluster may still show
  * the holds. */
-bool lockers_release(const struct fs *fs, struct bytes owner);
+bool lock_owner_is_releasing(const struct fs *fs, struct bytes owner);
 
 /* Set the owner text. Takes ownership of `text`, which may be NULL. */
 void locker_set_text(struct locker *l, char *text);
@@ -146,8 +146,8 @@ void locker_adopt(struct locker *l, struct lease *lease);
  */
 struct locker *locker_find(const struct handle *h, enum locker_kind kind, uint64_t kernel_owner);
 
-/* Create and attach a lock owner. Its one reference is dropped by locker_detach(). */
-struct locker *locker_new(struct handle *h, enum locker_kind kind, uint64_t kernel_owner);
+/* Create and attach a lock owner. Its one reference is dropped by lock_owner_detach(). */
+struct locker *lock_owner_new(struct handle *h, enum locker_kind kind, uint64_t kernel_owner);
 
 /* Allocate a detached lock owner with one reference, for example to restore a saved one. The caller
  * fills it in. If the caller sets `handle` and calls locker_attach(), the reference passes to the
@@ -162,7 +162,7 @@ void locker_attach(struct locker *l);
 void locker_changed(struct locker *l);
 
 /* Record that the program holds the bytes start..end in `mode` (RANGE_NONE: not at all). */
-void locker_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode);
+void lock_owner_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode);
 
 /* Detach all lock owners of a handle after unmount, without releasing their locks. */
 void lockers_forget(struct handle *h);
@@ -179,15 +179,15 @@ bool locker_move(struct locker *l);
 
 /* Return a lock owner of `h` that can cover a new lock of this kind and process, or NULL. */
 struct locker *
-locker_support(const struct handle *h, enum locker_kind kind, struct process_id process);
+lock_owner_find_covering(const struct handle *h, enum locker_kind kind, struct process_id process);
 
 void locker_lean(struct locker *l, struct locker *on);
 
 /* End the covering of `l` and give it a new owner text. Does nothing if `l` is not covered. */
-void locker_unlean(struct locker *l);
+void lock_owner_uncover(struct locker *l);
 
 /* Remove a lock owner from its file and handle. Pending requests keep it allocated. */
-void locker_detach(struct locker *l);
+void lock_owner_detach(struct locker *l);
 
 void locker_ref(struct locker *l);
 void locker_unref(struct locker *l);
@@ -197,7 +197,7 @@ void locker_unref(struct locker *l);
 void locker_rename(struct locker *l);
 
 /* Record the locking user and process, for authorization and for lost= signals. */
-void locker_set_process(struct locker *l, uid_t uid, struct process_id process);
+void lock_owner_set_process(struct locker *l, uid_t uid, struct process_id process);
 
 /* Return true if the lock owner holds a range and has not adopted a lease. */
 bool locker_holds(const struct locker *l);
@@ -208,20 +208,20 @@ bool locker_check(struct locker *l);
 
 /* Return true if a process with this uid and ancestry may act for the lock owner. The rules are
  * those for leases (fs/lease/lease_table.h). */
-bool locker_authorised(const struct locker *l, uid_t uid, const struct lineage *caller);
+bool lock_owner_authorized(const struct locker *l, uid_t uid, const struct lineage *caller);
 
 /* Return a holder on `target` that the caller may act for, or NULL. The caller needs the same uid,
  * and must be the locking process, a descendant or, after that process exits, a successor. */
-struct locker *locker_find_authorised(struct fs *fs,
-                                      const struct target *target,
-                                      uid_t uid,
-                                      const struct lineage *caller);
+struct locker *lock_owner_find_authorized(struct fs *fs,
+                                          const struct target *target,
+                                          uid_t uid,
+                                          const struct lineage *caller);
 
 /* Return a lock owner of this handle for which locker_holds() is true, or NULL. */
-struct locker *locker_of_handle(const struct handle *h);
+struct locker *lock_owner_of_handle(const struct handle *h);
 
 /* Return true if an open file of this inode holds a flock or fcntl lock. */
-bool lockers_on_inode(const struct fs *fs, const struct inode *inode);
+bool lock_owners_on_inode(const struct fs *fs, const struct inode *inode);
 
 /* Return true if a lease or lock acquired through this handle has been lost. For a flock or fcntl
  * lock, the program then counts as notified. */

@@ -10,7 +10,7 @@
 
 static bool is_inline(const struct locker *l)
 {
-    return l->ranges.n <= LOCKER_RANGES_INLINE_MAX;
+    return l->ranges.n <= LOCK_OWNER_RANGES_INLINE_MAX;
 }
 
 static void put_record(const struct locker *l, struct byte_range *r)
@@ -32,12 +32,12 @@ static void remove_record(void *records, struct byte_range *r)
         records_remove(records, &r->place);
 }
 
-void locker_ranges_init(struct locker *l)
+void lock_owner_ranges_init(struct locker *l)
 {
     l->ranges = (struct byte_ranges){.on_remove = remove_record, .arg = l->file->fs->saved.records};
 }
 
-void locker_ranges_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode)
+void lock_owner_ranges_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode)
 {
     struct records *records = l->file->fs->saved.records;
     bool was_inline = is_inline(l);
@@ -58,7 +58,9 @@ void locker_ranges_set(struct locker *l, uint64_t start, uint64_t end, enum rang
     }
 }
 
-void locker_ranges_fill(const struct locker *l, struct inline_ranges *memory, Saved__Locker *out)
+void lock_owner_ranges_fill(const struct locker *l,
+                            struct inline_ranges *memory,
+                            Saved__Locker *out)
 {
     if (!is_inline(l)) {
         out->range_records = l->ranges.n;
@@ -145,7 +147,7 @@ static bool restore_range(struct locker *l, uint64_t start, uint64_t end_inverte
     if (mode == RANGE_NONE || mode > RANGE_EXCLUSIVE || start > end ||
         byte_ranges_any(&l->ranges, start, end))
         return false;
-    locker_ranges_set(l, start, end, (enum range_mode)mode);
+    lock_owner_ranges_set(l, start, end, (enum range_mode)mode);
     return true;
 }
 

@@ -1,7 +1,7 @@
 /* Changes a lock owner's byte ranges and keeps their saved records (fs/state/record.h) up to date.
  *
  * A few ranges are saved in the owner's own record, which is rewritten on every change. Above
- * LOCKER_RANGES_INLINE_MAX each range has a SAVED_RANGE record instead, so that the cost of a
+ * LOCK_OWNER_RANGES_INLINE_MAX each range has a SAVED_RANGE record instead, so that the cost of a
  * change does not grow with the number of ranges. Version 0.2.0 saved all ranges inline. */
 #ifndef HOLDFAST_FS_FLOCK_LOCK_OWNER_RANGES_H
 #define HOLDFAST_FS_FLOCK_LOCK_OWNER_RANGES_H
@@ -11,24 +11,26 @@
 #include "saved_locks.pb-c.h"
 
 #ifdef SAVED_CHECKED
-#define LOCKER_RANGES_INLINE_MAX 1u /* The simulator's processes hold only a few ranges. */
+#define LOCK_OWNER_RANGES_INLINE_MAX 1u /* The simulator's processes hold only a few ranges. */
 #else
-#define LOCKER_RANGES_INLINE_MAX 32u
+#define LOCK_OWNER_RANGES_INLINE_MAX 32u
 #endif
 
 /* Initialize the empty range set of a new lock owner. */
-void locker_ranges_init(struct locker *l);
+void lock_owner_ranges_init(struct locker *l);
 
 /* Set the mode of the bytes start..end. The caller marks the lock owner's record as changed. */
-void locker_ranges_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode);
+void lock_owner_ranges_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode);
 
-/* Memory that a Saved__Locker refers to after locker_ranges_fill(). */
+/* Memory that a Saved__Locker refers to after lock_owner_ranges_fill(). */
 struct inline_ranges {
-    Saved__Range ranges[LOCKER_RANGES_INLINE_MAX];
-    Saved__Range *list[LOCKER_RANGES_INLINE_MAX];
+    Saved__Range ranges[LOCK_OWNER_RANGES_INLINE_MAX];
+    Saved__Range *list[LOCK_OWNER_RANGES_INLINE_MAX];
 };
 
-void locker_ranges_fill(const struct locker *l, struct inline_ranges *memory, Saved__Locker *out);
+void lock_owner_ranges_fill(const struct locker *l,
+                            struct inline_ranges *memory,
+                            Saved__Locker *out);
 
 /* The SAVED_RANGE records of the previous daemon, sorted by lock owner and offset. */
 struct range_records {

@@ -14,7 +14,7 @@ static void pack(const struct saved *s, struct buf *out)
     Saved__Locker m = SAVED__LOCKER__INIT;
     Saved__Process process = saved_process(l->process);
     struct saved_heirs heirs;
-    struct saved_orphans *orphans = locking_orphans_pack(l);
+    struct saved_orphans *orphans = flock_orphans_pack(l);
     m.number = l->number;
     m.kind = (uint32_t)l->kind;
     m.path = pack_binary(bytes_str(l->path));
@@ -25,7 +25,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.handle = l->handle != NULL ? l->handle->number : 0;
     m.latest = l->latest != NULL ? l->latest->number : 0;
     m.text = pack_binary(bytes_str(l->text));
-    locker_ranges_fill(l, &ranges, &m);
+    lock_owner_ranges_fill(l, &ranges, &m);
     m.token = l->token;
     m.adopted = l->adopted != NULL ? l->adopted->token : 0;
     m.leans = l->leans != NULL ? l->leans->number : 0;
@@ -43,7 +43,7 @@ static void pack(const struct saved *s, struct buf *out)
         m.n_orphans = orphans->n;
     }
     pack_add(out, &m.base);
-    locking_orphans_free(orphans);
+    flock_orphans_free(orphans);
 }
 
-const struct saved_type locker_saved_type = {.kind = SAVED_LOCKER, .pack = pack};
+const struct saved_type lock_owner_saved_type = {.kind = SAVED_LOCKER, .pack = pack};

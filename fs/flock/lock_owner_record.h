@@ -4,6 +4,6 @@
 
 #include "fs/flock/lock_owner.h"
 
-extern const struct saved_type locker_saved_type;
+extern const struct saved_type lock_owner_saved_type;
 
 #endif

@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#define LOOKS_MAX 256u /* Maximum number of locks, and of leases, to examine, newest first. */
+#define SEARCH_MAX 256u /* Maximum number of locks, and of leases, to examine, newest first. */
 
 struct search {
     struct fs *fs;
@@ -49,18 +49,18 @@ static bool is_related(struct search *s, const struct process_id *heirs, unsigne
     return i < n_heirs;
 }
 
-static void search_lockers(struct search *s)
+static void search_lock_owners(struct search *s)
 {
     const struct lock_file *f = s->fs->lock_files;
     f = f != NULL ? ELMT_FROM_HH(f->hh.tbl, f->hh.tbl->tail) : NULL;
-    for (unsigned n = 0; f != NULL && n < LOOKS_MAX; f = f->hh.prev, n++) {
+    for (unsigned n = 0; f != NULL && n < SEARCH_MAX; f = f->hh.prev, n++) {
         const struct locker *l = LIST_FIRST(&f->lockers);
         /* Skip the requested lock, which may have many waiters. */
         if (strcmp(f->path, s->path) == 0)
             continue;
-        for (; l != NULL && n < LOOKS_MAX && common_with(s, f->path) > s->common; n++) {
+        for (; l != NULL && n < SEARCH_MAX && common_with(s, f->path) > s->common; n++) {
             if (locker_holds(l) && l->token != 0 && is_related(s, l->heirs, l->n_heirs) &&
-                locker_authorised(l, s->uid, caller_of(s)))
+                lock_owner_authorized(l, s->uid, caller_of(s)))
                 found(s, f->path, l->token);
             l = LIST_NEXT(l, in_file);
         }
@@ -72,19 +72,19 @@ static void search_leases(struct search *s)
     struct lease_table *t = &s->fs->leases;
     const struct lease *l = t->by_token;
     l = l != NULL ? ELMT_FROM_HH(l->hh.tbl, l->hh.tbl->tail) : NULL;
-    for (unsigned n = 0; l != NULL && n < LOOKS_MAX; l = l->hh.prev, n++) {
+    for (unsigned n = 0; l != NULL && n < SEARCH_MAX; l = l->hh.prev, n++) {
         if (l->state == LEASE_LIVE && common_with(s, l->at->path) > s->common &&
             is_related(s, l->heirs, l->n_heirs) && leases_authorised(t, l, s->uid, caller_of(s)))
             found(s, l->at->path, l->token);
     }
 }
 
-uint64_t lock_beside(struct fs *fs, const char *path, uid_t uid, struct process_id process)
+uint64_t related_lock_token(struct fs *fs, const char *path, uid_t uid, struct process_id process)
 {
     struct search s = {.fs = fs, .path = path, .uid = uid, .process = process};
     if (strchr(path, '/') == NULL) /* The mount's root has no tree lock. */
         return 0;
-    search_lockers(&s);
+    search_lock_owners(&s);
     search_leases(&s);
     return s.token;
 }

@@ -12,6 +12,6 @@
 
 /* Return the token of the caller's lock that shares the most directories with `path`, or 0 if none
  * is found. Only the most recent locks are searched. */
-uint64_t lock_beside(struct fs *fs, const char *path, uid_t uid, struct process_id process);
+uint64_t related_lock_token(struct fs *fs, const char *path, uid_t uid, struct process_id process);
 
 #endif

@@ -16,7 +16,7 @@ static void retry_all(struct lock_file *f)
     struct lock_request *r;
     while (LIST_EMPTY(&f->releases) && (r = TAILQ_FIRST(&f->retry)) != NULL) {
         TAILQ_REMOVE(&f->retry, r, retry_link);
-        lock_request_ask(r, STEP_ASK);
+        lock_request_send_step(r, STEP_ACQUIRE);
     }
 }
 
@@ -45,7 +45,7 @@ void lock_command_fill(Hf__Command *command,
 {
     hf__command__init(command);
     const struct fs *fs = l->file->fs;
-    struct target target = locker_target(l);
+    struct target target = lock_owner_target(l);
     target_command(fs, &target, command, path);
     command->op = op;
     /* Programs on a default mount rely on the name, so there a removed file is not locked. */
@@ -71,10 +71,10 @@ int lock_command_send(
     return r < 0 ? errno_of_status(r) : 0;
 }
 
-int lock_command_give_back(struct fs *fs,
-                           const Hf__Command *command,
-                           client_result_cb cb,
-                           void *arg)
+int lock_command_send_release(struct fs *fs,
+                              const Hf__Command *command,
+                              client_result_cb cb,
+                              void *arg)
 {
     if (fs->failed || fs->closed)
         return EIO;
@@ -94,7 +94,7 @@ static void release_add(struct lock_release *release, struct lock_file *f)
     lock_file_ref(f);
 }
 
-void locking_send_release(const struct locker *l, uint64_t start, uint64_t end)
+void flock_send_release(const struct locker *l, uint64_t start, uint64_t end)
 {
     Hf__Command command;
     ProtobufCBinaryData path;
@@ -102,7 +102,7 @@ void locking_send_release(const struct locker *l, uint64_t start, uint64_t end)
     struct lock_release *release = xcalloc(1, sizeof *release);
     lock_command_fill(&command, &path, l, WIRE_OP_RELEASE, start, end);
 
-    int error = lock_command_give_back(f->fs, &command, on_released, release);
+    int error = lock_command_send_release(f->fs, &command, on_released, release);
     if (error != 0) {
         free(release);
         LOG_WARN("release not sent", "path=%s error=%d", log_quote(bytes_str(f->path)), error);
@@ -117,7 +117,7 @@ void locking_release_again(struct fs *fs, const char *path, const Hf__Command *c
 {
     struct lock_release *release = xcalloc(1, sizeof *release);
     bool is_whole = command->start == 0 && command->end_inverted == 0;
-    if (lock_command_give_back(fs, command, on_released, release) != 0) {
+    if (lock_command_send_release(fs, command, on_released, release) != 0) {
         free(release); /* The lock is released when the session ends. */
         return;
     }
@@ -130,7 +130,7 @@ void locking_release_again(struct fs *fs, const char *path, const Hf__Command *c
                                                             command->file_id, false}));
 }
 
-bool locking_unlocks(const struct locker *l)
+bool flock_is_unlocking(const struct locker *l)
 {
     const struct lock_request *r;
     TAILQ_FOREACH(r, &l->requests, link)
@@ -150,7 +150,7 @@ static void reconcile(struct locker *l)
     if (byte_ranges_all(&l->ranges))
         return;
     if (l->ranges.n == 0) {
-        locking_send_release(l, 0, RANGE_END);
+        flock_send_release(l, 0, RANGE_END);
         locker_rename(l);
         return;
     }
@@ -165,22 +165,22 @@ static void reconcile(struct locker *l)
     lock_request_undo(r);
 }
 
-void locking_unlean(struct locker *l)
+void flock_uncover(struct locker *l)
 {
     struct locker *on = l->leans;
     locker_ref(on);
-    locker_unlean(l);
+    lock_owner_uncover(l);
     reconcile(on);
     locker_unref(on);
 }
 
-void locking_stand_alone(struct locker *l)
+void flock_drop_covered(struct locker *l)
 {
     struct locker *leaner = l->leaner;
     if (leaner == NULL)
         return;
-    locker_set(leaner, 0, RANGE_END, RANGE_NONE);
-    locker_unlean(leaner);
+    lock_owner_set(leaner, 0, RANGE_END, RANGE_NONE);
+    lock_owner_uncover(leaner);
 }
 
 /* ---- Close ---- */
@@ -190,17 +190,17 @@ static void drop(struct locker *l)
     struct lock_request *r, *next;
     bool any = l->adopted == NULL && (l->ranges.n > 0 || !TAILQ_EMPTY(&l->requests));
     locker_ref(l);
-    locker_detach(l);
+    lock_owner_detach(l);
     if (l->ranges.n > 0)
-        locker_set(l, 0, RANGE_END, RANGE_NONE);
+        lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
     if (l->leans != NULL)
-        locking_unlean(l);
+        flock_uncover(l);
     else if (any && l->leaner == NULL) /* Otherwise the covered owner needs the hold. */
-        locking_send_release(l, 0, RANGE_END);
+        flock_send_release(l, 0, RANGE_END);
     TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
     {
         if (!r->orphan && !r->sent) {
-            lock_request_start_anew(r);
+            lock_request_restart(r);
         } else if (!r->orphan) {
             r->restart = true;
             client_cancel(lock_request_fs(r)->client, r->command);
@@ -233,18 +233,18 @@ void locking_release_handle(struct handle *h)
         drop(l);
 }
 
-void locking_release(struct locker *l)
+void flock_release_owner(struct locker *l)
 {
-    locker_set(l, 0, RANGE_END, RANGE_NONE);
+    lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
     if (l->leans != NULL) {
-        locking_unlean(l);
+        flock_uncover(l);
         return;
     }
-    locking_stand_alone(l);
+    flock_drop_covered(l);
     if (!TAILQ_EMPTY(&l->requests)) {
         drop(l); /* The release must not hit a request in flight. */
         return;
     }
-    locking_send_release(l, 0, RANGE_END);
+    flock_send_release(l, 0, RANGE_END);
     locker_rename(l);
 }

@@ -27,13 +27,13 @@ struct fs *lock_request_fs(const struct lock_request *r)
 
 /* ---- Start ---- */
 
-static struct locker *locker_get(struct handle *h, enum locker_kind kind, uint64_t owner)
+static struct locker *lock_owner_get(struct handle *h, enum locker_kind kind, uint64_t owner)
 {
     struct locker *l = locker_find(h, kind, owner);
-    return l != NULL ? l : locker_new(h, kind, owner);
+    return l != NULL ? l : lock_owner_new(h, kind, owner);
 }
 
-void lock_request_start_anew(struct lock_request *r)
+void lock_request_restart(struct lock_request *r)
 {
     struct locker *old = r->locker;
     if (!fuse_request_waiting(&r->request)) {
@@ -42,10 +42,10 @@ void lock_request_start_anew(struct lock_request *r)
     }
     if (r->step == STEP_RETRY)
         TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
-    r->step = STEP_LINE;
+    r->step = STEP_WAIT_FOR_CANCEL;
     r->restart = false;
     TAILQ_REMOVE(&old->requests, r, link);
-    lock_request_join(r, locker_get(r->handle, r->want.kind, old->kernel_owner));
+    lock_request_join(r, lock_owner_get(r->handle, r->want.kind, old->kernel_owner));
     locker_unref(old);
     if (locking_may_begin(r->locker))
         lock_request_begin(r);
@@ -53,7 +53,7 @@ void lock_request_start_anew(struct lock_request *r)
 
 /* Cancel the owner's interrupted waits that still keep their queue positions, because the program
  * has made a different call. */
-static void cancel_places(struct locker *l)
+static void cancel_interrupted_waits(struct locker *l)
 {
     struct lock_request *r;
     do {
@@ -67,7 +67,7 @@ static void cancel_places(struct locker *l)
     } while (r != NULL);
 }
 
-void locking_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)
+void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)
 {
     if (handle_lost(h)) {
         (void)fuse_reply_err(req, ESTALE);
@@ -78,7 +78,7 @@ void locking_start(fuse_req_t req, struct handle *h, uint64_t owner, const struc
         locker_through(l, h);
     struct lock_request *r = NULL;
     if (l != NULL && want->mode != RANGE_NONE)
-        r = lock_request_find_place(l, want, fuse_req_ctx(req)->pid);
+        r = lock_request_find_interrupted(l, want, fuse_req_ctx(req)->pid);
     if (r != NULL) {
         lock_request_resume(r, req, h);
         return;
@@ -102,8 +102,8 @@ void locking_start(fuse_req_t req, struct handle *h, uint64_t owner, const struc
     if (r->want.pid == 0)
         r->want.pid = r->process.pid;
     if (l != NULL)
-        cancel_places(l);
-    lock_request_join(r, l != NULL ? l : locker_new(h, want->kind, owner));
+        cancel_interrupted_waits(l);
+    lock_request_join(r, l != NULL ? l : lock_owner_new(h, want->kind, owner));
     if (!want->sleep || want->mode == RANGE_NONE)
         lock_request_set_timer(r, fuse_request_timeout_ms(&r->request));
     else
@@ -112,7 +112,7 @@ void locking_start(fuse_req_t req, struct handle *h, uint64_t owner, const struc
         lock_request_begin(r);
 }
 
-void locking_go_on(struct lock_file *f)
+void flock_resume_after_rename(struct lock_file *f)
 {
     struct locker *l, *next;
     if (f == NULL)
@@ -120,7 +120,7 @@ void locking_go_on(struct lock_file *f)
     lock_file_ref(f);
     LIST_FOREACH_SAFE(l, &f->lockers, in_file, next)
     {
-        locking_run_line(l);
+        flock_run_queue(l);
     }
     lock_file_unref(f);
 }
@@ -131,12 +131,12 @@ void locking_go_on(struct lock_file *f)
 static void visit_all(struct fs *fs, void (*visit)(struct lock_request *r))
 {
     struct lock_file *f, *next_file;
-    struct locker *l, *next_locker;
+    struct locker *l, *next_owner;
     struct lock_request *r, *next;
     HASH_ITER(hh, fs->lock_files, f, next_file)
     {
         lock_file_ref(f);
-        LIST_FOREACH_SAFE(l, &f->lockers, in_file, next_locker)
+        LIST_FOREACH_SAFE(l, &f->lockers, in_file, next_owner)
         {
             locker_ref(l);
             l->visited = true;
@@ -146,7 +146,7 @@ static void visit_all(struct fs *fs, void (*visit)(struct lock_request *r))
             }
             l->visited = false;
             if (l->n_orphans == 0)
-                locking_run_line(l);
+                flock_run_queue(l);
             locker_unref(l);
         }
         lock_file_unref(f);
@@ -155,10 +155,10 @@ static void visit_all(struct fs *fs, void (*visit)(struct lock_request *r))
 
 /* After the session resumes, acquire again. The earlier grant may have been broken unnoticed,
  * because no program held it yet; the cluster grants a surviving hold a second time. */
-static void on_kept(struct lock_request *r)
+static void on_resumed(struct lock_request *r)
 {
     if (r->step == STEP_SESSION)
-        lock_request_ask(r, STEP_ASK);
+        lock_request_send_step(r, STEP_ACQUIRE);
 }
 
 static void on_ended(struct lock_request *r)
@@ -166,22 +166,22 @@ static void on_ended(struct lock_request *r)
     if (r->step == STEP_SESSION && r->locker->lost)
         lock_request_finish(r, ESTALE);
     else if (r->step == STEP_SESSION)
-        lock_request_ask(r, STEP_ASK);
-    else if (r->step == STEP_KEPT)
+        lock_request_send_step(r, STEP_ACQUIRE);
+    else if (r->step == STEP_AWAIT_RESTART)
         lock_request_finish(r, 0);
 }
 
-void locking_session_kept(struct fs *fs)
+void flock_session_resumed(struct fs *fs)
 {
-    visit_all(fs, on_kept);
+    visit_all(fs, on_resumed);
 }
 
-void locking_session_ended(struct fs *fs)
+void flock_session_ended(struct fs *fs)
 {
     visit_all(fs, on_ended);
 }
 
-uint64_t locking_n_waiting(const struct fs *fs)
+uint64_t flock_n_waiting(const struct fs *fs)
 {
     const struct lock_request *r;
     uint64_t n = 0;

@@ -18,7 +18,7 @@
 #include "fs/flock/lock_owner.h"
 #include "saved_locks.pb-c.h"
 
-#define LOCKING_PLACE_MS 40u /* How long an interrupted wait keeps its queue position. */
+#define FLOCK_RESTART_WAIT_MS 40u /* How long an interrupted wait keeps its queue position. */
 
 /* The parameters of a flock or fcntl request. */
 struct lock_want {
@@ -31,13 +31,13 @@ struct lock_want {
 };
 
 /* Start a lock or unlock request. The FUSE reply is sent now or later. */
-void locking_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want);
+void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want);
 
 /* Return true if this call restarts an interrupted wait that still has its queue position. */
-bool locking_has_place(const struct handle *h,
-                       uint64_t owner,
-                       const struct lock_want *want,
-                       pid_t thread);
+bool flock_has_queue_position(const struct handle *h,
+                              uint64_t owner,
+                              const struct lock_want *want,
+                              pid_t thread);
 
 /* Release a process's fcntl locks on a file, asynchronously, because it closed a descriptor. */
 void locking_flush(const struct handle *h, uint64_t owner);
@@ -47,7 +47,7 @@ void locking_release_handle(struct handle *h);
 
 /* Release all ranges of a lock owner and of the owner that it covers. The caller checks
  * authorization. Pending requests restart on a new lock owner, and `l` may be freed. */
-void locking_release(struct locker *l);
+void flock_release_owner(struct locker *l);
 
 /* Track and resend a release that the previous daemon left in flight.
  * @path: the command's only path. */
@@ -55,24 +55,24 @@ void locking_release_again(struct fs *fs, const char *path, const Hf__Command *c
 
 /* Clear the ranges of the owner that `l` covers, and end the covering. The caller must hold a
  * reference to `l`. */
-void locking_stand_alone(struct locker *l);
+void flock_drop_covered(struct locker *l);
 
 /* Respond to the leader's probe whether a lock that another client requests is still in use. The
  * file may be closed already while its release has not been sent yet. */
 void locking_on_inquiry(struct fs *fs, const Hf__Event *event);
 
 /* Start the requests on `f` (may be NULL) that waited for a rename to finish. */
-void locking_go_on(struct lock_file *f);
+void flock_resume_after_rename(struct lock_file *f);
 
 /* Return true if an unlock of this owner is in flight. The cluster may have applied it already. */
-bool locking_unlocks(const struct locker *l);
+bool flock_is_unlocking(const struct locker *l);
 
 /* Continue the requests that wait for the session to resume or end. */
-void locking_session_kept(struct fs *fs);
-void locking_session_ended(struct fs *fs);
+void flock_session_resumed(struct fs *fs);
+void flock_session_ended(struct fs *fs);
 
 /* Return the number of blocking lock calls that await a reply. */
-uint64_t locking_n_waiting(const struct fs *fs);
+uint64_t flock_n_waiting(const struct fs *fs);
 
 /* A lock owner's orphaned requests, in the form that its saved record uses. */
 struct saved_orphans {
@@ -83,8 +83,8 @@ struct saved_orphans {
         Saved__Range want;
     } all[];
 };
-struct saved_orphans *locking_orphans_pack(const struct locker *l); /* NULL if there are none. */
-void locking_orphans_free(struct saved_orphans *o);
+struct saved_orphans *flock_orphans_pack(const struct locker *l); /* NULL if there are none. */
+void flock_orphans_free(struct saved_orphans *o);
 void locking_orphan_restore(struct locker *l, const Saved__Orphan *m);
 
 /* Shut down: fail the requests that have no command in flight. The others finish when the client

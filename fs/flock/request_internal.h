@@ -13,15 +13,15 @@
 #include "holdfast.pb-c.h"
 
 enum step {
-    STEP_LINE,    /* Waits for the owner's orphans to finish, or for a rename. */
-    STEP_TRY,     /* Tries a non-blocking flock upgrade from shared to exclusive. */
-    STEP_YIELD,   /* The upgrade failed; releases the shared lock. */
-    STEP_ASK,     /* Acquires the lock; a blocking request waits in the cluster's queue. */
-    STEP_RETRY,   /* Was rejected; retries after this mount's releases complete. */
-    STEP_SESSION, /* Was granted while the session is in doubt. */
+    STEP_WAIT_FOR_CANCEL, /* Waits for the owner's orphans to finish, or for a rename. */
+    STEP_TRY_UPGRADE,     /* Tries a non-blocking flock upgrade from shared to exclusive. */
+    STEP_DROP_SHARED,     /* The upgrade failed; releases the shared lock. */
+    STEP_ACQUIRE,         /* Acquires the lock; a blocking request waits in the cluster's queue. */
+    STEP_RETRY,           /* Was rejected; retries after this mount's releases complete. */
+    STEP_SESSION,         /* Was granted while the session is in doubt. */
     STEP_UNLOCK,
-    STEP_KEPT, /* An interrupted wait was granted; waits for the call to restart. */
-    STEP_UNDO, /* Rolls back a grant to an orphan. */
+    STEP_AWAIT_RESTART, /* An interrupted wait was granted; waits for the call to restart. */
+    STEP_UNDO,          /* Rolls back a grant to an orphan. */
 };
 
 struct lock_request {
@@ -56,7 +56,7 @@ struct fs *lock_request_fs(const struct lock_request *r);
 
 /* Restart a request on a new lock owner after a close (for fcntl, by another thread) dropped its
  * owner. */
-void lock_request_start_anew(struct lock_request *r);
+void lock_request_restart(struct lock_request *r);
 
 /* ---- acquire.c ---- */
 
@@ -73,7 +73,7 @@ void lock_request_begin(struct lock_request *r);
 uint64_t lock_request_agent(const struct lock_request *r);
 
 /* Enter state `step` and send its command. */
-void lock_request_ask(struct lock_request *r, enum step step);
+void lock_request_send_step(struct lock_request *r, enum step step);
 
 /* Enter state `step` and send `command`. Return: false if sending failed and the request was freed.
  */
@@ -91,7 +91,7 @@ void lock_request_undo(struct lock_request *r);
 void lock_request_finish(struct lock_request *r, int error);
 
 /* Return true if a request of this lock owner has already sent a command. */
-bool locking_is_asking(const struct locker *l);
+bool flock_has_sent_command(const struct locker *l);
 
 /* Return true if the owner may start a request. It may not while it has orphans, or while its file
  * is being renamed and the right name is unknown, unless it already sent a command under the old
@@ -99,7 +99,7 @@ bool locking_is_asking(const struct locker *l);
 bool locking_may_begin(const struct locker *l);
 
 /* Start the owner's queued requests, as far as locking_may_begin() allows. */
-void locking_run_line(struct locker *l);
+void flock_run_queue(struct locker *l);
 
 /* Start the request's timer: its timeout, next deadlock check, or the end of `in_place`. */
 void lock_request_set_timer(struct lock_request *r, uint64_t ms);
@@ -118,7 +118,7 @@ void lock_request_cancel_orphan(struct lock_request *r);
  *
  * @thread: the calling thread; a call from another thread is a separate wait. */
 struct lock_request *
-lock_request_find_place(struct locker *l, const struct lock_want *want, pid_t thread);
+lock_request_find_interrupted(struct locker *l, const struct lock_want *want, pid_t thread);
 void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *h);
 
 /* ---- release.c ---- */
@@ -141,16 +141,16 @@ int lock_command_send(struct fs *fs,
                       uint64_t *ret_handle);
 
 /* Like lock_command_send(), for a release or downgrade. Never rejected because of overload. */
-int lock_command_give_back(struct fs *fs,
-                           const Hf__Command *command,
-                           client_result_cb cb,
-                           void *arg);
+int lock_command_send_release(struct fs *fs,
+                              const Hf__Command *command,
+                              client_result_cb cb,
+                              void *arg);
 
 /* Release the bytes start..end asynchronously. */
-void locking_send_release(const struct locker *l, uint64_t start, uint64_t end);
+void flock_send_release(const struct locker *l, uint64_t start, uint64_t end);
 
 /* End the covering of `l`, and reduce the cluster's hold to the covering owner's ranges. */
-void locking_unlean(struct locker *l);
+void flock_uncover(struct locker *l);
 
 /* ---- request_record.c ---- */
 

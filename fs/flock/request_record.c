@@ -16,34 +16,34 @@
 
 /* How a restored request continues. The values are stored, and must never change. */
 enum saved_step {
-    SAVED_STEP_ASKS = 1,  /* The cluster may still grant the lock. */
-    SAVED_STEP_GIVES = 2, /* The range is being released. */
-    SAVED_STEP_UNDOES = 3,
-    SAVED_STEP_KEPT = 4,
+    SAVED_STEP_ACQUIRE = 1, /* The cluster may still grant the lock. */
+    SAVED_STEP_RELEASE = 2, /* The range is being released. */
+    SAVED_STEP_UNDO = 3,
+    SAVED_STEP_AWAIT_RESTART = 4,
 };
 
 /* ---- Saving ---- */
 
 bool lock_request_outlives(const struct lock_request *r)
 {
-    return r->orphan || r->step == STEP_YIELD ||
+    return r->orphan || r->step == STEP_DROP_SHARED ||
            (r->want.mode == RANGE_NONE && !fuse_request_waiting(&r->request));
 }
 
 static enum saved_step saved_step(const struct lock_request *r)
 {
     switch (r->step) {
-    case STEP_TRY:
-    case STEP_ASK:
-        return SAVED_STEP_ASKS;
-    case STEP_KEPT:
-        return SAVED_STEP_KEPT;
-    case STEP_LINE:
-    case STEP_YIELD:
+    case STEP_TRY_UPGRADE:
+    case STEP_ACQUIRE:
+        return SAVED_STEP_ACQUIRE;
+    case STEP_AWAIT_RESTART:
+        return SAVED_STEP_AWAIT_RESTART;
+    case STEP_WAIT_FOR_CANCEL:
+    case STEP_DROP_SHARED:
     case STEP_UNLOCK:
-        return SAVED_STEP_GIVES;
+        return SAVED_STEP_RELEASE;
     default:
-        return SAVED_STEP_UNDOES;
+        return SAVED_STEP_UNDO;
     }
 }
 
@@ -53,14 +53,14 @@ static void fill(const struct lock_request *r, Saved__Orphan *m, Saved__Range *w
     *m = (Saved__Orphan)SAVED__ORPHAN__INIT;
     m->step = (uint32_t)saved_step(r);
     m->want = want;
-    m->sleeps = r->want.sleep && r->step != STEP_TRY;
+    m->sleeps = r->want.sleep && r->step != STEP_TRY_UPGRADE;
     m->in_place = r->in_place;
     m->thread = (uint32_t)r->request.caller.pid;
     m->lease = r->lease != NULL ? r->lease->token : 0;
 }
 
 /* The requests of a detached owner are not saved: the client library undoes their commands. */
-struct saved_orphans *locking_orphans_pack(const struct locker *l)
+struct saved_orphans *flock_orphans_pack(const struct locker *l)
 {
     const struct lock_request *r;
     size_t n = 0;
@@ -81,7 +81,7 @@ struct saved_orphans *locking_orphans_pack(const struct locker *l)
     return out;
 }
 
-void locking_orphans_free(struct saved_orphans *o)
+void flock_orphans_free(struct saved_orphans *o)
 {
     if (o != NULL)
         free(o->list);
@@ -112,7 +112,7 @@ bool lock_request_was_begun(const struct lock_request *r)
 
 /* Reattach a restored orphan to its pending command. If the client has no such command, undo the
  * request. */
-static void ask_again(struct lock_request *r)
+static void reattach_command(struct lock_request *r)
 {
     Hf__Command command;
     ProtobufCBinaryData path;
@@ -129,10 +129,10 @@ static void ask_again(struct lock_request *r)
         lock_request_undo(r);
         return;
     }
-    if (!lock_request_send(r, STEP_ASK, &command))
+    if (!lock_request_send(r, STEP_ACQUIRE, &command))
         return;
     if (r->in_place)
-        lock_request_set_timer(r, LOCKING_PLACE_MS);
+        lock_request_set_timer(r, FLOCK_RESTART_WAIT_MS);
     else
         lock_request_cancel_orphan(r);
 }
@@ -152,7 +152,7 @@ static void release_renamed(const struct lock_request *r)
     path = renamed->command->paths[1];
     command.parent_id = renamed->command->parent2_id;
     /* Best effort: the session's end also releases it. */
-    (void)lock_command_give_back(fs, &command, NULL, NULL);
+    (void)lock_command_send_release(fs, &command, NULL, NULL);
 }
 
 void locking_orphan_restore(struct locker *l, const Saved__Orphan *m)
@@ -177,15 +177,15 @@ void locking_orphan_restore(struct locker *l, const Saved__Orphan *m)
     r->lease = m->lease != 0 ? leases_find(&fs->leases, m->lease) : NULL;
     if (r->lease != NULL)
         lease_ref(r->lease);
-    if (m->step == SAVED_STEP_GIVES) {
+    if (m->step == SAVED_STEP_RELEASE) {
         r->want.mode = RANGE_NONE;
         release_renamed(r);
-        lock_request_ask(r, STEP_UNLOCK);
-    } else if (m->step == SAVED_STEP_ASKS) {
-        ask_again(r);
-    } else if (m->step == SAVED_STEP_KEPT && r->in_place) {
-        r->step = STEP_KEPT;
-        lock_request_set_timer(r, LOCKING_PLACE_MS);
+        lock_request_send_step(r, STEP_UNLOCK);
+    } else if (m->step == SAVED_STEP_ACQUIRE) {
+        reattach_command(r);
+    } else if (m->step == SAVED_STEP_AWAIT_RESTART && r->in_place) {
+        r->step = STEP_AWAIT_RESTART;
+        lock_request_set_timer(r, FLOCK_RESTART_WAIT_MS);
     } else {
         lock_request_undo(r);
     }

@@ -28,7 +28,7 @@ static void release(struct fs *fs, const Hf__Node *node, const Hf__Hold *h)
     (void)client_upkeep(fs->client, &command, CLIENT_NO_TIMEOUT, on_released, NULL, NULL);
 }
 
-void lock_leftover_judge(struct fs *fs, const Hf__QueryReply *reply)
+void stale_holds_release(struct fs *fs, const Hf__QueryReply *reply)
 {
     for (size_t i = 0; i < reply->n_nodes && !fs->closed; i++) {
         const Hf__Node *node = reply->nodes[i];

@@ -9,6 +9,6 @@
 #include "fs/core/fs.h"
 
 /* Release the stale holds in the response to the query that session_recheck() sends. */
-void lock_leftover_judge(struct fs *fs, const Hf__QueryReply *reply);
+void stale_holds_release(struct fs *fs, const Hf__QueryReply *reply);
 
 #endif

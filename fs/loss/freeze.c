@@ -43,7 +43,7 @@ static bool is_frozen(const struct fs *fs, struct process_id process)
     return false;
 }
 
-void frozen_add(struct fs *fs, struct process_id process)
+void freeze_process(struct fs *fs, struct process_id process)
 {
     if (process.pid == 0 || is_frozen(fs, process))
         return;
@@ -51,7 +51,7 @@ void frozen_add(struct fs *fs, struct process_id process)
     signal_queue_send(&fs->signals, process, SIGSTOP);
 }
 
-void frozen_signal(struct fs *fs, int number)
+void freeze_signal_all(struct fs *fs, int number)
 {
     const struct frozen *f;
     LIST_FOREACH(f, &fs->frozen, link)
@@ -82,7 +82,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     return true;
 }
 
-void frozen_restore(struct fs *fs)
+void freeze_restore(struct fs *fs)
 {
     saved_restore(&fs->saved, SAVED_FROZEN, &saved__frozen__descriptor, take, fs);
 }

@@ -9,15 +9,15 @@
 struct fs;
 
 /* Send SIGSTOP to a process, unless it is already frozen. */
-void frozen_add(struct fs *fs, struct process_id process);
+void freeze_process(struct fs *fs, struct process_id process);
 
 /* Send signal `number` (SIGCONT or SIGKILL) to all frozen processes, and clear the list. */
-void frozen_signal(struct fs *fs, int number);
+void freeze_signal_all(struct fs *fs, int number);
 
 /* Clear the list of frozen processes without signaling them. */
 void frozen_free(struct fs *fs);
 
 /* Restore the previous daemon's list of frozen processes. */
-void frozen_restore(struct fs *fs);
+void freeze_restore(struct fs *fs);
 
 #endif

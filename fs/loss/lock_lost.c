@@ -31,7 +31,7 @@ static void lose(struct locker *l)
         l->latest->lost = true;
         handle_changed(l->latest);
     }
-    locker_set(l, 0, RANGE_END, RANGE_NONE);
+    lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
     l->file->fs->loss.wake_pollers(l->handle);
     l->file->fs->loss.wake_pollers(l->latest);
     if (l->leaner != NULL)
@@ -69,7 +69,7 @@ static void on_lost(struct fs *fs, struct locker *l)
     l->file->fs->loss.wake_pollers(l->latest);
     LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
     if (o->lost_freeze)
-        frozen_add(fs, process);
+        freeze_process(fs, process);
     else if (o->lost_signal != 0 && process.pid != 0)
         l->told = true;
     if (o->lost_signal != 0 && !process_equal(process, fs->signaled)) {
@@ -79,13 +79,13 @@ static void on_lost(struct fs *fs, struct locker *l)
     grace_begin(fs, process, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
 }
 
-static void release_if_told(struct fs *fs, struct locker *l)
+static void release_if_notified(struct fs *fs, struct locker *l)
 {
     (void)fs;
     if (!l->told)
         return;
     lose(l);
-    locking_release(l);
+    flock_release_owner(l);
 }
 
 /* Handle a resumed session, whose holds are all intact in the cluster. */
@@ -95,7 +95,7 @@ static void on_resumed(struct fs *fs, struct locker *l)
         l->lost = false;
         locker_changed(l);
     } else if (!grace_session_pending(fs)) {
-        release_if_told(fs, l);
+        release_if_notified(fs, l);
     }
 }
 
@@ -103,9 +103,9 @@ static void on_ended(struct fs *fs, struct locker *l)
 {
     on_lost(fs, l); /* Does nothing if the loss is already known. */
     lose(l);
-    locker_unlean(l);
+    lock_owner_uncover(l);
     if (l->leaner != NULL)
-        locker_unlean(l->leaner);
+        lock_owner_uncover(l->leaner);
 }
 
 void lock_lost_session(struct fs *fs, enum client_session_event event)
@@ -117,24 +117,24 @@ void lock_lost_session(struct fs *fs, enum client_session_event event)
         if (fs->options->lost_freeze)
             grace_session_cancel(fs);
         each(fs, on_resumed);
-        frozen_signal(fs, SIGCONT);
-        locking_session_kept(fs);
+        freeze_signal_all(fs, SIGCONT);
+        flock_session_resumed(fs);
     } else if (event == CLIENT_SESSION_ENDED) {
         each(fs, on_ended);
-        frozen_signal(fs, SIGKILL);
-        locking_session_ended(fs);
+        freeze_signal_all(fs, SIGKILL);
+        flock_session_ended(fs);
     }
 }
 
 void lock_lost_grace_ended(struct fs *fs)
 {
     if (client_session_live(fs->client)) /* Otherwise the next session event releases them. */
-        each(fs, release_if_told);
+        each(fs, release_if_notified);
 }
 
 void lock_lost_restored(struct fs *fs)
 {
-    frozen_restore(fs);
+    freeze_restore(fs);
     if (client_info(fs->client).session_id == 0)
         lock_lost_session(fs, CLIENT_SESSION_ENDED);
     else
@@ -148,7 +148,7 @@ void lock_lost(struct fs *fs, struct locker *l)
     LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
     fs->loss.on_lock_lost(fs, l);
     lose(l);
-    locking_release(l); /* Releases any remaining ranges; may free `l`. */
+    flock_release_owner(l); /* Releases any remaining ranges; may free `l`. */
     if (o->lost_freeze)
         signal_queue_send(&fs->signals, process, SIGKILL); /* The lock cannot be resumed. */
     else if (o->lost_signal != 0)
@@ -160,15 +160,15 @@ void lock_lost(struct fs *fs, struct locker *l)
  * completed, or from a client that knows the token. */
 static void on_released(struct fs *fs, const Hf__Event *event)
 {
-    struct locker *l = locker_find_owner(fs, pack_bytes(event->owner));
+    struct locker *l = lock_owner_find_holder(fs, pack_bytes(event->owner));
     if (l != NULL && byte_ranges_any(&l->ranges, event->start, UINT64_MAX - event->end_inverted))
-        lock_recheck(fs, l);
+        revalidate_lock_owner(fs, l);
 }
 
 static void on_taken_away(struct fs *fs, const Hf__Event *event)
 {
     struct locker *l;
-    while ((l = locker_find_owner(fs, pack_bytes(event->owner))) != NULL)
+    while ((l = lock_owner_find_holder(fs, pack_bytes(event->owner))) != NULL)
         lock_lost(fs, l); /* The next iteration finds the covered owner. */
 }
 
@@ -199,7 +199,7 @@ void lock_lost_on_event(struct fs *fs, const Hf__Event *event)
 
 void lock_lost_gap(struct fs *fs)
 {
-    each(fs, lock_recheck);
+    each(fs, revalidate_lock_owner);
 }
 
 void lease_lost(struct fs *fs, struct lease *h)
@@ -226,7 +226,7 @@ void lock_lost_close(struct fs *fs)
         if (h->state == LEASE_LIVE && lease_is_kept(h))
             lease_lost(fs, h);
     }
-    frozen_signal(fs, SIGKILL); /* No daemon will be left to resume them. */
+    freeze_signal_all(fs, SIGKILL); /* No daemon will be left to resume them. */
 }
 
 void fs_on_gap(struct fs *fs)
@@ -234,11 +234,11 @@ void fs_on_gap(struct fs *fs)
     struct lease *h, *next;
     if (fs->inherited != NULL)
         return; /* fs_restored() revalidates all holds later. */
-    lock_rechecks_clear(fs->rechecks);
+    revalidate_clear(fs->rechecks);
     lock_lost_gap(fs);
     HASH_ITER(hh, fs->leases.by_token, h, next)
     {
         if (h->state == LEASE_LIVE)
-            lease_recheck(fs, h);
+            revalidate_lease(fs, h);
     }
 }

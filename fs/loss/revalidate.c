@@ -11,11 +11,11 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define AGAIN_MS        50u   /* Retry delay after an inconclusive response. */
+#define RETRY_MS        50u   /* Retry delay after an inconclusive response. */
 #define BUSY_MS         500u  /* Retry delay after a query was rejected because of overload. */
 #define HOLDS_SHOWN_MAX 1024u /* Maximum number of holds that a response lists for one lock. */
 
-struct lock_recheck {
+struct revalidation {
     struct fs *fs;
     bool of_session; /* Lists the session's holds; `token` and `start` are the cursor. */
     uint64_t start;
@@ -23,7 +23,7 @@ struct lock_recheck {
     uint64_t token;    /* The lease's token, or the owner's latest token at query time. */
     uint64_t file_id;  /* The owner's file ID at query time. */
     uint64_t stamp_ns; /* Timestamp of the lease's latest update at query time. */
-    TAILQ_ENTRY(lock_recheck) link;
+    TAILQ_ENTRY(revalidation) link;
 };
 
 struct lock_rechecks *lock_rechecks_new(struct fs *fs,
@@ -37,48 +37,48 @@ struct lock_rechecks *lock_rechecks_new(struct fs *fs,
     return all;
 }
 
-static void recheck_free(struct lock_recheck *d)
+static void revalidation_free(struct revalidation *d)
 {
 
     free(d->owner);
     free(d);
 }
 
-void lock_rechecks_clear(struct lock_rechecks *all)
+void revalidate_clear(struct lock_rechecks *all)
 {
-    struct lock_recheck *d, *next;
+    struct revalidation *d, *next;
     TAILQ_FOREACH_SAFE(d, &all->waiting, link, next)
     {
         if (d->of_session && !all->closed)
             continue; /* Missed events do not requeue the session check. */
         TAILQ_REMOVE(&all->waiting, d, link);
-        recheck_free(d);
+        revalidation_free(d);
     }
 }
 
 void lock_rechecks_close(struct lock_rechecks *all)
 {
     all->closed = true;
-    lock_rechecks_clear(all);
+    revalidate_clear(all);
     uv_close((uv_handle_t *)&all->again, NULL);
 }
 
 /* ---- Locks of the session ---- */
 
-static struct locker *locker_of(const struct lock_recheck *d)
+static struct locker *lock_owner_of_check(const struct revalidation *d)
 {
-    return locker_find_owner(d->fs, bytes_str(d->owner));
+    return lock_owner_find_holder(d->fs, bytes_str(d->owner));
 }
 
 /* Build the query for a lock owner. Return: false if the owner holds nothing any more. */
-static bool ask_lock(struct lock_recheck *d, Hf__Query *query)
+static bool build_lock_query(struct revalidation *d, Hf__Query *query)
 {
-    const struct locker *l = locker_of(d);
+    const struct locker *l = lock_owner_of_check(d);
     if (l == NULL)
         return false;
     d->token = l->token;
     query->what = HF__QUERY__WHAT__SHOW;
-    struct target target = locker_target(l);
+    struct target target = lock_owner_target(l);
     target_query(d->fs, &target, query);
     query->or_name = !l->is_of_file;
     d->file_id = target.file_id;
@@ -115,12 +115,12 @@ static bool shows_all(const Hf__Node *node, const struct byte_ranges *held)
 
 /* Compare an owner's ranges with the response, and report a missing range as a loss.
  * Return: false if the response is inconclusive because of a concurrent lock, unlock or rename. */
-static bool judge_lock(const struct lock_recheck *d, const Hf__QueryReply *reply)
+static bool check_lock(const struct revalidation *d, const Hf__QueryReply *reply)
 {
     struct locker *l;
-    while ((l = locker_of(d)) != NULL) {
-        if (l->token != d->token || locking_unlocks(l) || l->file->is_moving ||
-            locker_target(l).file_id != d->file_id || reply->n_nodes == 0)
+    while ((l = lock_owner_of_check(d)) != NULL) {
+        if (l->token != d->token || flock_is_unlocking(l) || l->file->is_moving ||
+            lock_owner_target(l).file_id != d->file_id || reply->n_nodes == 0)
             return false;
         if (shows_all(reply->nodes[0], &l->ranges))
             return true;
@@ -131,7 +131,7 @@ static bool judge_lock(const struct lock_recheck *d, const Hf__QueryReply *reply
 
 /* ---- Leases ---- */
 
-static bool ask_lease(struct lock_recheck *d, Hf__Query *query)
+static bool build_lease_query(struct revalidation *d, Hf__Query *query)
 {
     const struct lease *h = leases_find(&d->fs->leases, d->token);
     if (h == NULL || h->state != LEASE_LIVE)
@@ -145,13 +145,13 @@ static bool ask_lease(struct lock_recheck *d, Hf__Query *query)
 
 static void on_adopted(void *arg, const struct client_result *r)
 {
-    struct lock_recheck *d = arg;
+    struct revalidation *d = arg;
     struct lease *h = leases_find(&d->fs->leases, d->token);
     bool ended = r->status == 0 &&
                  (r->result->code == WIRE_CODE_NOT_HELD || r->result->code == WIRE_CODE_NOT_OWNER);
     if (h != NULL && ended) /* The lease ended between the query and the renewal. */
         leases_ended(h, h->state == LEASE_LIVE);
-    recheck_free(d);
+    revalidation_free(d);
 }
 
 /* Redirect a lease's events to the current session. Events go to the session that acquired the
@@ -171,14 +171,14 @@ static void adopt(struct fs *fs, const struct lease *h, const Hf__Hold *shown)
     command.token = h->token;
     command.ttl_ms = WIRE_TTL_MS_MIN;
     command.flags = WIRE_F_ANYWHERE | WIRE_F_NO_LESS | (fs_has_identity(fs) ? WIRE_F_SAME_TIME : 0);
-    struct lock_recheck *d = xcalloc(1, sizeof *d);
+    struct revalidation *d = xcalloc(1, sizeof *d);
     d->fs = fs;
     d->token = h->token;
     if (client_command(fs->client, &command, CLIENT_NO_TIMEOUT, on_adopted, d, NULL) < 0)
-        recheck_free(d);
+        revalidation_free(d);
 }
 
-static void judge_lease(const struct lock_recheck *d, const Hf__QueryReply *reply)
+static void check_lease(const struct revalidation *d, const Hf__QueryReply *reply)
 {
     struct fs *fs = d->fs;
     struct lease *h = leases_find(&fs->leases, d->token);
@@ -201,7 +201,7 @@ static void judge_lease(const struct lock_recheck *d, const Hf__QueryReply *repl
 
 /* ---- Stale holds ---- */
 
-static bool ask_session(const struct lock_recheck *d, Hf__Query *query)
+static bool build_session_query(const struct revalidation *d, Hf__Query *query)
 {
     query->what = HF__QUERY__WHAT__SESSION;
     query->session_id = client_info(d->fs->client).session_id;
@@ -213,11 +213,11 @@ static bool ask_session(const struct lock_recheck *d, Hf__Query *query)
 
 /* Release the stale holds in one page of the session's holds. Return: false if more pages follow.
  */
-static bool judge_session(struct lock_recheck *d, const Hf__QueryReply *reply)
+static bool check_session(struct revalidation *d, const Hf__QueryReply *reply)
 {
     const Hf__Node *node = reply->n_nodes > 0 ? reply->nodes[reply->n_nodes - 1] : NULL;
     const Hf__Hold *last = node != NULL && node->n_holds > 0 ? node->holds[0] : NULL;
-    lock_leftover_judge(d->fs, reply);
+    stale_holds_release(d->fs, reply);
     /* An older node ignores the cursor, which would cause an endless loop. */
     if (!reply->more || last == NULL || last->token < d->token ||
         (last->token == d->token && last->start <= d->start))
@@ -229,76 +229,77 @@ static bool judge_session(struct lock_recheck *d, const Hf__QueryReply *reply)
 
 /* ---- Query queue ---- */
 
-static void ask_next(struct fs *fs);
+static void send_next(struct fs *fs);
 
-static void on_again(uv_timer_t *timer)
+static void on_retry(uv_timer_t *timer)
 {
-    ask_next(timer->data);
+    send_next(timer->data);
 }
 
-static void send_again(struct lock_recheck *d, uint64_t in_ms)
+static void retry_later(struct revalidation *d, uint64_t in_ms)
 {
     struct lock_rechecks *all = d->fs->rechecks;
     TAILQ_INSERT_TAIL(&all->waiting, d, link);
-    (void)uv_timer_start(&all->again, on_again, in_ms, 0); /* Never fails. */
+    (void)uv_timer_start(&all->again, on_retry, in_ms, 0); /* Never fails. */
 }
 
-static void on_answer(void *arg, const struct client_reply *reply)
+static void on_response(void *arg, const struct client_reply *reply)
 {
-    struct lock_recheck *d = arg;
+    struct revalidation *d = arg;
     struct fs *fs = d->fs;
     bool decided = true; /* A query that the access policy denies is not retried. */
-    fs->rechecks->n_asked--;
+    fs->rechecks->n_in_flight--;
     if (reply->status == 0 && d->of_session)
-        decided = judge_session(d, reply->query);
+        decided = check_session(d, reply->query);
     else if (reply->status == 0 && d->owner != NULL)
-        decided = judge_lock(d, reply->query);
+        decided = check_lock(d, reply->query);
     else if (reply->status == 0)
-        judge_lease(d, reply->query);
+        check_lease(d, reply->query);
     if (fs->rechecks->closed || (decided && reply->status != -EBUSY))
-        recheck_free(d);
+        revalidation_free(d);
     else
-        send_again(d, decided ? BUSY_MS : AGAIN_MS);
-    ask_next(fs);
+        retry_later(d, decided ? BUSY_MS : RETRY_MS);
+    send_next(fs);
 }
 
-static void ask_next(struct fs *fs)
+static void send_next(struct fs *fs)
 {
     struct lock_rechecks *all = fs->rechecks;
-    struct lock_recheck *d;
+    struct revalidation *d;
     while (!all->closed && !uv_is_active((uv_handle_t *)&all->again) &&
-           all->n_asked < LOCK_RECHECKS_ASKED_MAX && (d = TAILQ_FIRST(&all->waiting)) != NULL) {
+           all->n_in_flight < REVALIDATE_IN_FLIGHT_MAX &&
+           (d = TAILQ_FIRST(&all->waiting)) != NULL) {
         Hf__Query query = HF__QUERY__INIT;
         TAILQ_REMOVE(&all->waiting, d, link);
-        if (!(d->of_session      ? ask_session(d, &query)
-              : d->owner != NULL ? ask_lock(d, &query)
-                                 : ask_lease(d, &query)))
-            recheck_free(d);
-        else if (client_query(fs->client, &query, CLIENT_NO_TIMEOUT, false, on_answer, d) == 0)
-            all->n_asked++;
+        if (!(d->of_session      ? build_session_query(d, &query)
+              : d->owner != NULL ? build_lock_query(d, &query)
+                                 : build_lease_query(d, &query)))
+            revalidation_free(d);
+        else if (client_query(fs->client, &query, CLIENT_NO_TIMEOUT, false, on_response, d) == 0)
+            all->n_in_flight++;
         else
-            send_again(d, BUSY_MS);
+            retry_later(d, BUSY_MS);
     }
 }
 
-static void add(struct lock_recheck *d)
+static void add(struct revalidation *d)
 {
     TAILQ_INSERT_TAIL(&d->fs->rechecks->waiting, d, link);
-    ask_next(d->fs);
+    send_next(d->fs);
 }
 
-void lock_recheck(struct fs *fs, struct locker *l)
+void revalidate_lock_owner(struct fs *fs, struct locker *l)
 {
-    struct lock_recheck *d = xcalloc(1, sizeof *d);
+    struct revalidation *d = xcalloc(1, sizeof *d);
     d->fs = fs;
 
     d->owner = xstrdup(l->text);
     add(d);
 }
 
-void lease_recheck(struct fs *fs, const struct lease *h)
+void revalidate_lease(struct fs *fs, const struct lease *h)
 {
-    struct lock_recheck *d = xcalloc(1, sizeof *d);
+    struct revalidation *d = xcalloc(1, sizeof *d);
     d->fs = fs;
     d->token = h->token;
     add(d);
@@ -306,7 +307,7 @@ void lease_recheck(struct fs *fs, const struct lease *h)
 
 void session_recheck(struct fs *fs)
 {
-    struct lock_recheck *d = xcalloc(1, sizeof *d);
+    struct revalidation *d = xcalloc(1, sizeof *d);
     d->fs = fs;
     d->of_session = true;
     add(d);

@@ -1,6 +1,6 @@
 /* Checks that the cluster still has this mount's holds, after missed events or a release by token.
  *
- * At most LOCK_RECHECKS_ASKED_MAX queries are in flight. Each is retried until the cluster
+ * At most REVALIDATE_IN_FLIGHT_MAX queries are in flight. Each is retried until the cluster
  * responds, because a missing response does not show that the hold is valid. Losses are reported
  * through `on_gone` and leases_ended(). */
 #ifndef HOLDFAST_FS_LOSS_REVALIDATE_H
@@ -11,17 +11,17 @@
 #include <uv.h>
 
 /* Limit on queries in flight; leaves room for other requests. */
-#define LOCK_RECHECKS_ASKED_MAX 256u
+#define REVALIDATE_IN_FLIGHT_MAX 256u
 
-struct lock_recheck;
+struct revalidation;
 struct fs;
 struct lease;
 struct locker;
-TAILQ_HEAD(lock_recheck_list, lock_recheck);
+TAILQ_HEAD(revalidation_list, revalidation);
 
 struct lock_rechecks {
-    struct lock_recheck_list waiting; /* Checks that have not been sent yet. */
-    unsigned n_asked;                 /* Number of queries in flight. */
+    struct revalidation_list waiting; /* Checks that have not been sent yet. */
+    unsigned n_in_flight;             /* Number of queries in flight. */
     uv_timer_t again;                 /* Retry delay; no query is sent while it runs. */
     bool closed;
     /* Called when the cluster lacks a range of this lock owner. May free `l`. */
@@ -36,14 +36,14 @@ struct lock_rechecks *lock_rechecks_new(struct fs *fs,
 void lock_rechecks_close(struct lock_rechecks *all);
 
 /* Discard the queued checks of locks and leases, before the caller queues all of them again. */
-void lock_rechecks_clear(struct lock_rechecks *all);
+void revalidate_clear(struct lock_rechecks *all);
 
 /* Queue a check of a lock owner's ranges. The check is skipped if the owner holds nothing when its
  * turn comes. */
-void lock_recheck(struct fs *fs, struct locker *l);
+void revalidate_lock_owner(struct fs *fs, struct locker *l);
 
 /* Queue a check that the cluster still has this lease. */
-void lease_recheck(struct fs *fs, const struct lease *h);
+void revalidate_lease(struct fs *fs, const struct lease *h);
 
 /* Queue a search for holds of the session that have no local owner (fs/flock/stale_hold.h). */
 void session_recheck(struct fs *fs);

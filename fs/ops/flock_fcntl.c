@@ -26,7 +26,7 @@ static void start(fuse_req_t req, struct handle *h, uint64_t owner, const struct
                 ? process_identify(h->fs->processes, (uint32_t)caller->pid, &lineage)
                 : 0;
     if (r == 0 || r == -EACCES) { /* A hidden process is treated like one in another namespace. */
-        locking_start(req, h, owner, want);
+        flock_start(req, h, owner, want);
         return;
     }
     LOG_WARN_LIMITED("lock refused: cannot inspect the calling process for lost=; check the "
@@ -130,16 +130,16 @@ static const Hf__Hold *find_conflict(const struct getlk *g, const Hf__Node *node
 {
     const struct locker *l = locker_find(g->handle, LOCKER_FCNTL, g->owner);
     /* The process's own flock lock on this descriptor does not conflict either. */
-    const struct locker *support =
-        locker_support(g->handle, LOCKER_FCNTL, fuse_request_process(&g->request));
-    if (support != NULL && support->leaner != NULL && support->leaner != l)
-        support = NULL; /* The flock lock already covers another owner. */
+    const struct locker *covering =
+        lock_owner_find_covering(g->handle, LOCKER_FCNTL, fuse_request_process(&g->request));
+    if (covering != NULL && covering->leaner != NULL && covering->leaner != l)
+        covering = NULL; /* The flock lock already covers another owner. */
     const Hf__Hold *first = NULL;
     for (size_t i = 0; i < node->n_holds; i++) {
         const Hf__Hold *h = node->holds[i];
         if (h->start > g->want.end || UINT64_MAX - h->end_inverted < g->want.start ||
             (h->mode == WIRE_MODE_SHARED && g->want.mode == RANGE_SHARED) || is_own(l, h) ||
-            is_own(support, h) || lockers_release(g->request.fs, pack_bytes(h->owner)))
+            is_own(covering, h) || lock_owner_is_releasing(g->request.fs, pack_bytes(h->owner)))
             continue;
         if (first == NULL || h->start < first->start)
             first = h;
@@ -172,14 +172,14 @@ static void on_getlk(void *arg, const struct client_reply *reply)
     free(g);
 }
 
-static int ask(struct getlk *g)
+static int send_query(struct getlk *g)
 {
     struct fs *fs = g->request.fs;
     const struct locker *l = locker_find(g->handle, LOCKER_FCNTL, g->owner);
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;
     struct target target =
-        l != NULL && locker_holds(l) ? locker_target(l) : target_of_inode(g->handle->inode);
+        l != NULL && locker_holds(l) ? lock_owner_target(l) : target_of_inode(g->handle->inode);
     target_query(fs, &target, &query);
     query.or_name = !g->handle->is_of_file;
     query.brief = true;
@@ -210,7 +210,7 @@ void ops_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct
     handle_ref(h);
     g->owner = fi->lock_owner;
     g->want = lock_want_of_fcntl(lock, false);
-    int error = ask(g);
+    int error = send_query(g);
     if (error == 0)
         return;
     fuse_request_reply_errno(&g->request, error);

@@ -102,9 +102,9 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
               wire_kind_name(a->kind), token);
     inode_entries_changed(&fs->inodes, a->parent);
     fs->told_lease = token;
-    bool told = a->reply(a, inode, l);
+    bool replied = a->reply(a, inode, l);
     fs->told_lease = 0;
-    if (!told)
+    if (!replied)
         cluster_release(fs, a->path, token);
     inode_unref(&fs->inodes, inode);
     lease_unref(l);
@@ -113,7 +113,7 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
 
 /* Return true if the caller appears to be mkstemp(3) retrying private file names in a locked tree,
  * where no name can succeed. */
-static bool searches_in_vain(const struct lease_acquire *a, const Hf__Result *r)
+static bool is_futile_mkstemp(const struct lease_acquire *a, const Hf__Result *r)
 {
     bool is_in_tree = r->code == WIRE_CODE_CONFLICT && r->holder_path.len > 0;
     return is_in_tree && (a->perm & 077u) == 0 &&
@@ -130,7 +130,7 @@ static void on_acquire(void *arg, const struct client_result *r)
     else if (a->on_conflict != NULL && r->result->code == WIRE_CODE_CONFLICT &&
              fuse_request_waiting(&a->request))
         a->on_conflict(a);
-    else if (searches_in_vain(a, r->result))
+    else if (is_futile_mkstemp(a, r->result))
         lease_acquire_done(a, EBUSY);
     else if (r->result->code != WIRE_CODE_OK)
         lease_acquire_done(a, errno_of_code(ERRNO_ACQUIRE, r->result->code));
@@ -155,7 +155,7 @@ void lease_acquire_start(struct lease_acquire *a)
                    &path);
     owner_format(&fs->namer, process, a->request.unique, &owner);
     command.op = WIRE_OP_ACQUIRE;
-    command.token = lock_beside(fs, a->path, a->request.caller.uid, process);
+    command.token = related_lock_token(fs, a->path, a->request.caller.uid, process);
     if (fs_has_identity(fs) && a->mtime_ns == 0)
         a->mtime_ns = clock_wall_ns(clock_system());
     if (fs_has_identity(fs) && fs->options->files && a->kind == WIRE_KIND_EXCL)

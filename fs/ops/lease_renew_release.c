@@ -40,7 +40,7 @@ static bool has_two_paths(const struct lease_change *a)
 
 /* Return true if the command applies to the hold under any name, even during a rename. A command
  * that removes a name applies only to that name. */
-static bool wherever(const struct lease_change *a)
+static bool follows_rename(const struct lease_change *a)
 {
     bool changes = a->command.verb == COMMAND_RENEW || a->command.verb == COMMAND_KEEP ||
                    a->command.verb == COMMAND_NOTE;
@@ -161,7 +161,8 @@ static void on_result(void *arg, const struct client_result *r)
     uint32_t code = r->result->code;
     int error = errno_of_code(context_of(a), code);
     bool gone = code == WIRE_CODE_NOT_HELD || code == WIRE_CODE_NOT_OWNER;
-    if (gone && !wherever(a) && a->lease != NULL && strcmp(a->lease->at->path, a->path) != 0) {
+    if (gone && !follows_rename(a) && a->lease != NULL &&
+        strcmp(a->lease->at->path, a->path) != 0) {
         /* The lease was renamed concurrently, and the request applies only to the old path. */
         leases_not_released(a->lease);
         lease_change_shortened(a, r);
@@ -198,11 +199,11 @@ static void lease_change_send(struct lease_change *a)
     struct fs *fs = a->request.fs;
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData paths[2];
-    struct target target = a->locker != NULL ? locker_target(a->locker) : a->target;
+    struct target target = a->locker != NULL ? lock_owner_target(a->locker) : a->target;
     if (a->token != 0 && a->locker == NULL)
         target.file_id = 0; /* The token identifies the lease. */
     /* A lock directory's identity ends with its lease, and would make the command invalid. */
-    if (a->token != 0 && target.is_directory && wherever(a))
+    if (a->token != 0 && target.is_directory && follows_rename(a))
         target = (struct target){.path = target.path};
 
     target_command(fs, &target, &command, paths);
@@ -220,7 +221,7 @@ static void lease_change_send(struct lease_change *a)
     command.op = ops[a->command.verb];
     command.n_paths = has_two_paths(a) ? 2 : 1;
     command.kind = a->command.kind;
-    command.flags = wherever(a) ? WIRE_F_ANYWHERE : 0;
+    command.flags = follows_rename(a) ? WIRE_F_ANYWHERE : 0;
     command.token = a->token;
     if (a->locker != NULL && a->token == 0)
         command.owner = pack_binary(bytes_str(a->locker->text));
@@ -373,27 +374,28 @@ static void lease_change_by_handle(struct lease_change *a, struct lease *h)
 
 /* Release the caller's flock and fcntl locks on a name. As after a local unlink(2), the name is
  * free even while the old file is open. */
-static void lease_change_release_locker(struct lease_change *a)
+static void lease_change_release_lock_owner(struct lease_change *a)
 {
-    struct locker *other, *l = a->locker, *stake = l->leans != NULL ? l->leans : l;
+    struct locker *other, *l = a->locker, *holder = l->leans != NULL ? l->leans : l;
     a->unlocks = true;
     uid_t uid = a->request.caller.uid;
-    locker_ref(stake);
-    locker_ref(stake);
+    locker_ref(holder);
+    locker_ref(holder);
 
-    a->locker = stake;
-    locker_set(stake, 0, RANGE_END, RANGE_NONE);
-    locking_stand_alone(stake);
+    a->locker = holder;
+    lock_owner_set(holder, 0, RANGE_END, RANGE_NONE);
+    flock_drop_covered(holder);
     locker_unref(l);
-    while ((other = locker_find_authorised(a->request.fs, &a->target, uid, &a->lineage)) != NULL)
-        locking_release(other);
+    while ((other = lock_owner_find_authorized(a->request.fs, &a->target, uid, &a->lineage)) !=
+           NULL)
+        flock_release_owner(other);
     lease_change_send(a); /* Provides the result for the reply; may free `a`. */
-    locking_release(stake);
-    locker_unref(stake);
+    flock_release_owner(holder);
+    locker_unref(holder);
 }
 
 /* Act on a flock or fcntl lock of this mount. The session keeps it alive, so renewal is a no-op. */
-static void lease_change_by_locker(struct lease_change *a, struct locker *l)
+static void lease_change_by_lock_owner(struct lease_change *a, struct locker *l)
 {
     a->locker = l;
     locker_ref(l);
@@ -413,7 +415,7 @@ static void lease_change_by_locker(struct lease_change *a, struct locker *l)
         /* The lock belongs to the file, which the caller removes next. */
         lease_change_done(a, ENOENT);
     } else {
-        lease_change_release_locker(a);
+        lease_change_release_lock_owner(a);
     }
 }
 
@@ -448,10 +450,10 @@ static void lease_change_by_process(struct lease_change *a)
     struct lease *h = target_lease(fs, &a->target);
     fuse_request_lineage(&a->request, &a->lineage);
     struct locker *l =
-        h == NULL ? locker_find_authorised(fs, &a->target, a->request.caller.uid, &a->lineage)
+        h == NULL ? lock_owner_find_authorized(fs, &a->target, a->request.caller.uid, &a->lineage)
                   : NULL;
     if (l != NULL) {
-        lease_change_by_locker(a, l);
+        lease_change_by_lock_owner(a, l);
         return;
     }
     if (h == NULL || !leases_authorised(&fs->leases, h, a->request.caller.uid, &a->lineage)) {
@@ -502,9 +504,9 @@ void lease_change_start(fuse_req_t req,
         lease_change_by_token(a);
     } else if (handle_lease(handle) != NULL) {
         lease_change_by_handle(a, handle_lease(handle));
-    } else if (handle != NULL && locker_of_handle(handle) != NULL) {
+    } else if (handle != NULL && lock_owner_of_handle(handle) != NULL) {
         fuse_request_lineage(&a->request, &a->lineage);
-        lease_change_by_locker(a, locker_of_handle(handle));
+        lease_change_by_lock_owner(a, lock_owner_of_handle(handle));
     } else {
         lease_change_by_process(a);
     }

@@ -23,7 +23,7 @@ struct lookup {
     char *path;              /* Owned. */
     struct inode *directory; /* Holds a reference. */
     uint64_t asked_mono_ns;
-    struct root_told root; /* The stale root attributes that are being revalidated. */
+    struct root_cached root; /* The stale root attributes that are being revalidated. */
 };
 
 static void lookup_done(struct lookup *l, int error)
@@ -68,7 +68,7 @@ static void on_lookup(void *arg, const struct client_reply *reply)
     lookup_done(l, 0);
 }
 
-static void lookup_ask(struct lookup *l)
+static void lookup_query(struct lookup *l)
 {
     l->asked_mono_ns = clock_mono_ns(clock_system());
     struct target name = target_of_name(l->directory, l->path);
@@ -85,7 +85,7 @@ static void on_root(void *arg, const struct client_reply *reply)
     if (error != 0)
         lookup_done(l, error);
     else
-        lookup_ask(l);
+        lookup_query(l);
 }
 
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -93,8 +93,8 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct fs *fs = fuse_request_fs(req);
     char *path = NULL;
     struct inode *directory;
-    if (notifier_asks(req)) {
-        notifier_answer_lookup(req, parent, name);
+    if (inotify_is_replay_request(req)) {
+        inotify_reply_lookup(req, parent, name);
         return;
     }
     int r = tree_lock_child(fs, parent, name, &directory, &path);
@@ -110,7 +110,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     inode_ref(directory);
     fuse_request_init(&l->request, req, NULL);
     if (parent != INODE_ROOT || !fs->root_stale) {
-        lookup_ask(l);
+        lookup_query(l);
         return;
     }
     r = root_confirm(&l->request, &l->root, on_root, l);
@@ -139,7 +139,7 @@ struct getattr {
     bool is_seek; /* The request has a file handle: it comes from lseek(SEEK_END). */
 };
 
-static void ask_by_id(struct getattr *g);
+static void query_by_id(struct getattr *g);
 
 static void getattr_done(struct getattr *g, int error, nlink_t n_links)
 {
@@ -211,7 +211,7 @@ static void on_getattr(void *arg, const struct client_reply *reply)
         return;
     }
     if (g->inode->file_id != 0 && !g->by_id && !node->removed) {
-        ask_by_id(g); /* The file may have another name. */
+        query_by_id(g); /* The file may have another name. */
         return;
     }
     getattr_done(g, 0, 0);
@@ -239,8 +239,8 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     struct fs *fs = fuse_request_fs(req);
     struct inode *inode = inode_get(&fs->inodes, ino);
-    if (notifier_asks(req)) {
-        notifier_answer_getattr(req, ino);
+    if (inotify_is_replay_request(req)) {
+        inotify_reply_getattr(req, ino);
         return;
     }
     if (inode == NULL) {
@@ -273,7 +273,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 }
 
 /* Query any remaining name of a file. Below feature level 4, only this query finds a file by ID. */
-static void ask_by_id(struct getattr *g)
+static void query_by_id(struct getattr *g)
 {
     struct fs *fs = g->request.fs;
     Hf__Query query = HF__QUERY__INIT;

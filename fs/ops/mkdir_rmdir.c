@@ -164,8 +164,8 @@ void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
     const struct fs *fs = fuse_request_fs(req);
     bool is_lock = path_names_lock(name) || (fs->options->files && fs_has_files(fs));
-    if (notifier_asks(req))
-        notifier_answer_create(req, parent, name, S_IFDIR);
+    if (inotify_is_replay_request(req))
+        inotify_reply_create(req, parent, name, S_IFDIR);
     else if (fs->options->persist && !fs_may_have_identity(fs))
         (void)fuse_reply_err(req, EOPNOTSUPP);
     else if (is_lock && !fs->options->persist && half_done(fs) == 0)
@@ -210,7 +210,7 @@ static void on_lock_removed(struct lease_change *a, int error)
         half_done_set(a->request.fs, a->request.unique, STEP_DIRECTORY);
         rmdir_directory(fuse_request_take(&a->request), &a->target);
     } else if (error == 0 && fuse_request_waiting(&a->request))
-        watchers_unlinked(a->request.fs, inode_hold_number(a->token));
+        inotify_unlinked(a->request.fs, inode_hold_number(a->token));
     fuse_request_reply_errno(&a->request, error);
 }
 
@@ -227,8 +227,8 @@ void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct fs *fs = fuse_request_fs(req);
     struct inode *directory;
     char *path;
-    if (notifier_asks(req)) {
-        notifier_answer_unlink(req, parent, name);
+    if (inotify_is_replay_request(req)) {
+        inotify_reply_unlink(req, parent, name);
         return;
     }
     int r = inode_child(&fs->inodes, parent, name, &directory, &path);

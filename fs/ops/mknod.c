@@ -9,8 +9,8 @@
 void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t device)
 {
     (void)device;
-    if (notifier_asks(req))
-        notifier_answer_create(req, parent, name, mode & S_IFMT);
+    if (inotify_is_replay_request(req))
+        inotify_reply_create(req, parent, name, mode & S_IFMT);
     else
         (void)fuse_reply_err(req, EPERM);
 }

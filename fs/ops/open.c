@@ -77,7 +77,7 @@ void ops_create(
                            ? fs->options->persist
                            : fs->options->files && (fs_has_files(fs) || fs->options->persist);
     if (is_ordinary && strcmp(name, LOCK_COMPONENT_RESERVED) != 0) {
-        file_create(req, parent, name, mode, fi);
+        small_file_create_regular(req, parent, name, mode, fi);
         return;
     }
     struct lease_acquire *a =
@@ -110,7 +110,7 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     handle_changed(handle);
     fi->fh = handle->number;
     set_flags(fi);
-    if (!file_ops_empty(req, handle, fi) && !snapshot_open(req, handle, fi) &&
+    if (!small_file_ops_truncate(req, handle, fi) && !snapshot_open(req, handle, fi) &&
         fuse_reply_open(req, fi) < 0)
         handle_unref(fs, handle);
 }
@@ -128,7 +128,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         locking_flush(h, fi->lock_owner);
     if (handle_lease(h) != NULL)
         lease_file_closing(handle_lease(h), (uint32_t)fuse_req_ctx(req)->pid);
-    if (!file_ops_made(req, h))
+    if (!small_file_ops_flush(req, h))
         (void)fuse_reply_err(req, 0);
 }
 
@@ -139,7 +139,7 @@ void ops_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     (void)ino;
     if (h == NULL)
         return;
-    file_ops_made_late(h);
+    small_file_ops_release(h);
     locking_release_handle(h);
     handle_closed(h);
     watchers_known(h->fs, h->inode);

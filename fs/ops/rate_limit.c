@@ -142,7 +142,7 @@ static void queue_handle_interrupts(struct user_queue *q)
     {
         if (c->req != NULL) {
             call_fail(c, c->blocking ? EINTR : EWOULDBLOCK);
-            c->place_mono_ns = c->blocking ? now + LOCKING_PLACE_MS * NS_PER_MS : now;
+            c->place_mono_ns = c->blocking ? now + FLOCK_RESTART_WAIT_MS * NS_PER_MS : now;
         }
         if (c->place_mono_ns <= now) {
             call_dequeue(c);
@@ -176,8 +176,8 @@ static void on_timer(uv_timer_t *timer)
         return;
     }
     uint64_t ms = token_wait_ns(rate, q->uid) / NS_PER_MS + 1;
-    if (!LIST_EMPTY(&q->interrupted) && ms > LOCKING_PLACE_MS)
-        ms = LOCKING_PLACE_MS;
+    if (!LIST_EMPTY(&q->interrupted) && ms > FLOCK_RESTART_WAIT_MS)
+        ms = FLOCK_RESTART_WAIT_MS;
     (void)uv_timer_start(timer, on_timer, ms, 0);
 }
 
@@ -257,7 +257,7 @@ static bool is_exempt(struct fs *fs, const struct lock_call *c)
                                              : lock_want_of_fcntl(&c->lock, c->blocking);
     const struct handle *h = handle_find(fs, c->fi.fh);
     return want.mode == RANGE_NONE ||
-           (h != NULL && locking_has_place(h, c->fi.lock_owner, &want, c->thread));
+           (h != NULL && flock_has_queue_position(h, c->fi.lock_owner, &want, c->thread));
 }
 
 static void limit_call(struct lock_call *c)

@@ -62,7 +62,7 @@ static void note_read(const struct handle *h, const Hf__QueryReply *reply)
         return;
     if (inode->kind == INODE_FREE && file->hold_token == 0 && reply->index >= inode->granted_index)
         bind_inode_to_file(h->fs, inode, file->id);
-    inode->report_was_read = !is_plain(h) && file->size > 0 && lockers_on_inode(h->fs, inode);
+    inode->report_was_read = !is_plain(h) && file->size > 0 && lock_owners_on_inode(h->fs, inode);
 }
 
 static void on_read(void *arg, const struct client_reply *reply)
@@ -153,7 +153,7 @@ void ops_write(fuse_req_t req,
         if (handle_lost(handle))
             (void)fuse_reply_err(req, ESTALE);
         else
-            file_ops_write(req, handle, bytes_of(data, size), off, is_append);
+            small_file_ops_write(req, handle, bytes_of(data, size), off, is_append);
         return;
     }
     int r = command_parse(bytes_of(data, size), &command);
@@ -167,7 +167,7 @@ void ops_write(fuse_req_t req,
     if (handle->lost || ((r < 0 || is_text) && handle_lost(handle)))
         (void)fuse_reply_err(req, ESTALE);
     else if (is_text && !leased && fs_has_files_at(fs, handle->inode->path))
-        file_ops_write(req, handle, bytes_of(data, size), off, is_append);
+        small_file_ops_write(req, handle, bytes_of(data, size), off, is_append);
     else if (r < 0)
         (void)fuse_reply_err(req, -r);
     else

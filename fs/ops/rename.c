@@ -127,15 +127,15 @@ static void on_file_renamed(struct file_change *c, int error)
         follow_rename(c);
     /* The name may also be locked through an inode from before this file had the name. */
     if (name != NULL && error == 0 && c->file_id != 0)
-        lockers_bind(fs, &c->target,
-                     &(struct target){c->to.path, c->to.parent_id, c->file_id, false}, NULL);
+        lock_owners_bind(fs, &c->target,
+                         &(struct target){c->to.path, c->to.parent_id, c->file_id, false}, NULL);
     if (name != NULL) {
         name->is_moving = false;
-        locking_go_on(name);
+        flock_resume_after_rename(name);
         lock_file_unref(name);
     }
     if (error == 0 && c->file_id != 0)
-        locking_go_on(lock_file_find(fs, &(struct target){.file_id = c->file_id}));
+        flock_resume_after_rename(lock_file_find(fs, &(struct target){.file_id = c->file_id}));
     /* The source is a lease, perhaps one that the caller acquired through an earlier mount. */
     if (c->code == WIRE_CODE_NOT_OWNER && c->context == 0 && fuse_request_waiting(&c->request)) {
         half_done_set(fs, c->request.unique, 1);
@@ -197,7 +197,7 @@ static int refusal(struct fs *fs, const struct target *name, const struct inode 
     if (source->type == S_IFDIR)
         return source->kind != INODE_DIRECTORY || fs_may_have_identity(fs) ? 0 : EOPNOTSUPP;
     struct target target = target_of_inode(source);
-    if (lockers_outlive_file_at(fs, source->path, source->file_id) ||
+    if (lock_owners_outlive_file_at(fs, source->path, source->file_id) ||
         !lock_file_may_move(lock_file_find(fs, name)))
         return EBUSY;
     return lock_file_may_move(lock_file_find(fs, &target)) ? 0 : EBUSY;
@@ -277,8 +277,8 @@ void ops_rename(fuse_req_t req,
     struct fs *fs = fuse_request_fs(req);
     struct inode *from, *to;
     char *path = NULL, *new_path = NULL;
-    if (notifier_asks(req)) {
-        notifier_answer_rename(req, parent, name, new_parent, new_name);
+    if (inotify_is_replay_request(req)) {
+        inotify_reply_rename(req, parent, name, new_parent, new_name);
         return;
     }
 

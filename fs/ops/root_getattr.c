@@ -9,13 +9,13 @@
 
 /* Timeout of the first query, after which the connection state is checked again. It doubles with
  * each retry, because distant nodes may always need longer. */
-#define LOOK_MS 500u
+#define FIRST_TIMEOUT_MS 500u
 
 struct root_getattr {
     struct fuse_request request;
     uint64_t asked_mono_ns;
     uint64_t end_mono_ns; /* When timeout= expires; `request` has the current query's deadline. */
-    uint64_t look_ms;     /* Timeout of the next query. */
+    uint64_t query_timeout_ms; /* Timeout of the next query. */
 };
 
 static void reply(struct root_getattr *g, double timeout_s)
@@ -34,9 +34,9 @@ static void fail(struct root_getattr *g, int error)
     free(g);
 }
 
-static void ask(struct root_getattr *g);
+static void send_query(struct root_getattr *g);
 
-static void on_answer(void *arg, const struct client_reply *r)
+static void on_response(void *arg, const struct client_reply *r)
 {
     struct root_getattr *g = arg;
     struct fs *fs = g->request.fs;
@@ -50,13 +50,13 @@ static void on_answer(void *arg, const struct client_reply *r)
         fs->root_stale = false;
         reply(g, attr_timeout_s(fs, root));
     } else if (error == ETIMEDOUT && fuse_request_waiting(&g->request)) {
-        ask(g);
+        send_query(g);
     } else {
         fail(g, error);
     }
 }
 
-static void ask(struct root_getattr *g)
+static void send_query(struct root_getattr *g)
 {
     struct fs *fs = g->request.fs;
     uint64_t now = clock_mono_ns(clock_system());
@@ -70,11 +70,11 @@ static void ask(struct root_getattr *g)
         return;
     }
     g->asked_mono_ns = now;
-    g->request.until_mono_ns = now + g->look_ms * NS_PER_MS;
-    g->look_ms *= 2;
+    g->request.until_mono_ns = now + g->query_timeout_ms * NS_PER_MS;
+    g->query_timeout_ms *= 2;
     if (g->request.until_mono_ns > g->end_mono_ns)
         g->request.until_mono_ns = g->end_mono_ns;
-    int error = cluster_show(&g->request, &(struct target){.path = ""}, on_answer, g);
+    int error = cluster_show(&g->request, &(struct target){.path = ""}, on_response, g);
     if (error != 0)
         fail(g, error);
 }
@@ -92,17 +92,19 @@ void root_getattr(fuse_req_t req)
     struct root_getattr *g = xcalloc(1, sizeof *g);
     fuse_request_init(&g->request, req, NULL);
     g->end_mono_ns = g->request.until_mono_ns;
-    g->look_ms = g->request.fs->root_look_ms > LOOK_MS ? g->request.fs->root_look_ms : LOOK_MS;
-    ask(g);
+    g->query_timeout_ms = g->request.fs->root_look_ms > FIRST_TIMEOUT_MS
+                              ? g->request.fs->root_look_ms
+                              : FIRST_TIMEOUT_MS;
+    send_query(g);
 }
 
 int root_confirm(const struct fuse_request *request,
-                 struct root_told *ret_told,
+                 struct root_cached *ret_cached,
                  client_reply_cb cb,
                  void *arg)
 {
     const struct inode *root = inode_get(&request->fs->inodes, INODE_ROOT);
-    *ret_told = (struct root_told){
+    *ret_cached = (struct root_cached){
         .asked_mono_ns = clock_mono_ns(clock_system()),
         .uid = root->uid,
         .gid = root->gid,
@@ -111,15 +113,15 @@ int root_confirm(const struct fuse_request *request,
     return cluster_show(request, &(struct target){.path = ""}, cb, arg);
 }
 
-int root_confirmed(struct fs *fs, const struct client_reply *r, const struct root_told *told)
+int root_confirmed(struct fs *fs, const struct client_reply *r, const struct root_cached *cached)
 {
     struct inode *root = inode_get(&fs->inodes, INODE_ROOT);
     int error;
     const Hf__Node *node = cluster_shown_node(r, &error);
     if (node == NULL)
         return error;
-    attr_update_directory(root, node, told->asked_mono_ns);
+    attr_update_directory(root, node, cached->asked_mono_ns);
     fs->root_stale = false;
-    bool same = root->perm == told->perm && root->uid == told->uid && root->gid == told->gid;
+    bool same = root->perm == cached->perm && root->uid == cached->uid && root->gid == cached->gid;
     return same ? 0 : ESTALE;
 }

@@ -17,7 +17,7 @@ void root_assume(struct fs *fs);
 void root_getattr(fuse_req_t req);
 
 /* The cached root attributes that are being revalidated, and when the query was sent. */
-struct root_told {
+struct root_cached {
     uint64_t asked_mono_ns;
     uid_t uid;
     gid_t gid;
@@ -26,17 +26,17 @@ struct root_told {
 
 /* Send a query to revalidate the root's stale attributes (fs->root_stale).
  *
- * @ret_told: receives the attributes that admitted the caller; other revalidations may run
+ * @ret_cached: receives the attributes that admitted the caller; other revalidations may run
  * concurrently.
  * Return: 0; a positive errno, in which case `cb` is not called. */
 int root_confirm(const struct fuse_request *request,
-                 struct root_told *ret_told,
+                 struct root_cached *ret_cached,
                  client_reply_cb cb,
                  void *arg);
 
 /* Evaluate the response to root_confirm().
  *
  * Return: 0 if owner and mode are unchanged; ESTALE if they differ; another positive errno. */
-int root_confirmed(struct fs *fs, const struct client_reply *r, const struct root_told *told);
+int root_confirmed(struct fs *fs, const struct client_reply *r, const struct root_cached *cached);
 
 #endif

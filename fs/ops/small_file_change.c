@@ -54,7 +54,7 @@ void file_change_end(struct file_change *c, int error)
     free(c);
 }
 
-static void on_answer(void *arg, const struct client_result *r)
+static void on_response(void *arg, const struct client_result *r)
 {
     struct file_change *c = arg;
     int error = errno_of_status(r->status);
@@ -71,7 +71,7 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
     const struct inode *i = c->inode;
     /* A descriptor that locked the name after its lease had ended refers to the name. */
     bool is_name =
-        i->kind == INODE_FREE || (c->handle != NULL && locker_of_handle(c->handle) != NULL);
+        i->kind == INODE_FREE || (c->handle != NULL && lock_owner_of_handle(c->handle) != NULL);
     command->op = WIRE_OP_WRITE;
     command->uid = command->gid = command->perm = UINT32_MAX;
     if (i->file_id != 0 && fs_has_identity(c->request.fs))
@@ -82,7 +82,7 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
         return;
     }
     if (i->kind == INODE_HOLD) {
-        struct target locked = locker_target(locker_of_handle(c->handle));
+        struct target locked = lock_owner_target(lock_owner_of_handle(c->handle));
         target_free(&c->target);
         c->target = target_copy(&locked);
     }
@@ -95,7 +95,8 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
 void file_change_take_id(struct file_change *c)
 {
     struct inode *i = c->inode;
-    bool is_lease = inode_is_lease(i) && (c->handle == NULL || locker_of_handle(c->handle) == NULL);
+    bool is_lease =
+        inode_is_lease(i) && (c->handle == NULL || lock_owner_of_handle(c->handle) == NULL);
     if (is_lease && !c->request.fs->options->files)
         return; /* See attr_update_file(). */
     bind_inode_to_file(c->request.fs, i, c->file_id);
@@ -132,7 +133,7 @@ void file_change_send(struct file_change *c, Hf__Command *command)
     if (c->text.size > 0)
         command->note = pack_binary(bytes_of(c->text.data, c->text.size));
     int error =
-        cluster_command(fs, command, fuse_request_timeout_ms(&c->request), on_answer, c, NULL);
+        cluster_command(fs, command, fuse_request_timeout_ms(&c->request), on_response, c, NULL);
     if (error != 0)
         file_change_end(c, error);
 }

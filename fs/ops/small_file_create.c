@@ -228,7 +228,7 @@ creation_new(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
     return c;
 }
 
-void file_create(
+void small_file_create_regular(
     fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi)
 {
     struct creation *c = creation_new(req, parent, name, mode);
@@ -238,7 +238,10 @@ void file_create(
     send_create(c);
 }
 
-void file_create_symlink(fuse_req_t req, fuse_ino_t parent, const char *name, const char *text)
+void small_file_create_symlink(fuse_req_t req,
+                               fuse_ino_t parent,
+                               const char *name,
+                               const char *text)
 {
     struct creation *c = creation_new(req, parent, name, 0777);
     if (c == NULL)

@@ -6,10 +6,13 @@
 
 /* CREATE.  Without O_EXCL, a file that another host created since the kernel's lookup is opened
  * instead. */
-void file_create(
+void small_file_create_regular(
     fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi);
 
 /* SYMLINK with `-o persist`. */
-void file_create_symlink(fuse_req_t req, fuse_ino_t parent, const char *name, const char *text);
+void small_file_create_symlink(fuse_req_t req,
+                               fuse_ino_t parent,
+                               const char *name,
+                               const char *text);
 
 #endif

@@ -53,7 +53,7 @@ static void on_written(struct file_change *c, int error)
 
 /* Return true if the caller recently lost a lease at `path`. It must not create a small file there,
  * which would look like the lease. */
-static bool lost_it(const struct fuse_request *r, const char *path)
+static bool caller_lost_lease(const struct fuse_request *r, const char *path)
 {
     struct fs *fs = r->fs;
     struct lineage caller;
@@ -63,7 +63,7 @@ static bool lost_it(const struct fuse_request *r, const char *path)
     return leases_remembered(&fs->leases, path, r->caller.uid, &caller);
 }
 
-void file_ops_write(
+void small_file_ops_write(
     fuse_req_t req, struct handle *handle, struct bytes text, off_t off, bool is_append)
 {
     Hf__Command command = HF__COMMAND__INIT;
@@ -80,7 +80,7 @@ void file_ops_write(
     c->context = text.size;
     buf_add(&c->text, text.data, text.size);
     if (handle->inode->kind == INODE_FREE && handle->inode->file_id == 0 &&
-        lost_it(&c->request, c->target.path)) {
+        caller_lost_lease(&c->request, c->target.path)) {
         file_change_end(c, ESTALE);
         return;
     }
@@ -125,7 +125,7 @@ static void on_empty_interrupted(struct fuse_request *request)
     handle_closed(c->handle);
 }
 
-bool file_ops_empty(fuse_req_t req, struct handle *handle, const struct fuse_file_info *fi)
+bool small_file_ops_truncate(fuse_req_t req, struct handle *handle, const struct fuse_file_info *fi)
 {
     const struct inode *i = handle->inode;
     Hf__Command command = HF__COMMAND__INIT;
@@ -178,7 +178,7 @@ static void on_changed(struct file_change *c, int error)
 
 /* Return true if the calling process itself acquired the lease, not an ancestor or descendant. The
  * kernel does not report which descriptor a mode change uses. */
-static bool is_maker(const struct file_change *c, const struct lease *lease)
+static bool is_creator(const struct file_change *c, const struct lease *lease)
 {
     struct lineage caller;
     fuse_request_lineage(&c->request, &caller);
@@ -186,7 +186,7 @@ static bool is_maker(const struct file_change *c, const struct lease *lease)
 }
 
 /* Return true if the caller may turn the lease into an ordinary file. */
-static bool may_leave(struct file_change *c, struct lease *lease)
+static bool may_convert_to_file(struct file_change *c, struct lease *lease)
 {
     struct lineage caller;
     if (handle_lease(c->handle) == lease)
@@ -235,7 +235,7 @@ fill_attributes(struct file_change *c, const struct stat *attr, int to_set, Hf__
 /* Return true if the request changes nothing, which any user may do. Replayed requests are
  * excluded, because the previous daemon may have updated the inode without updating the cluster. */
 static bool
-is_so_already(const struct fs *fs, const struct inode *i, const struct stat *attr, int to_set)
+is_no_op(const struct fs *fs, const struct inode *i, const struct stat *attr, int to_set)
 {
     return fs->inherited == NULL &&
            (to_set & ~(FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID | FUSE_SET_ATTR_CTIME)) == 0 &&
@@ -243,7 +243,7 @@ is_so_already(const struct fs *fs, const struct inode *i, const struct stat *att
            ((to_set & FUSE_SET_ATTR_GID) == 0 || attr->st_gid == i->gid);
 }
 
-bool file_ops_setattr(
+bool small_file_ops_setattr(
     fuse_req_t req, struct inode *inode, struct handle *handle, const struct stat *attr, int to_set)
 {
     struct fs *fs = fuse_request_fs(req);
@@ -257,7 +257,7 @@ bool file_ops_setattr(
                     (fs->options->files && (to_set & (FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0);
     bool cuts = (to_set & FUSE_SET_ATTR_SIZE) != 0 && fs->options->files;
     Hf__Command command = HF__COMMAND__INIT;
-    if (is_so_already(fs, inode, attr, to_set)) {
+    if (is_no_op(fs, inode, attr, to_set)) {
         struct stat st;
         attr_inode(inode, &st);
         (void)fuse_reply_attr(req, &st, 0);
@@ -273,20 +273,20 @@ bool file_ops_setattr(
     }
     struct target target = target_of_inode(inode);
     struct file_change *c = file_change_new(req, &target, inode, handle, on_changed);
-    if (is_file && inode->file_id == 0 && lost_it(&c->request, c->target.path)) {
+    if (is_file && inode->file_id == 0 && caller_lost_lease(&c->request, c->target.path)) {
         file_change_end(c, ESTALE);
         return true;
     }
     file_change_fill(c, &command);
     if (prepares && lease != NULL) {
-        if (!may_leave(c, lease)) {
+        if (!may_convert_to_file(c, lease)) {
             file_change_end(c, EPERM);
             return true;
         }
         /* A creator that sets the mode or owner is preparing the file for others, as install(1)
          * does, so the lease becomes a small file. A script that runs chmod(1) only shares its lock
          * file. */
-        if (is_maker(c, lease) && lease->n_adopters == 0) {
+        if (is_creator(c, lease) && lease->n_adopters == 0) {
             leases_leaving(lease);
             c->context = command.token = lease->token;
             command.flags |= WIRE_F_LEAVE | WIRE_F_ANYWHERE;
@@ -297,7 +297,7 @@ bool file_ops_setattr(
     return true;
 }
 
-void file_ops_touch(fuse_req_t req, struct inode *inode)
+void small_file_ops_touch(fuse_req_t req, struct inode *inode)
 {
     Hf__Command command = HF__COMMAND__INIT;
     struct target target = target_of_inode(inode);
@@ -325,7 +325,10 @@ static void on_removed(struct file_change *c, int error)
         i->n_links = 0;
 }
 
-void file_ops_remove(fuse_req_t req, const struct target *name, fuse_ino_t parent, int without)
+void small_file_ops_remove(fuse_req_t req,
+                           const struct target *name,
+                           fuse_ino_t parent,
+                           int without)
 {
     struct fs *fs = fuse_request_fs(req);
     Hf__Command command = HF__COMMAND__INIT;
@@ -362,7 +365,7 @@ static bool makes_file(const struct handle *h)
            fs_has_files(h->fs);
 }
 
-bool file_ops_made(fuse_req_t req, struct handle *handle)
+bool small_file_ops_flush(fuse_req_t req, struct handle *handle)
 {
     struct inode *i = handle->inode;
     Hf__Command command = HF__COMMAND__INIT;
@@ -380,7 +383,7 @@ bool file_ops_made(fuse_req_t req, struct handle *handle)
     handle_changed(handle);
     struct target target = target_of_inode(i);
     struct file_change *c = file_change_new(req, &target, i, handle, on_made);
-    if (lost_it(&c->request, i->path)) {
+    if (caller_lost_lease(&c->request, i->path)) {
         file_change_end(c, 0);
         return true;
     }
@@ -397,7 +400,7 @@ static void on_made_late(void *arg, const struct client_result *r)
     (void)r; /* The file is closed, so an error cannot be reported. */
 }
 
-void file_ops_made_late(const struct handle *handle)
+void small_file_ops_release(const struct handle *handle)
 {
     const struct inode *i = handle->inode;
     Hf__Command command = HF__COMMAND__INIT;

@@ -9,40 +9,45 @@
 /* Write to an open file, creating the small file if it does not exist.
  *
  * @is_append: write at the file's current end, ignoring `off`. */
-void file_ops_write(
+void small_file_ops_write(
     fuse_req_t req, struct handle *handle, struct bytes text, off_t off, bool is_append);
 
 /* Handle OPEN with O_TRUNC of a file that has content; replies after the truncation.
  *
  * @fi: the file info for the reply.
  * Return: false if there is nothing to truncate; the caller must reply. */
-bool file_ops_empty(fuse_req_t req, struct handle *handle, const struct fuse_file_info *fi);
+bool small_file_ops_truncate(fuse_req_t req,
+                             struct handle *handle,
+                             const struct fuse_file_info *fi);
 
 /* Handle SETATTR of a small file. Return: false if it does not apply, for example to a lease's
  * times; the caller must reply. */
-bool file_ops_setattr(fuse_req_t req,
-                      struct inode *inode,
-                      struct handle *handle,
-                      const struct stat *attr,
-                      int to_set);
+bool small_file_ops_setattr(fuse_req_t req,
+                            struct inode *inode,
+                            struct handle *handle,
+                            const struct stat *attr,
+                            int to_set);
 
 /* After SETATTR has renewed a lease, store inode->time_ns as the mtime of the lease's file, and
  * reply. */
-void file_ops_touch(fuse_req_t req, struct inode *inode);
+void small_file_ops_touch(fuse_req_t req, struct inode *inode);
 
 /* Handle UNLINK of a small file.
  *
  * @parent: inode number of its directory.
  * @without: the errno (or 0) to reply if no file exists. */
-void file_ops_remove(fuse_req_t req, const struct target *name, fuse_ino_t parent, int without);
+void small_file_ops_remove(fuse_req_t req,
+                           const struct target *name,
+                           fuse_ino_t parent,
+                           int without);
 
 /* Handle FLUSH: create the small file if the open created the name and never locked it.
  *
  * Return: false if no file is created; the caller must reply. */
-bool file_ops_made(fuse_req_t req, struct handle *handle);
+bool small_file_ops_flush(fuse_req_t req, struct handle *handle);
 
 /* On RELEASE, create the small file that FLUSH skipped because the file was still open elsewhere.
  * Does not wait for the result. */
-void file_ops_made_late(const struct handle *handle);
+void small_file_ops_release(const struct handle *handle);
 
 #endif

@@ -17,12 +17,12 @@
 void ops_symlink(fuse_req_t req, const char *text, fuse_ino_t parent, const char *name)
 {
     struct bytes note = bytes_str(text);
-    if (notifier_asks(req)) {
-        notifier_answer_create(req, parent, name, S_IFLNK);
+    if (inotify_is_replay_request(req)) {
+        inotify_reply_create(req, parent, name, S_IFLNK);
         return;
     }
     if (fuse_request_fs(req)->options->persist && strcmp(name, LOCK_COMPONENT_RESERVED) != 0) {
-        file_create_symlink(req, parent, name, text);
+        small_file_create_symlink(req, parent, name, text);
         return;
     }
     if (note.size > WIRE_NOTE_BYTES_MAX) {

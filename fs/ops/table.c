@@ -12,7 +12,7 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
      * pages, and each writev(2) segment uses one or two pages, however short. libfuse's buffer is
      * this large anyway. */
     conn->max_write = 1u << 20;
-    watchers_start(fs);
+    inotify_start(fs);
 }
 
 const struct fuse_lowlevel_ops fs_ops = {

@@ -26,13 +26,13 @@ static void on_unlinked(struct lease_change *a, int error)
     if (may_be_file && fs_has_files_at(a->request.fs, a->path) &&
         fuse_request_waiting(&a->request)) {
         half_done_set(a->request.fs, a->request.unique, (uint64_t)error + 1);
-        file_ops_remove(fuse_request_take(&a->request), &a->target, a->context, error);
+        small_file_ops_remove(fuse_request_take(&a->request), &a->target, a->context, error);
         return;
     }
     if (error == 0) {
         inode_entries_changed(&a->request.fs->inodes, a->context);
         if (fuse_request_waiting(&a->request)) /* After EINTR the kernel assumes failure. */
-            watchers_unlinked(a->request.fs, inode_hold_number(a->token));
+            inotify_unlinked(a->request.fs, inode_hold_number(a->token));
     }
     fuse_request_reply_errno(&a->request, error);
 }
@@ -43,8 +43,8 @@ void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct written_command command = {.verb = COMMAND_RELEASE};
     struct inode *directory;
     char *path;
-    if (notifier_asks(req)) {
-        notifier_answer_unlink(req, parent, name);
+    if (inotify_is_replay_request(req)) {
+        inotify_reply_unlink(req, parent, name);
         return;
     }
     int r = tree_lock_child(fs, parent, name, &directory, &path);
@@ -54,7 +54,7 @@ void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
     }
     struct target target = target_of_name(directory, path);
     if (half_done(fs) != 0)
-        file_ops_remove(req, &target, parent, (int)half_done(fs) - 1);
+        small_file_ops_remove(req, &target, parent, (int)half_done(fs) - 1);
     else
         lease_change_start(req, &target, NULL, &command, parent, on_unlinked);
     free(path);
@@ -83,7 +83,7 @@ static void on_touched(struct lease_change *a, int error)
     inode_changed(inode);
     if (fs->options->files && inode->kind == INODE_HOLD && inode->type == S_IFREG &&
         fs_has_files_at(fs, inode->path))
-        file_ops_touch(request, inode);
+        small_file_ops_touch(request, inode);
     else
         reply_attr(request, inode);
 }
@@ -99,7 +99,7 @@ static int truncate_error(fuse_req_t req, const struct inode *inode, const struc
         return handle_lost(handle) ? ESTALE : 0;
     if (handle != NULL && handle_lost(handle))
         return ESTALE;
-    if (inode->kind == INODE_FREE || (handle != NULL && locker_of_handle(handle) != NULL))
+    if (inode->kind == INODE_FREE || (handle != NULL && lock_owner_of_handle(handle) != NULL))
         return 0;
     const struct lease *h = leases_find(&fs->leases, inode->id);
     struct process_id process = process_of_thread(fs->processes, (uint32_t)caller->pid);
@@ -153,7 +153,7 @@ void ops_setattr(
     }
     if (fs_has_files_at(fuse_request_fs(req), inode->path) &&
         (inode->type == S_IFREG || inode->kind == INODE_FREE) &&
-        file_ops_setattr(req, inode, handle, attr, to_set))
+        small_file_ops_setattr(req, inode, handle, attr, to_set))
         return;
     if ((to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0)
         error = EPERM; /* A lock's owner and mode are fixed when it is acquired. */

@@ -113,15 +113,16 @@ static const Hf__Hold *find_hold(struct getxattr *g, const Hf__Node *node)
     struct fs *fs = g->request.fs;
     struct target target = target_of_inode(g->inode);
     const Hf__Hold *lease = g->inode->kind == INODE_HOLD ? find_token(node, g->inode->id) : NULL;
-    if (lease != NULL ||
-        (g->inode->kind == INODE_HOLD && g->inode->file_id == 0 && !lockers_on_inode(fs, g->inode)))
+    if (lease != NULL || (g->inode->kind == INODE_HOLD && g->inode->file_id == 0 &&
+                          !lock_owners_on_inode(fs, g->inode)))
         return lease;
     const Hf__Hold *first = attr_hold(fs, node);
     if (first == NULL || node->n_holds == 1)
         return first;
     struct lineage caller;
     fuse_request_lineage(&g->request, &caller);
-    const struct locker *l = locker_find_authorised(fs, &target, g->request.caller.uid, &caller);
+    const struct locker *l =
+        lock_owner_find_authorized(fs, &target, g->request.caller.uid, &caller);
     const Hf__Hold *own = l != NULL ? find_owner(node, l->text) : NULL;
     return own != NULL ? own : first;
 }

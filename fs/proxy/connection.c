@@ -21,7 +21,7 @@
 
 static const struct stream_ops near_ops, far_ops;
 
-void relay_fail(struct relay_link *l, uint64_t id, Hf__Failure__Code code, const char *text)
+void proxy_fail(struct proxy_connection *l, uint64_t id, Hf__Failure__Code code, const char *text)
 {
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     Hf__Failure failure = HF__FAILURE__INIT;
@@ -33,18 +33,18 @@ void relay_fail(struct relay_link *l, uint64_t id, Hf__Failure__Code code, const
     pack_add_frame(stream_out(l->near), &frame.base);
 }
 
-void relay_link_unref(struct relay_link *l)
+void proxy_connection_unref(struct proxy_connection *l)
 {
     if (--l->n_refs > 0)
         return;
-    relay_requests_clear(l);
+    proxy_requests_clear(l);
     free(l->nodes);
     buf_deinit(&l->hello);
     free(l->user.groups);
     free(l);
 }
 
-void relay_link_close(struct relay_link *l)
+void proxy_connection_close(struct proxy_connection *l)
 {
     if (l->closed)
         return;
@@ -55,18 +55,18 @@ void relay_link_close(struct relay_link *l)
     LIST_REMOVE(l, entry);
     if (l->admitted)
         relay_quota_release(&l->relay->quota, l->user.uid);
-    relay_link_unref(l);
+    proxy_connection_unref(l);
 }
 
-static void refuse(struct relay_link *l, Hf__Failure__Code code, const char *text)
+static void refuse(struct proxy_connection *l, Hf__Failure__Code code, const char *text)
 {
     LOG_DEBUG("relay refuses", "uid=%u pid=%u why=%s", (unsigned)l->user.uid, l->user.pid,
               log_quote(bytes_str(text)));
-    relay_fail(l, 0, code, text);
-    relay_link_close(l);
+    proxy_fail(l, 0, code, text);
+    proxy_connection_close(l);
 }
 
-void relay_link_set_ttl(struct relay_link *l, uint64_t ttl_ms)
+void proxy_connection_set_ttl(struct proxy_connection *l, uint64_t ttl_ms)
 {
     if (ttl_ms == 0 || ttl_ms > WIRE_TTL_MS_MAX)
         return;
@@ -76,7 +76,7 @@ void relay_link_set_ttl(struct relay_link *l, uint64_t ttl_ms)
 
 /* ---- Flow control ---- */
 
-void relay_link_pace(struct relay_link *l)
+void proxy_connection_pace(struct proxy_connection *l)
 {
     if (l->closed)
         return;
@@ -89,7 +89,7 @@ void relay_link_pace(struct relay_link *l)
 
 static size_t backlog_of_all(const struct relay *r)
 {
-    const struct relay_link *l;
+    const struct proxy_connection *l;
     size_t bytes = 0;
     LIST_FOREACH(l, &r->links, entry)
     bytes += stream_pending_bytes(l->near);
@@ -97,10 +97,10 @@ static size_t backlog_of_all(const struct relay *r)
 }
 
 /* Apply backpressure for a client that reads too slowly. */
-static void on_backlog(struct relay_link *l)
+static void on_backlog(struct proxy_connection *l)
 {
     if (backlog_of_all(l->relay) > BACKLOG_ALL) {
-        relay_link_close(l);
+        proxy_connection_close(l);
         return;
     }
     stream_pause(l->far);
@@ -111,7 +111,7 @@ static void on_backlog(struct relay_link *l)
 
 static void on_near_drained(void *arg)
 {
-    struct relay_link *l = arg;
+    struct proxy_connection *l = arg;
     l->stuck_ms = 0;
     if (!l->far_paused)
         return;
@@ -121,19 +121,19 @@ static void on_near_drained(void *arg)
 
 static void on_far_drained(void *arg)
 {
-    relay_link_pace(arg);
+    proxy_connection_pace(arg);
 }
 
 /* ---- Node side ---- */
 
-static void dial_next(struct relay_link *l, const char *why);
+static void dial_next(struct proxy_connection *l, const char *why);
 
 /* Remember the member addresses from a node's hello, because clients request nodes by these
  * addresses. */
 static void learn_members(struct relay *r, const Hf__NodeHello *hello)
 {
     unsigned n = 0;
-    for (size_t i = 0; i < hello->n_members && n < RELAY_NODES_MAX; i++) {
+    for (size_t i = 0; i < hello->n_members && n < PROXY_NODES_MAX; i++) {
         r->members[n].id = hello->members[i]->node_id;
         (void)snprintf(r->members[n].address, sizeof r->members[n].address, "%s",
                        hello->members[i]->client_address);
@@ -145,7 +145,7 @@ static void learn_members(struct relay *r, const Hf__NodeHello *hello)
 
 /* Check a node's hello against its certificate. Return: NULL if it is valid, or an error message.
  */
-static const char *check_node(const struct relay_link *l, const Hf__NodeFrame *frame)
+static const char *check_node(const struct proxy_connection *l, const Hf__NodeFrame *frame)
 {
     const struct identity *identity = stream_identity(l->far);
     if (frame == NULL || frame->body_case != HF__NODE_FRAME__BODY_HELLO)
@@ -156,7 +156,7 @@ static const char *check_node(const struct relay_link *l, const Hf__NodeFrame *f
     return NULL;
 }
 
-static void on_node_hello(struct relay_link *l, struct bytes body)
+static void on_node_hello(struct proxy_connection *l, struct bytes body)
 {
     struct arena arena;
     arena_init(&arena);
@@ -172,23 +172,23 @@ static void on_node_hello(struct relay_link *l, struct bytes body)
     if (why != NULL) {
         refuse(l, HF__FAILURE__CODE__UNKNOWN, why);
     } else if (failed) {
-        relay_link_close(l);
+        proxy_connection_close(l);
     } else {
         l->greeted = true;
         free(l->nodes);
         l->nodes = NULL;
-        relay_link_pace(l);
+        proxy_connection_pace(l);
     }
 }
 
 static int on_far_frame(void *arg, struct bytes body)
 {
-    struct relay_link *l = arg;
+    struct proxy_connection *l = arg;
     if (!l->greeted) {
         on_node_hello(l, body);
         return 0;
     }
-    if (!relay_answer(l, body))
+    if (!proxy_intercept_response(l, body))
         frame_add(stream_out(l->near), body);
     if (stream_pending_bytes(l->near) > BACKLOG_BYTES)
         on_backlog(l);
@@ -197,10 +197,10 @@ static int on_far_frame(void *arg, struct bytes body)
 
 static void on_far_ended(void *arg, int status)
 {
-    struct relay_link *l = arg;
+    struct proxy_connection *l = arg;
     l->far = NULL;
     if (l->greeted)
-        relay_link_close(l); /* The client reconnects and retries its own requests. */
+        proxy_connection_close(l); /* The client reconnects and retries its own requests. */
     else
         dial_next(l, uv_strerror(status));
 }
@@ -213,7 +213,7 @@ static const struct stream_ops far_ops = {
 
 static void on_dialed(void *arg, int status, struct stream *s)
 {
-    struct relay_link *l = arg;
+    struct proxy_connection *l = arg;
     l->dial = NULL;
     if (status == 0) {
         l->far = s;
@@ -230,7 +230,7 @@ static void on_dialed(void *arg, int status, struct stream *s)
 
 /* Connect to the next candidate node, or fail the connection if none is left.
  * @why: the error of the previous attempt; NULL for the first attempt. */
-static void dial_next(struct relay_link *l, const char *why)
+static void dial_next(struct proxy_connection *l, const char *why)
 {
     struct address a;
     if (l->n_tried < l->n_nodes && address_parse(l->nodes[l->n_tried].address, &a) == 0) {
@@ -248,7 +248,7 @@ static void dial_next(struct relay_link *l, const char *why)
 /* ---- Node selection ---- */
 
 /* Make all known nodes candidates: the leader first, then connected nodes, then the rest. */
-static void choose_any(struct relay_link *l, const struct client_node *known, unsigned n)
+static void choose_any(struct proxy_connection *l, const struct client_node *known, unsigned n)
 {
     for (int round = 0; round < 3; round++)
         for (unsigned i = 0; i < n; i++) {
@@ -262,7 +262,7 @@ static void choose_any(struct relay_link *l, const struct client_node *known, un
 /* Make the node with address `member` the only candidate. The address may come from the member list
  * or from the mount's source; the mount's own address for that node is preferred. */
 static void
-choose(struct relay_link *l, const char *member, const struct client_node *known, unsigned n)
+choose(struct proxy_connection *l, const char *member, const struct client_node *known, unsigned n)
 {
     const struct relay *r = l->relay;
     const char *address = NULL;
@@ -281,11 +281,11 @@ choose(struct relay_link *l, const char *member, const struct client_node *known
                        address != NULL ? address : member);
 }
 
-static void find_node(struct relay_link *l, const char *member)
+static void find_node(struct proxy_connection *l, const char *member)
 {
-    struct client_node known[RELAY_NODES_MAX];
-    unsigned n = client_nodes(l->relay->fs->client, known, RELAY_NODES_MAX);
-    l->nodes = xcalloc(RELAY_NODES_MAX, sizeof *l->nodes);
+    struct client_node known[PROXY_NODES_MAX];
+    unsigned n = client_nodes(l->relay->fs->client, known, PROXY_NODES_MAX);
+    l->nodes = xcalloc(PROXY_NODES_MAX, sizeof *l->nodes);
     if (member[0] == '\0')
         choose_any(l, known, n);
     else
@@ -308,13 +308,13 @@ static bool is_key(const char *given, const char *key)
     return differ == 0;
 }
 
-static void on_hello(struct relay_link *l, const Hf__ClientHello *h)
+static void on_hello(struct proxy_connection *l, const Hf__ClientHello *h)
 {
     const struct relay *r = l->relay;
     Hf__ClientFrame frame = HF__CLIENT_FRAME__INIT;
     Hf__ClientHello hello = HF__CLIENT_HELLO__INIT;
     bool has_key = is_key(h->relay_key, r->fs->socket_key);
-    if (!has_key && !relay_legacy_admits(l, h)) {
+    if (!has_key && !proxy_legacy_admits(l, h)) {
         refuse(l, HF__FAILURE__CODE__DENIED, "this socket is for those who can use the mount");
         return;
     }
@@ -338,11 +338,11 @@ static void on_hello(struct relay_link *l, const Hf__ClientHello *h)
 
 static int on_near_frame(void *arg, struct bytes body)
 {
-    struct relay_link *l = arg;
+    struct proxy_connection *l = arg;
     if (l->hello.size > 0) {
-        int r = relay_request(l, body);
+        int r = proxy_request(l, body);
         if (r == 0)
-            relay_link_pace(l);
+            proxy_connection_pace(l);
         return r;
     }
     struct arena arena;
@@ -358,9 +358,9 @@ static int on_near_frame(void *arg, struct bytes body)
 
 static void on_near_ended(void *arg, int status)
 {
-    struct relay_link *l = arg;
+    struct proxy_connection *l = arg;
     (void)status;
-    relay_link_close(l);
+    proxy_connection_close(l);
 }
 
 static const struct stream_ops near_ops = {
@@ -370,7 +370,7 @@ static const struct stream_ops near_ops = {
 };
 
 /* Get the client's credentials from the kernel. Return: 0 or a negative errno. */
-static int read_user(struct relay_link *l)
+static int read_user(struct proxy_connection *l)
 {
     struct ucred cred;
     uv_os_fd_t fd;
@@ -396,7 +396,7 @@ static int read_user(struct relay_link *l)
     return 0;
 }
 
-static void admit(struct relay_link *l)
+static void admit(struct proxy_connection *l)
 {
     char *refusal = relay_quota_acquire(&l->relay->quota, l->user.uid);
     l->admitted = refusal == NULL;
@@ -405,9 +405,9 @@ static void admit(struct relay_link *l)
     free(refusal);
 }
 
-void relay_link_accept(struct relay *r, uv_stream_t *server)
+void proxy_connection_accept(struct relay *r, uv_stream_t *server)
 {
-    struct relay_link *l = xcalloc(1, sizeof *l);
+    struct proxy_connection *l = xcalloc(1, sizeof *l);
     l->relay = r;
     l->n_refs = 1;
     l->began_ms = uv_now(r->hub.loop);
@@ -420,7 +420,7 @@ void relay_link_accept(struct relay *r, uv_stream_t *server)
     if (status == 0)
         status = stream_start(l->near, &near_ops, l, HELLO_BYTES_MAX, 0);
     if (status < 0)
-        relay_link_close(l);
+        proxy_connection_close(l);
     else if (!r->fs->options->allow_other && l->user.uid != geteuid())
         refuse(l, HF__FAILURE__CODE__DENIED, "only who mounted it may use this mount");
     else

@@ -17,7 +17,7 @@ static bool shares_mount_namespace(uint32_t pid)
            theirs.st_dev == ours.st_dev && theirs.st_ino == ours.st_ino;
 }
 
-bool relay_legacy_admits(const struct relay_link *l, const Hf__ClientHello *hello)
+bool proxy_legacy_admits(const struct proxy_connection *l, const Hf__ClientHello *hello)
 {
     static const char agent[] = "holdfast/0.2.";
     if (hello->relay_key[0] != '\0' || strncmp(hello->agent, agent, strlen(agent)) != 0 ||
@@ -26,5 +26,5 @@ bool relay_legacy_admits(const struct relay_link *l, const Hf__ClientHello *hell
     /* Root can read the key wherever it sees the mount.  Another user had the key if it opened a
      * session through an earlier daemon. */
     return l->user.uid == 0 ? shares_mount_namespace(l->user.pid)
-                            : relay_has_restored_session(l->relay, l->user.uid);
+                            : proxy_has_restored_session(l->relay, l->user.uid);
 }

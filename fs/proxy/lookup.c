@@ -7,43 +7,43 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define ASK_MS 5000u
+#define QUERY_TIMEOUT_MS 5000u
 
-struct relay_check {
-    struct relay_link *link;
-    unsigned n_open; /* Queries in flight. */
+struct proxy_check {
+    struct proxy_connection *link;
+    unsigned n_in_flight; /* Queries in flight. */
     struct relay_facts facts;
-    struct relay_asked *asked; /* One for each entry of `facts`. */
+    struct proxy_pending_lookup *pending; /* One for each entry of `facts`. */
 };
 
-struct relay_asked {
-    struct relay_check *check;
+struct proxy_pending_lookup {
+    struct proxy_check *check;
     struct relay_fact *fact;
     char *owner; /* RELAY_OWNER: the owner text. Owned. */
 };
 
-static void check_free(struct relay_check *k)
+static void check_free(struct proxy_check *k)
 {
     for (size_t i = 0; i < k->facts.n; i++) {
         free(k->facts.list[i].path);
-        free(k->asked[i].owner);
+        free(k->pending[i].owner);
     }
     free(k->facts.list);
-    free(k->asked);
+    free(k->pending);
     free(k);
 }
 
-static void answered(struct relay_check *k)
+static void lookup_done(struct proxy_check *k)
 {
-    struct relay_link *l = k->link;
-    if (--k->n_open > 0)
+    struct proxy_connection *l = k->link;
+    if (--k->n_in_flight > 0)
         return;
     if (!l->closed) {
         l->check = NULL;
-        relay_checked(l, &k->facts);
+        proxy_checked(l, &k->facts);
     }
     check_free(k);
-    relay_link_unref(l);
+    proxy_connection_unref(l);
 }
 
 static void learn_place(struct relay_fact *f, const Hf__Node *node)
@@ -76,7 +76,7 @@ static void learn_uid(struct relay_fact *f, const struct relay_user *u, uint32_t
 }
 
 /* Record which users have holds or waiters with the queried owner text. */
-static void learn_owners(struct relay_asked *a, const Hf__Node *node)
+static void learn_owners(struct proxy_pending_lookup *a, const Hf__Node *node)
 {
     const struct relay_user *u = &a->check->link->user;
     for (size_t i = 0; i < node->n_holds; i++)
@@ -88,9 +88,9 @@ static void learn_owners(struct relay_asked *a, const Hf__Node *node)
         a->fact->status = -EOVERFLOW; /* The list of waiters is truncated. */
 }
 
-static void on_answer(void *arg, const struct client_reply *reply)
+static void on_response(void *arg, const struct client_reply *reply)
 {
-    struct relay_asked *a = arg;
+    struct proxy_pending_lookup *a = arg;
     const Hf__QueryReply *q = reply->query;
     struct relay_fact *f = a->fact;
     f->status = reply->status;
@@ -100,21 +100,21 @@ static void on_answer(void *arg, const struct client_reply *reply)
             learn_uid(f, &a->check->link->user, q->nodes[0]->holds[0]->uid);
     } else if (reply->status == 0 && q->n_nodes == 0) {
         f->status = -EIO;
-    } else if (reply->status == 0 && f->question == RELAY_PLACE) {
+    } else if (reply->status == 0 && f->question == PROXY_LOOKUP_PATH) {
         learn_place(f, q->nodes[0]);
     } else if (reply->status == 0) {
         learn_owners(a, q->nodes[0]);
     }
-    answered(a->check);
+    lookup_done(a->check);
 }
 
-static int ask(struct relay_asked *a, const struct relay_ask *question)
+static int send_query(struct proxy_pending_lookup *a, const struct proxy_lookup *question)
 {
     Hf__Query query = HF__QUERY__INIT;
     query.what = question->question == RELAY_HOLD ? HF__QUERY__WHAT__TOKEN : HF__QUERY__WHAT__SHOW;
     query.path = pack_binary(question->path);
     query.token = question->token;
-    query.brief = question->question == RELAY_PLACE;
+    query.brief = question->question == PROXY_LOOKUP_PATH;
     if (question->question == RELAY_OWNER) {
         query.own = true;
         query.owner = pack_binary(question->owner);
@@ -122,32 +122,33 @@ static int ask(struct relay_asked *a, const struct relay_ask *question)
         memcpy(a->owner, question->owner.data, question->owner.size);
         a->owner[question->owner.size] = '\0';
     }
-    return client_query(a->check->link->relay->fs->client, &query, ASK_MS, false, on_answer, a);
+    return client_query(a->check->link->relay->fs->client, &query, QUERY_TIMEOUT_MS, false,
+                        on_response, a);
 }
 
-void relay_check_begin(struct relay_link *l, const struct relay_questions *questions)
+void proxy_check_begin(struct proxy_connection *l, const struct relay_questions *lookups)
 {
-    struct relay_check *k = xcalloc(1, sizeof *k);
+    struct proxy_check *k = xcalloc(1, sizeof *k);
     l->n_refs++;
     l->check = k;
     k->link = l;
-    k->facts.n = questions->n;
-    k->facts.list = xcalloc(questions->n, sizeof *k->facts.list);
-    k->asked = xcalloc(questions->n, sizeof *k->asked);
-    for (size_t i = 0; i < questions->n; i++) {
-        const struct relay_ask *q = &questions->list[i];
+    k->facts.n = lookups->n;
+    k->facts.list = xcalloc(lookups->n, sizeof *k->facts.list);
+    k->pending = xcalloc(lookups->n, sizeof *k->pending);
+    for (size_t i = 0; i < lookups->n; i++) {
+        const struct proxy_lookup *q = &lookups->list[i];
         struct relay_fact *f = &k->facts.list[i];
-        k->asked[i] = (struct relay_asked){.check = k, .fact = f};
+        k->pending[i] = (struct proxy_pending_lookup){.check = k, .fact = f};
         f->question = q->question;
         f->path = xmalloc(q->path.size + 1);
         memcpy(f->path, q->path.size > 0 ? q->path.data : "", q->path.size);
         f->path[q->path.size] = '\0';
     }
-    k->n_open = 1; /* Prevents completion until all queries are sent. */
-    for (size_t i = 0; i < questions->n; i++) {
-        int r = ask(&k->asked[i], &questions->list[i]);
+    k->n_in_flight = 1; /* Prevents completion until all queries are sent. */
+    for (size_t i = 0; i < lookups->n; i++) {
+        int r = send_query(&k->pending[i], &lookups->list[i]);
         k->facts.list[i].status = r;
-        k->n_open += r == 0;
+        k->n_in_flight += r == 0;
     }
-    answered(k);
+    lookup_done(k);
 }

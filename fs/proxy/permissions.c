@@ -8,13 +8,13 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#define NOBODY "-" /* An owner text that matches no hold: generated ones are longer. */
+#define NO_OWNER "-" /* An owner text that matches no hold: generated ones are longer. */
 
-static const char cant_walk[] = "a directory above it is closed to you";
+static const char no_search_permission[] = "a directory above it is closed to you";
 
 /* ---- Modes -------------------------------------------------------------------------------- */
 
-bool relay_user_reads(const struct relay_user *u, const Hf__Node *node)
+bool proxy_user_may_read(const struct relay_user *u, const Hf__Node *node)
 {
     if (node->type == WIRE_NODE_DIRECTORY)
         return relay_user_may(u, node->uid, node->gid, node->perm, RELAY_READ);
@@ -46,12 +46,12 @@ static bool is_own_text(const struct relay_user *u, struct bytes owner)
     return true;
 }
 
-static void ask(struct relay_questions *q, struct relay_ask a)
+static void add_lookup(struct relay_questions *q, struct proxy_lookup a)
 {
     for (size_t i = 0; i < q->n; i++)
         if (q->list[i].question == a.question && bytes_equal(q->list[i].path, a.path))
             return;
-    if (q->n < RELAY_FACTS_MAX)
+    if (q->n < PROXY_FACTS_MAX)
         q->list[q->n++] = a;
 }
 
@@ -75,19 +75,19 @@ static bool next_directory(struct bytes path, size_t *size)
     return true;
 }
 
-static void ask_way(struct relay_questions *q, struct bytes path)
+static void add_ancestor_lookups(struct relay_questions *q, struct bytes path)
 {
     for (size_t size = SIZE_MAX; next_directory(path, &size);)
-        ask(q, (struct relay_ask){.path = bytes_of(path.data, size)});
+        add_lookup(q, (struct proxy_lookup){.path = bytes_of(path.data, size)});
 }
 
 void relay_ask_query(const Hf__Query *query, struct relay_questions *ret)
 {
     struct bytes path = pack_bytes(query->path);
     ret->n = 0;
-    ask_way(ret, path);
+    add_ancestor_lookups(ret, path);
     if (query->what == HF__QUERY__WHAT__LIST)
-        ask(ret, (struct relay_ask){.path = path});
+        add_lookup(ret, (struct proxy_lookup){.path = path});
 }
 
 void relay_ask_command(const struct relay_user *u,
@@ -99,22 +99,22 @@ void relay_ask_command(const struct relay_user *u,
     for (size_t i = 0; i < c->n_paths; i++) {
         struct bytes path = pack_bytes(c->paths[i]);
         if (c->op == WIRE_OP_ACQUIRE) {
-            ask_way(ret, path);
-            ask(ret, (struct relay_ask){.path = path});
+            add_ancestor_lookups(ret, path);
+            add_lookup(ret, (struct proxy_lookup){.path = path});
         }
         if (c->op == WIRE_OP_CANCEL)
             continue;
         if (c->token != 0 && c->op != WIRE_OP_ACQUIRE)
-            ask(ret, (struct relay_ask){RELAY_HOLD, path, {0}, c->token});
+            add_lookup(ret, (struct proxy_lookup){RELAY_HOLD, path, {0}, c->token});
         else if (!own)
-            ask(ret, (struct relay_ask){RELAY_OWNER, path, pack_bytes(c->owner), 0});
+            add_lookup(ret, (struct proxy_lookup){RELAY_OWNER, path, pack_bytes(c->owner), 0});
     }
 }
 
 /* ---- Authorization ---- */
 
 static const struct relay_fact *
-fact_of(const struct relay_facts *facts, enum relay_question question, struct bytes path)
+fact_of(const struct relay_facts *facts, enum proxy_lookup_type question, struct bytes path)
 {
     for (size_t i = 0; i < facts->n; i++)
         if (facts->list[i].question == question &&
@@ -153,7 +153,7 @@ static bool walk(const struct relay_user *u,
     *ret_last = NULL;
     *ret_whole = false;
     for (size_t size = SIZE_MAX; next_directory(path, &size);) {
-        const struct relay_fact *f = fact_of(facts, RELAY_PLACE, bytes_of(path.data, size));
+        const struct relay_fact *f = fact_of(facts, PROXY_LOOKUP_PATH, bytes_of(path.data, size));
         if (f == NULL || f->type != WIRE_NODE_DIRECTORY)
             return *ret_last != NULL;
         if (!relay_user_may(u, f->uid, f->gid, f->perm, RELAY_EXECUTE))
@@ -164,16 +164,16 @@ static bool walk(const struct relay_user *u,
     return *ret_last != NULL;
 }
 
-static bool judge_path(const struct relay_user *u,
-                       const struct relay_facts *facts,
-                       const Hf__Command *c,
-                       struct bytes path,
-                       const char **ret_why)
+static bool authorize_path(const struct relay_user *u,
+                           const struct relay_facts *facts,
+                           const Hf__Command *c,
+                           struct bytes path,
+                           const char **ret_why)
 {
-    const struct relay_fact *directory, *file = fact_of(facts, RELAY_PLACE, path);
+    const struct relay_fact *directory, *file = fact_of(facts, PROXY_LOOKUP_PATH, path);
     bool whole;
     if (!walk(u, facts, path, &directory, &whole)) {
-        *ret_why = cant_walk;
+        *ret_why = no_search_permission;
         return false;
     }
     bool tree = whole && lock_name_is_tree(path);
@@ -191,17 +191,17 @@ static bool judge_path(const struct relay_user *u,
     return opens;
 }
 
-static bool judge_acquire(const struct relay_user *u,
-                          const struct relay_facts *facts,
-                          Hf__Command *c,
-                          const char **ret_why)
+static bool authorize_acquire(const struct relay_user *u,
+                              const struct relay_facts *facts,
+                              Hf__Command *c,
+                              const char **ret_why)
 {
     const struct relay_fact *directory;
     bool whole;
     for (size_t i = 0; i < c->n_paths; i++) {
         struct bytes path = pack_bytes(c->paths[i]);
         const struct relay_fact *owner = fact_of(facts, RELAY_OWNER, path);
-        if (!judge_path(u, facts, c, path, ret_why))
+        if (!authorize_path(u, facts, c, path, ret_why))
             return false;
         if (owner != NULL && owner->is_there && !owner->is_own) {
             *ret_why = "another user holds it, or waits for it, under this owner's name";
@@ -215,9 +215,9 @@ static bool judge_acquire(const struct relay_user *u,
 }
 
 /* Authorize a command on an existing hold. */
-static bool judge_hold(const struct relay_facts *facts, Hf__Command *c, const char **ret_why)
+static bool authorize_hold(const struct relay_facts *facts, Hf__Command *c, const char **ret_why)
 {
-    static uint8_t nobody[] = NOBODY;
+    static uint8_t no_owner[] = NO_OWNER;
     bool none = facts->n > 0;
     for (size_t i = 0; i < facts->n; i++) {
         const struct relay_fact *f = &facts->list[i];
@@ -229,7 +229,7 @@ static bool judge_hold(const struct relay_facts *facts, Hf__Command *c, const ch
     }
     /* Match no hold: the result is "not held", or the cached result of a retried command. */
     if (none) {
-        c->owner = pack_binary(bytes_of(nobody, sizeof nobody - 1));
+        c->owner = pack_binary(bytes_of(no_owner, sizeof no_owner - 1));
         c->flags |= c->token != 0 ? WIRE_F_OWNER : 0;
     }
     return true;
@@ -291,15 +291,15 @@ enum relay_verdict relay_judge_command(const struct relay_user *u,
     enum relay_verdict verdict = check_facts(facts, ret_why);
     if (verdict != RELAY_YES || c->op == WIRE_OP_CANCEL)
         return verdict;
-    bool yes = c->op == WIRE_OP_ACQUIRE ? judge_acquire(u, facts, c, ret_why)
-                                        : judge_hold(facts, c, ret_why);
+    bool yes = c->op == WIRE_OP_ACQUIRE ? authorize_acquire(u, facts, c, ret_why)
+                                        : authorize_hold(facts, c, ret_why);
     return yes ? RELAY_YES : RELAY_NO;
 }
 
-enum relay_verdict relay_judge_query(const struct relay_user *u,
-                                     const struct relay_facts *facts,
-                                     const Hf__Query *q,
-                                     const char **ret_why)
+enum relay_verdict proxy_authorize_query(const struct relay_user *u,
+                                         const struct relay_facts *facts,
+                                         const Hf__Query *q,
+                                         const char **ret_why)
 {
     const struct relay_fact *last, *itself;
     struct bytes path = pack_bytes(q->path);
@@ -308,10 +308,10 @@ enum relay_verdict relay_judge_query(const struct relay_user *u,
     if (verdict != RELAY_YES)
         return verdict;
     if (path.size > 0 && !walk(u, facts, path, &last, &whole)) {
-        *ret_why = cant_walk;
+        *ret_why = no_search_permission;
         return RELAY_NO;
     }
-    itself = q->what == HF__QUERY__WHAT__LIST ? fact_of(facts, RELAY_PLACE, path) : NULL;
+    itself = q->what == HF__QUERY__WHAT__LIST ? fact_of(facts, PROXY_LOOKUP_PATH, path) : NULL;
     if (itself != NULL && itself->type == WIRE_NODE_DIRECTORY &&
         !relay_user_may(u, itself->uid, itself->gid, itself->perm, RELAY_READ | RELAY_EXECUTE)) {
         *ret_why = "the directory is not readable for you";

@@ -32,28 +32,28 @@
 #include <sys/types.h>
 
 /* Return true if the user may read the node's directory, or its file and all its holds. */
-bool relay_user_reads(const struct relay_user *u, const Hf__Node *node);
+bool proxy_user_may_read(const struct relay_user *u, const Hf__Node *node);
 
 /* ---- Required lookups ---- */
 
-enum relay_question {
-    RELAY_PLACE, /* Look up the type, owner and mode at the path. */
-    RELAY_OWNER, /* Look up which users have this owner text at the path. */
-    RELAY_HOLD,  /* Look up which user has the hold with this token. */
+enum proxy_lookup_type {
+    PROXY_LOOKUP_PATH, /* Look up the type, owner and mode at the path. */
+    RELAY_OWNER,       /* Look up which users have this owner text at the path. */
+    RELAY_HOLD,        /* Look up which user has the hold with this token. */
 };
 
 /* For each path of a command: its ancestors, the path itself, and its owner. */
-#define RELAY_FACTS_MAX (WIRE_POOL_MAX * 18u)
+#define PROXY_FACTS_MAX (WIRE_POOL_MAX * 18u)
 
-struct relay_ask {
-    enum relay_question question;
+struct proxy_lookup {
+    enum proxy_lookup_type question;
     struct bytes path;  /* Borrowed from the request. */
     struct bytes owner; /* RELAY_OWNER only. */
     uint64_t token;     /* RELAY_HOLD only. */
 };
 
 struct relay_questions {
-    struct relay_ask list[RELAY_FACTS_MAX];
+    struct proxy_lookup list[PROXY_FACTS_MAX];
     size_t n;
 };
 
@@ -61,15 +61,15 @@ struct relay_questions {
  */
 void relay_ask_command(const struct relay_user *u,
                        const Hf__Command *c,
-                       struct relay_questions *ret_questions);
-void relay_ask_query(const Hf__Query *q, struct relay_questions *ret_questions);
+                       struct relay_questions *ret_lookups);
+void relay_ask_query(const Hf__Query *q, struct relay_questions *ret_lookups);
 
 struct relay_fact {
     char *path; /* Owned. */
-    enum relay_question question;
+    enum proxy_lookup_type question;
     int status;    /* The lookup's client_reply.status. */
-    uint32_t type; /* RELAY_PLACE: enum wire_node_type. */
-    bool stands;   /* RELAY_PLACE: a small file or a hold exists. */
+    uint32_t type; /* PROXY_LOOKUP_PATH: enum wire_node_type. */
+    bool stands;   /* PROXY_LOOKUP_PATH: a small file or a hold exists. */
     uint32_t uid, gid, perm;
     bool is_there; /* RELAY_OWNER, RELAY_HOLD: a matching hold or waiter exists. */
     bool is_own;   /* All matching holds and waiters belong to the requesting user. */
@@ -102,9 +102,9 @@ enum relay_verdict relay_judge_command(const struct relay_user *u,
                                        const struct relay_facts *facts,
                                        Hf__Command *c,
                                        const char **ret_why);
-enum relay_verdict relay_judge_query(const struct relay_user *u,
-                                     const struct relay_facts *facts,
-                                     const Hf__Query *q,
-                                     const char **ret_why);
+enum relay_verdict proxy_authorize_query(const struct relay_user *u,
+                                         const struct relay_facts *facts,
+                                         const Hf__Query *q,
+                                         const char **ret_why);
 
 #endif

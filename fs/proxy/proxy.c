@@ -23,21 +23,21 @@ static void on_prepare(uv_prepare_t *prepare)
 static void on_sweep(uv_timer_t *timer)
 {
     struct relay *r = timer->data;
-    struct relay_link *l = LIST_FIRST(&r->links), *next;
+    struct proxy_connection *l = LIST_FIRST(&r->links), *next;
     uint64_t now = uv_now(r->hub.loop);
     for (; l != NULL; l = next) {
         next = LIST_NEXT(l, entry);
         if ((!l->greeted && now - l->began_ms > GREETING_MS) ||
             (l->stuck_ms != 0 && now - l->stuck_ms > STUCK_MS))
-            relay_link_close(l);
+            proxy_connection_close(l);
     }
-    relay_sessions_sweep(r);
+    proxy_sessions_sweep(r);
 }
 
 static void on_connection(uv_stream_t *server, int status)
 {
     if (status == 0)
-        relay_link_accept(server->data, server);
+        proxy_connection_accept(server->data, server);
 }
 
 static uint64_t descriptors_max(void)
@@ -69,7 +69,7 @@ static int listen_on(struct relay *r, int fd)
         (void)close(fd);
         return status;
     }
-    return uv_listen((uv_stream_t *)&r->server, RELAY_BACKLOG, on_connection);
+    return uv_listen((uv_stream_t *)&r->server, PROXY_BACKLOG, on_connection);
 }
 
 struct relay *relay_open(struct fs *fs, const struct relay_config *config)
@@ -107,14 +107,15 @@ struct relay *relay_open(struct fs *fs, const struct relay_config *config)
         saved_changed(&fs->saved, &fs->life.saved);
     }
     fs->socket_key = xstrdup(fs->life.socket_key);
-    relay_sessions_restore(r);
+    proxy_sessions_restore(r);
     return r;
 }
 
 uint64_t relay_shortest_ttl_ms(const struct relay *r)
 {
     uint64_t shortest = 0;
-    for (const struct relay_link *l = LIST_FIRST(&r->links); l != NULL; l = LIST_NEXT(l, entry))
+    for (const struct proxy_connection *l = LIST_FIRST(&r->links); l != NULL;
+         l = LIST_NEXT(l, entry))
         if (l->session_ttl_ms != 0 && (shortest == 0 || l->session_ttl_ms < shortest))
             shortest = l->session_ttl_ms;
     return shortest;
@@ -128,13 +129,13 @@ void relay_set_tls(struct relay *r, struct tls_context *tls)
 
 void relay_close(struct relay *r)
 {
-    struct relay_link *l;
+    struct proxy_connection *l;
     if (r == NULL || r->closed)
         return;
     r->closed = true;
     r->fs->socket = NULL;
     while ((l = LIST_FIRST(&r->links)) != NULL)
-        relay_link_close(l);
+        proxy_connection_close(l);
     uv_close((uv_handle_t *)&r->server, NULL);
     uv_close((uv_handle_t *)&r->prepare, NULL);
     uv_close((uv_handle_t *)&r->sweep, NULL);
@@ -144,7 +145,7 @@ void relay_free(struct relay *r)
 {
     if (r == NULL)
         return;
-    relay_sessions_free(r);
+    proxy_sessions_free(r);
     stream_hub_deinit(&r->hub);
     free(r->fs->socket_key);
     r->fs->socket_key = NULL;

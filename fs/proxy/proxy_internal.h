@@ -18,12 +18,12 @@
 #include "raftstore/stream/dial.h"
 #include "raftstore/stream/stream.h"
 
-#define RELAY_NODES_MAX   64u /* Limit on candidate nodes and on remembered members. */
-#define RELAY_AWAITED_MAX 64u /* Limit on intercepted responses pending per client. */
+#define PROXY_NODES_MAX   64u /* Limit on candidate nodes and on remembered members. */
+#define PROXY_AWAITED_MAX 64u /* Limit on intercepted responses pending per client. */
 
 /* A session that an unprivileged user opened through the proxy. No other unprivileged user may use
  * it. */
-struct relay_session {
+struct proxy_session {
     struct saved saved;
     uint64_t id; /* Session ID; the hash key. */
     uid_t uid;
@@ -33,7 +33,7 @@ struct relay_session {
     UT_hash_handle hh;
 };
 
-struct relay_node {
+struct proxy_node {
     uint64_t id;
     char address[300];
 };
@@ -47,41 +47,41 @@ struct relay {
     uv_pipe_t server;
     uv_prepare_t prepare; /* Flushes output before the event loop blocks. */
     uv_timer_t sweep;
-    LIST_HEAD(, relay_link) links;
+    LIST_HEAD(, proxy_connection) links;
     struct relay_quota quota;
     bool is_open; /* Any user could connect to the nodes directly, over plaintext TCP. */
-    struct relay_session *sessions;             /* Hash table by ID. */
-    struct relay_node members[RELAY_NODES_MAX]; /* From the most recent node hello. */
+    struct proxy_session *sessions;             /* Hash table by ID. */
+    struct proxy_node members[PROXY_NODES_MAX]; /* From the most recent node hello. */
     unsigned n_members;
     bool read_only; /* The mount is read-only, so acquires are rejected. */
     bool closed;
 };
 
 /* A request that is queued for authorization. */
-struct relay_request {
-    TAILQ_ENTRY(relay_request) entry;
+struct proxy_request {
+    TAILQ_ENTRY(proxy_request) entry;
     size_t size;
     uint8_t body[]; /* A packed ClientFrame. */
 };
 
-enum relay_awaited_what { RELAY_OPEN, RELAY_KEEPALIVE, RELAY_SHOW, RELAY_LIST, RELAY_TOKEN };
+enum proxy_awaited_what { PROXY_OPEN, PROXY_KEEPALIVE, PROXY_SHOW, PROXY_LIST, PROXY_TOKEN };
 
-struct relay_awaited {
+struct proxy_awaited {
     uint64_t id;  /* The proxy's own frame ID, which no client request can have. */
     uint64_t own; /* The client's original frame ID. */
-    enum relay_awaited_what what;
-    uint64_t ttl_ms; /* RELAY_OPEN: the session's TTL. */
+    enum proxy_awaited_what what;
+    uint64_t ttl_ms; /* PROXY_OPEN: the session's TTL. */
 };
 
-struct relay_link {
-    LIST_ENTRY(relay_link) entry;
+struct proxy_connection {
+    LIST_ENTRY(proxy_connection) entry;
     struct relay *relay;
     struct relay_user user;
     unsigned n_refs;     /* One until the connection closes, and one for a running `check`. */
     struct stream *near; /* The connection to the client. */
     struct stream *far;  /* The connection to the node; NULL until established. */
     struct dial *dial;
-    struct relay_node *nodes; /* Candidate nodes. Owned. */
+    struct proxy_node *nodes; /* Candidate nodes. Owned. */
     unsigned n_nodes, n_tried;
     struct buf hello; /* The hello frame to send to the node. */
     bool greeted;     /* The node's hello has arrived. */
@@ -91,10 +91,10 @@ struct relay_link {
     uint64_t session_ttl_ms; /* TTL of the client's session; 0 if unknown or none. */
     uint64_t began_ms;
     uint64_t stuck_ms; /* When the client's backlog exceeded the limit; 0 once drained. */
-    TAILQ_HEAD(, relay_request) requests;
+    TAILQ_HEAD(, proxy_request) requests;
     unsigned n_requests;
-    struct relay_check *check; /* The lookups for the first queued request, or NULL. */
-    struct relay_awaited awaited[RELAY_AWAITED_MAX];
+    struct proxy_check *check; /* The lookups for the first queued request, or NULL. */
+    struct proxy_awaited awaited[PROXY_AWAITED_MAX];
     unsigned n_awaited;
     uint64_t n_ids; /* Number of proxy frame IDs assigned. */
 };
@@ -102,61 +102,61 @@ struct relay_link {
 /* ---- connection.c ------------------------------------------------------------------------- */
 
 /* Accept a client connection. */
-void relay_link_accept(struct relay *r, uv_stream_t *server);
-void relay_link_close(struct relay_link *l);
-void relay_link_unref(struct relay_link *l);
+void proxy_connection_accept(struct relay *r, uv_stream_t *server);
+void proxy_connection_close(struct proxy_connection *l);
+void proxy_connection_unref(struct proxy_connection *l);
 
 /* Send a failure to the client for request `id`, or for the whole connection if `id` is 0. */
-void relay_fail(struct relay_link *l, uint64_t id, Hf__Failure__Code code, const char *text);
+void proxy_fail(struct proxy_connection *l, uint64_t id, Hf__Failure__Code code, const char *text);
 
 /* Record the TTL of the client's session. */
-void relay_link_set_ttl(struct relay_link *l, uint64_t ttl_ms);
+void proxy_connection_set_ttl(struct proxy_connection *l, uint64_t ttl_ms);
 
 /* Pause or resume reading from the client, according to the queue and the node's backlog. */
-void relay_link_pace(struct relay_link *l);
+void proxy_connection_pace(struct proxy_connection *l);
 
 /* ---- legacy_clients.c ----------------------------------------------------------------------- */
 
 /* Whether this client may continue without the socket's key. */
-bool relay_legacy_admits(const struct relay_link *l, const Hf__ClientHello *hello);
+bool proxy_legacy_admits(const struct proxy_connection *l, const Hf__ClientHello *hello);
 
 /* ---- request.c ---------------------------------------------------------------------- */
 
 /* Handle a frame from the client. Return: 0; a negative errno, which closes the connection. */
-int relay_request(struct relay_link *l, struct bytes body);
+int proxy_request(struct proxy_connection *l, struct bytes body);
 
 /* Process queued requests until one has to wait for lookups. */
-void relay_requests_run(struct relay_link *l);
-void relay_requests_clear(struct relay_link *l);
+void proxy_requests_run(struct proxy_connection *l);
+void proxy_requests_clear(struct proxy_connection *l);
 
 /* ---- lookup.c ------------------------------------------------------------------------ */
 
-/* Start the lookups for the first queued request. relay_checked() is called with the results. */
-void relay_check_begin(struct relay_link *l, const struct relay_questions *questions);
-void relay_checked(struct relay_link *l, const struct relay_facts *facts);
+/* Start the lookups for the first queued request. proxy_checked() is called with the results. */
+void proxy_check_begin(struct proxy_connection *l, const struct relay_questions *lookups);
+void proxy_checked(struct proxy_connection *l, const struct relay_facts *facts);
 
 /* ---- response.c ----------------------------------------------------------------------- */
 
 /* Frame IDs from this value up are reserved for the proxy. */
-#define RELAY_IDS (UINT64_C(1) << 62)
+#define PROXY_IDS (UINT64_C(1) << 62)
 
 /* Register a request whose response must be intercepted.
  *
  * Return: the frame ID to send the request with; 0 if too many responses are pending. */
 uint64_t
-relay_await(struct relay_link *l, uint64_t id, enum relay_awaited_what what, uint64_t ttl_ms);
+proxy_await(struct proxy_connection *l, uint64_t id, enum proxy_awaited_what what, uint64_t ttl_ms);
 
 /* Intercept a frame from the node if it was registered. Return: true if it was handled; otherwise
  * the caller forwards it. */
-bool relay_answer(struct relay_link *l, struct bytes body);
+bool proxy_intercept_response(struct proxy_connection *l, struct bytes body);
 
 /* Return true if the session belongs to this user, and if so mark it as used. */
-bool relay_session_is_own(struct relay *r, uint64_t id, uid_t uid);
-void relay_sessions_sweep(struct relay *r);
+bool proxy_session_is_own(struct relay *r, uint64_t id, uid_t uid);
+void proxy_sessions_sweep(struct relay *r);
 
 /* Restore the sessions that users opened through the previous daemon. */
-void relay_sessions_restore(struct relay *r);
-bool relay_has_restored_session(const struct relay *r, uid_t uid);
-void relay_sessions_free(struct relay *r);
+void proxy_sessions_restore(struct relay *r);
+bool proxy_has_restored_session(const struct relay *r, uid_t uid);
+void proxy_sessions_free(struct relay *r);
 
 #endif

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <uthash.h>
 
-struct relay_quota_user {
+struct proxy_quota_user {
     uid_t uid; /* Hash key. */
     unsigned n;
     UT_hash_handle hh;
@@ -19,7 +19,7 @@ void relay_quota_init(struct relay_quota *q, uint64_t descriptors_max)
     *q = (struct relay_quota){
         .total_max = total,
         .shared_max = total - total / 4,
-        .user_max = total / 2 < RELAY_QUOTA_USER_MAX ? total / 2 : RELAY_QUOTA_USER_MAX,
+        .user_max = total / 2 < PROXY_QUOTA_USER_MAX ? total / 2 : PROXY_QUOTA_USER_MAX,
     };
 }
 
@@ -31,12 +31,12 @@ static char *refusal(const char *quota, unsigned limit, const char *remedy)
 
 char *relay_quota_acquire(struct relay_quota *q, uid_t uid)
 {
-    struct relay_quota_user *u;
+    struct proxy_quota_user *u;
     HASH_FIND(hh, q->users, &uid, sizeof uid, u);
     unsigned n = u != NULL ? u->n : 0;
     if (n >= q->user_max)
         return refusal("per-user", q->user_max, "run fewer holdfast commands concurrently");
-    if (n >= RELAY_QUOTA_RESERVED && q->n_shared >= q->shared_max)
+    if (n >= PROXY_QUOTA_RESERVED && q->n_shared >= q->shared_max)
         return refusal("shared", q->shared_max, "run fewer holdfast commands concurrently");
     if (q->n_total >= q->total_max)
         return refusal("total", q->total_max, "retry later");
@@ -45,7 +45,7 @@ char *relay_quota_acquire(struct relay_quota *q, uid_t uid)
         u->uid = uid;
         HASH_ADD(hh, q->users, uid, sizeof uid, u);
     }
-    q->n_shared += n >= RELAY_QUOTA_RESERVED;
+    q->n_shared += n >= PROXY_QUOTA_RESERVED;
     q->n_total++;
     u->n++;
     return NULL;
@@ -53,12 +53,12 @@ char *relay_quota_acquire(struct relay_quota *q, uid_t uid)
 
 void relay_quota_release(struct relay_quota *q, uid_t uid)
 {
-    struct relay_quota_user *u;
+    struct proxy_quota_user *u;
     HASH_FIND(hh, q->users, &uid, sizeof uid, u);
     assert(u != NULL);
     u->n--;
     q->n_total--;
-    q->n_shared -= u->n >= RELAY_QUOTA_RESERVED;
+    q->n_shared -= u->n >= PROXY_QUOTA_RESERVED;
     if (u->n == 0) {
         HASH_DEL(q->users, u);
         free(u);

@@ -1,8 +1,8 @@
 /* Limits on the connections to the mount's socket.
  *
  * Each connection takes two descriptors, and all connections together may take half of the
- * descriptor limit.  One user may have half of the connections, up to RELAY_QUOTA_USER_MAX.  A
- * quarter of the connections is reserved for the first RELAY_QUOTA_RESERVED of each user, so several
+ * descriptor limit.  One user may have half of the connections, up to PROXY_QUOTA_USER_MAX.  A
+ * quarter of the connections is reserved for the first PROXY_QUOTA_RESERVED of each user, so several
  * busy users cannot exclude the others either.
  *
  * Whether a set of connections fits does not depend on their order.  All clients that were
@@ -14,11 +14,11 @@
 #include <sys/types.h>
 
 #define RELAY_QUOTA_TOTAL_MAX 8192u
-#define RELAY_QUOTA_USER_MAX  1024u
-#define RELAY_QUOTA_RESERVED  8u
+#define PROXY_QUOTA_USER_MAX  1024u
+#define PROXY_QUOTA_RESERVED  8u
 
 struct relay_quota {
-    struct relay_quota_user *users; /* uthash: the users that have a connection. */
+    struct proxy_quota_user *users; /* uthash: the users that have a connection. */
     unsigned n_total;
     unsigned n_shared; /* Connections beyond the reserved ones of each user. */
     unsigned total_max;

@@ -14,14 +14,14 @@
 static const char refused[] = "only root can do that through a mount";
 static const char too_many[] = "too many requests are in flight on this connection";
 
-static void forward(struct relay_link *l, struct bytes body)
+static void forward(struct proxy_connection *l, struct bytes body)
 {
     frame_add(stream_out(l->far), body);
 }
 
 /* Forward a frame with its command replaced by `c`. */
 static void
-forward_command(struct relay_link *l, const Hf__ClientFrame *frame, const Hf__Command *c)
+forward_command(struct proxy_connection *l, const Hf__ClientFrame *frame, const Hf__Command *c)
 {
     struct buf packed = BUF_INIT;
     Hf__ClientFrame out = HF__CLIENT_FRAME__INIT;
@@ -36,11 +36,11 @@ forward_command(struct relay_link *l, const Hf__ClientFrame *frame, const Hf__Co
 
 /* Forward a query whose response must be filtered. */
 static void
-forward_awaited(struct relay_link *l, Hf__ClientFrame *frame, enum relay_awaited_what what)
+forward_awaited(struct proxy_connection *l, Hf__ClientFrame *frame, enum proxy_awaited_what what)
 {
-    uint64_t id = relay_await(l, frame->id, what, 0);
+    uint64_t id = proxy_await(l, frame->id, what, 0);
     if (id == 0) {
-        relay_fail(l, frame->id, HF__FAILURE__CODE__BUSY, too_many);
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__BUSY, too_many);
         return;
     }
     frame->id = id;
@@ -48,7 +48,7 @@ forward_awaited(struct relay_link *l, Hf__ClientFrame *frame, enum relay_awaited
 }
 
 /* Overwrite the command's identity fields with the credentials that the kernel reported. */
-static void set_user(const struct relay_link *l, Hf__Command *c)
+static void set_user(const struct proxy_connection *l, Hf__Command *c)
 {
     const struct relay *r = l->relay;
     if (c->op == WIRE_OP_SESSION_OPEN && (!l->user.is_owner || r->hub.tls != NULL))
@@ -65,43 +65,43 @@ static void set_user(const struct relay_link *l, Hf__Command *c)
 
 /* ---- Authorization queue ---- */
 
-static void put_off(struct relay_link *l, struct bytes body)
+static void enqueue(struct proxy_connection *l, struct bytes body)
 {
-    struct relay_request *q = xmalloc(sizeof *q + body.size);
+    struct proxy_request *q = xmalloc(sizeof *q + body.size);
     q->size = body.size;
     memcpy(q->body, body.data, body.size);
     TAILQ_INSERT_TAIL(&l->requests, q, entry);
     l->n_requests++;
 }
 
-static void drop_first(struct relay_link *l)
+static void drop_first(struct proxy_connection *l)
 {
-    struct relay_request *q = TAILQ_FIRST(&l->requests);
+    struct proxy_request *q = TAILQ_FIRST(&l->requests);
     TAILQ_REMOVE(&l->requests, q, entry);
     l->n_requests--;
     free(q);
 }
 
-void relay_requests_clear(struct relay_link *l)
+void proxy_requests_clear(struct proxy_connection *l)
 {
     while (!TAILQ_EMPTY(&l->requests))
         drop_first(l);
 }
 
 /* Forward an authorized request, or send the client a failure. */
-static void settle(struct relay_link *l,
+static void settle(struct proxy_connection *l,
                    Hf__ClientFrame *frame,
                    const Hf__Command *c,
                    enum relay_verdict verdict,
                    const char *why)
 {
     if (verdict == RELAY_NO)
-        relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, why);
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, why);
     else if (verdict == RELAY_UNKNOWN && c == NULL)
-        relay_fail(l, frame->id, HF__FAILURE__CODE__NO_QUORUM,
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__NO_QUORUM,
                    "the mount has no answer from the cluster");
     else if (verdict == RELAY_UNKNOWN)
-        relay_fail(l, frame->id, HF__FAILURE__CODE__BUSY,
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__BUSY,
                    "the mount has no answer from the cluster");
     else if (c != NULL)
         forward_command(l, frame, c);
@@ -109,7 +109,7 @@ static void settle(struct relay_link *l,
         pack_add_frame(stream_out(l->far), &frame->base);
     else
         forward_awaited(l, frame,
-                        frame->query->what == HF__QUERY__WHAT__LIST ? RELAY_LIST : RELAY_SHOW);
+                        frame->query->what == HF__QUERY__WHAT__LIST ? PROXY_LIST : PROXY_SHOW);
 }
 
 /* Return the query to authorize for a frame. A subscription needs search permission on the root, as
@@ -128,11 +128,11 @@ static const Hf__Query *query_of(const Hf__ClientFrame *frame, Hf__Query *room)
  *
  * @facts: the lookup results; NULL if no lookup has run yet.
  * Return: false if lookups were needed and have been started. */
-static bool take_first(struct relay_link *l, const struct relay_facts *facts)
+static bool authorize_first(struct proxy_connection *l, const struct relay_facts *facts)
 {
     static const struct relay_facts none;
-    const struct relay_request *q = TAILQ_FIRST(&l->requests);
-    struct relay_questions *questions = xcalloc(1, sizeof *questions);
+    const struct proxy_request *q = TAILQ_FIRST(&l->requests);
+    struct relay_questions *lookups = xcalloc(1, sizeof *lookups);
     struct arena arena;
     Hf__Query room;
     const char *why = "";
@@ -145,47 +145,47 @@ static bool take_first(struct relay_link *l, const struct relay_facts *facts)
                          : (Hf__Command *)pack_parse(&arena, &hf__command__descriptor,
                                                      pack_bytes(frame->command));
     if (c != NULL)
-        relay_ask_command(&l->user, c, questions);
+        relay_ask_command(&l->user, c, lookups);
     else
-        relay_ask_query(query_of(frame, &room), questions);
-    bool known = facts != NULL || questions->n == 0;
+        relay_ask_query(query_of(frame, &room), lookups);
+    bool known = facts != NULL || lookups->n == 0;
     if (!known) {
-        relay_check_begin(l, questions);
+        proxy_check_begin(l, lookups);
     } else if (c != NULL) {
         set_user(l, c);
         enum relay_verdict verdict =
             relay_judge_command(&l->user, facts != NULL ? facts : &none, c, &why);
         settle(l, frame, c, verdict, why);
     } else {
-        enum relay_verdict verdict = relay_judge_query(&l->user, facts != NULL ? facts : &none,
-                                                       query_of(frame, &room), &why);
+        enum relay_verdict verdict = proxy_authorize_query(&l->user, facts != NULL ? facts : &none,
+                                                           query_of(frame, &room), &why);
         settle(l, frame, NULL, verdict, why);
     }
     arena_deinit(&arena);
-    free(questions);
+    free(lookups);
     if (known)
         drop_first(l);
     return known;
 }
 
-void relay_requests_run(struct relay_link *l)
+void proxy_requests_run(struct proxy_connection *l)
 {
     while (!l->closed && l->check == NULL && !TAILQ_EMPTY(&l->requests))
-        if (!take_first(l, NULL))
+        if (!authorize_first(l, NULL))
             break;
 }
 
-void relay_checked(struct relay_link *l, const struct relay_facts *facts)
+void proxy_checked(struct proxy_connection *l, const struct relay_facts *facts)
 {
-    (void)take_first(l, facts);
-    relay_requests_run(l);
-    relay_link_pace(l);
+    (void)authorize_first(l, facts);
+    proxy_requests_run(l);
+    proxy_connection_pace(l);
 }
 
 /* ---- Incoming requests ---- */
 
 /* Respond as a node does for an unknown session, which does not reveal that another user has it. */
-static void no_session(struct relay_link *l, uint64_t id)
+static void no_session(struct proxy_connection *l, uint64_t id)
 {
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     Hf__Result result = HF__RESULT__INIT;
@@ -196,11 +196,11 @@ static void no_session(struct relay_link *l, uint64_t id)
     pack_add_frame(stream_out(l->near), &frame.base);
 }
 
-static void open_session(struct relay_link *l, Hf__ClientFrame *frame, Hf__Command *c)
+static void open_session(struct proxy_connection *l, Hf__ClientFrame *frame, Hf__Command *c)
 {
-    uint64_t id = relay_await(l, frame->id, RELAY_OPEN, c->ttl_ms);
+    uint64_t id = proxy_await(l, frame->id, PROXY_OPEN, c->ttl_ms);
     if (id == 0) {
-        relay_fail(l, frame->id, HF__FAILURE__CODE__BUSY, too_many);
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__BUSY, too_many);
         return;
     }
     frame->id = id;
@@ -209,54 +209,54 @@ static void open_session(struct relay_link *l, Hf__ClientFrame *frame, Hf__Comma
 }
 
 /* A client that has reconnected does not repeat its session's TTL, but the node's response has it. */
-static void keep_session(struct relay_link *l, Hf__ClientFrame *frame, const Hf__Command *c)
+static void keep_session(struct proxy_connection *l, Hf__ClientFrame *frame, const Hf__Command *c)
 {
-    uint64_t id = l->session_ttl_ms == 0 ? relay_await(l, frame->id, RELAY_KEEPALIVE, 0) : 0;
+    uint64_t id = l->session_ttl_ms == 0 ? proxy_await(l, frame->id, PROXY_KEEPALIVE, 0) : 0;
     if (id != 0)
         frame->id = id;
     forward_command(l, frame, c);
 }
 
 static void
-on_command(struct relay_link *l, Hf__ClientFrame *frame, Hf__Command *c, struct bytes body)
+on_command(struct proxy_connection *l, Hf__ClientFrame *frame, Hf__Command *c, struct bytes body)
 {
     struct fs *fs = l->relay->fs;
     const char *why;
     if (c == NULL) {
-        relay_fail(l, frame->id, HF__FAILURE__CODE__BAD_REQUEST, "malformed request");
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__BAD_REQUEST, "malformed request");
         return;
     }
     if (c->op == WIRE_OP_ACQUIRE && !user_rate_allows(fs->rate, l->user.uid)) {
-        relay_fail(l, frame->id, HF__FAILURE__CODE__BUSY, "you ask for locks too often");
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__BUSY, "you ask for locks too often");
         return;
     }
     if (c->op == WIRE_OP_ACQUIRE && l->relay->read_only) {
-        relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, "the mount is read-only");
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, "the mount is read-only");
         return;
     }
     if (c->op == WIRE_OP_SESSION_OPEN && l->session_ttl_ms == 0)
-        relay_link_set_ttl(l, c->ttl_ms);
+        proxy_connection_set_ttl(l, c->ttl_ms);
     if (l->user.is_owner && c->op == WIRE_OP_SESSION_KEEPALIVE) {
         keep_session(l, frame, c);
     } else if (l->user.is_owner) {
         set_user(l, c);
         forward_command(l, frame, c);
     } else if (!relay_offers(c, &why)) {
-        relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, why);
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, why);
     } else if (c->op == WIRE_OP_SESSION_OPEN) {
         open_session(l, frame, c);
-    } else if (!relay_session_is_own(l->relay, c->session_id, l->user.uid)) {
+    } else if (!proxy_session_is_own(l->relay, c->session_id, l->user.uid)) {
         no_session(l, frame->id);
     } else if (c->op == WIRE_OP_SESSION_KEEPALIVE) {
         keep_session(l, frame, c);
     } else if (c->op == WIRE_OP_SESSION_CLOSE) {
         forward(l, body);
     } else {
-        put_off(l, body);
+        enqueue(l, body);
     }
 }
 
-static void on_query(struct relay_link *l, Hf__ClientFrame *frame, struct bytes body)
+static void on_query(struct proxy_connection *l, Hf__ClientFrame *frame, struct bytes body)
 {
     switch (frame->query->what) {
     case HF__QUERY__WHAT__STATUS:
@@ -266,34 +266,35 @@ static void on_query(struct relay_link *l, Hf__ClientFrame *frame, struct bytes 
         forward(l, body);
         break;
     case HF__QUERY__WHAT__TOKEN:
-        forward_awaited(l, frame, RELAY_TOKEN);
+        forward_awaited(l, frame, PROXY_TOKEN);
         break;
     case HF__QUERY__WHAT__SHOW:
     case HF__QUERY__WHAT__LIST:
         if (relay_offers_query(frame->query))
-            put_off(l, body);
+            enqueue(l, body);
         else
-            relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);
+            proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);
         break;
     default:
-        relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);
         break;
     }
 }
 
-static void on_subscribe(struct relay_link *l, const Hf__ClientFrame *frame, struct bytes body)
+static void
+on_subscribe(struct proxy_connection *l, const Hf__ClientFrame *frame, struct bytes body)
 {
     const Hf__Subscribe *s = frame->subscribe;
-    if (s->session_id != 0 && !relay_session_is_own(l->relay, s->session_id, l->user.uid))
-        relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, "the session is another user's");
+    if (s->session_id != 0 && !proxy_session_is_own(l->relay, s->session_id, l->user.uid))
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, "the session is another user's");
     else if (s->n_prefixes > 0)
-        put_off(l, body);
+        enqueue(l, body);
     else
         forward(l, body);
 }
 
 static void
-dispatch(struct relay_link *l, Hf__ClientFrame *frame, struct arena *arena, struct bytes body)
+dispatch(struct proxy_connection *l, Hf__ClientFrame *frame, struct arena *arena, struct bytes body)
 {
     if (frame->body_case == HF__CLIENT_FRAME__BODY_COMMAND)
         on_command(
@@ -307,20 +308,20 @@ dispatch(struct relay_link *l, Hf__ClientFrame *frame, struct arena *arena, stru
     else if (frame->body_case == HF__CLIENT_FRAME__BODY_SUBSCRIBE)
         on_subscribe(l, frame, body);
     else
-        relay_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);
 }
 
-int relay_request(struct relay_link *l, struct bytes body)
+int proxy_request(struct proxy_connection *l, struct bytes body)
 {
     struct arena arena;
     arena_init(&arena);
     Hf__ClientFrame *frame =
         (Hf__ClientFrame *)pack_parse(&arena, &hf__client_frame__descriptor, body);
-    int r = frame == NULL || frame->id == 0 || frame->id >= RELAY_IDS ? -EPROTO : 0;
+    int r = frame == NULL || frame->id == 0 || frame->id >= PROXY_IDS ? -EPROTO : 0;
     if (r == 0)
         dispatch(l, frame, &arena, body);
     arena_deinit(&arena);
     if (r == 0)
-        relay_requests_run(l);
+        proxy_requests_run(l);
     return r;
 }

@@ -11,12 +11,12 @@
 #define SESSIONS_MAX    65536u /* The cluster's own limit on sessions. */
 
 uint64_t
-relay_await(struct relay_link *l, uint64_t id, enum relay_awaited_what what, uint64_t ttl_ms)
+proxy_await(struct proxy_connection *l, uint64_t id, enum proxy_awaited_what what, uint64_t ttl_ms)
 {
-    if (l->n_awaited == RELAY_AWAITED_MAX)
+    if (l->n_awaited == PROXY_AWAITED_MAX)
         return 0;
-    uint64_t ours = RELAY_IDS + ++l->n_ids;
-    l->awaited[l->n_awaited++] = (struct relay_awaited){ours, id, what, ttl_ms};
+    uint64_t ours = PROXY_IDS + ++l->n_ids;
+    l->awaited[l->n_awaited++] = (struct proxy_awaited){ours, id, what, ttl_ms};
     return ours;
 }
 
@@ -36,7 +36,7 @@ static uint64_t id_of(struct bytes body)
     return 0;
 }
 
-static bool take(struct relay_link *l, uint64_t id, struct relay_awaited *ret)
+static bool take(struct proxy_connection *l, uint64_t id, struct proxy_awaited *ret)
 {
     for (unsigned i = 0; id != 0 && i < l->n_awaited; i++) {
         if (l->awaited[i].id != id)
@@ -53,7 +53,7 @@ static bool take(struct relay_link *l, uint64_t id, struct relay_awaited *ret)
 static void pack_session(const struct saved *saved, struct buf *out)
 {
     /* `saved` is the first member. */
-    const struct relay_session *s = (const struct relay_session *)saved;
+    const struct proxy_session *s = (const struct proxy_session *)saved;
     Saved__Session m = SAVED__SESSION__INIT;
     m.id = s->id;
     m.uid = s->uid;
@@ -66,7 +66,7 @@ static void pack_session(const struct saved *saved, struct buf *out)
 static void add_session(struct relay *r, uint64_t id, uid_t uid, uint64_t ttl_ms, uint64_t place)
 {
     static const struct saved_type type = {.kind = SAVED_SESSION, .pack = pack_session};
-    struct relay_session *s = xcalloc(1, sizeof *s);
+    struct proxy_session *s = xcalloc(1, sizeof *s);
     s->id = id;
     s->uid = uid;
     s->ttl_ms = ttl_ms;
@@ -76,7 +76,7 @@ static void add_session(struct relay *r, uint64_t id, uid_t uid, uint64_t ttl_ms
     saved_begin(&r->fs->saved, &s->saved, &type, place);
 }
 
-static void on_opened(struct relay_link *l, const Hf__Result *result, uint64_t ttl_ms)
+static void on_opened(struct proxy_connection *l, const Hf__Result *result, uint64_t ttl_ms)
 {
     if (result->code == WIRE_CODE_OK && result->session_id != 0 &&
         HASH_COUNT(l->relay->sessions) < SESSIONS_MAX)
@@ -91,23 +91,23 @@ static bool take_session(void *arg, const ProtobufCMessage *message, uint64_t pl
     return true;
 }
 
-void relay_sessions_restore(struct relay *r)
+void proxy_sessions_restore(struct relay *r)
 {
     if (r->fs->saved.records != NULL)
         saved_restore(&r->fs->saved, SAVED_SESSION, &saved__session__descriptor, take_session, r);
 }
 
-bool relay_has_restored_session(const struct relay *r, uid_t uid)
+bool proxy_has_restored_session(const struct relay *r, uid_t uid)
 {
-    for (const struct relay_session *s = r->sessions; s != NULL; s = s->hh.next)
+    for (const struct proxy_session *s = r->sessions; s != NULL; s = s->hh.next)
         if (s->restored && s->uid == uid)
             return true;
     return false;
 }
 
-bool relay_session_is_own(struct relay *r, uint64_t id, uid_t uid)
+bool proxy_session_is_own(struct relay *r, uint64_t id, uid_t uid)
 {
-    struct relay_session *s;
+    struct proxy_session *s;
     HASH_FIND(hh, r->sessions, &id, sizeof id, s);
     if (s == NULL || s->uid != uid)
         return false;
@@ -115,16 +115,16 @@ bool relay_session_is_own(struct relay *r, uint64_t id, uid_t uid)
     return true;
 }
 
-static void drop_session(struct relay *r, struct relay_session *s)
+static void drop_session(struct relay *r, struct proxy_session *s)
 {
     HASH_DEL(r->sessions, s);
     saved_end(&r->fs->saved, &s->saved);
     free(s);
 }
 
-void relay_sessions_sweep(struct relay *r)
+void proxy_sessions_sweep(struct relay *r)
 {
-    struct relay_session *s, *next;
+    struct proxy_session *s, *next;
     uint64_t now = uv_now(r->hub.loop);
     HASH_ITER(hh, r->sessions, s, next)
     {
@@ -133,9 +133,9 @@ void relay_sessions_sweep(struct relay *r)
     }
 }
 
-void relay_sessions_free(struct relay *r)
+void proxy_sessions_free(struct relay *r)
 {
-    struct relay_session *s, *next;
+    struct proxy_session *s, *next;
     HASH_ITER(hh, r->sessions, s, next)
     {
         drop_session(r, s);
@@ -155,25 +155,25 @@ static void blank(Hf__Node *node)
 /* Remove what the user may not read from a response. Return: NULL, or an error message if the whole
  * response is denied. */
 static const char *
-filter(const struct relay_user *u, enum relay_awaited_what what, Hf__QueryReply *q)
+filter(const struct relay_user *u, enum proxy_awaited_what what, Hf__QueryReply *q)
 {
     for (size_t i = 0; i < q->n_nodes; i++) {
         Hf__Node *node = q->nodes[i];
-        if (what == RELAY_TOKEN && (node->n_holds == 0 || node->holds[0]->uid != u->uid))
+        if (what == PROXY_TOKEN && (node->n_holds == 0 || node->holds[0]->uid != u->uid))
             return "the hold with this token is another user's";
-        if (relay_user_reads(u, node))
+        if (proxy_user_may_read(u, node))
             continue;
-        if (what == RELAY_SHOW && node->type != WIRE_NODE_DIRECTORY)
+        if (what == PROXY_SHOW && node->type != WIRE_NODE_DIRECTORY)
             return "the lock is not readable for you";
-        if (what == RELAY_LIST)
+        if (what == PROXY_LIST)
             blank(node);
     }
     return NULL;
 }
 
-bool relay_answer(struct relay_link *l, struct bytes body)
+bool proxy_intercept_response(struct proxy_connection *l, struct bytes body)
 {
-    struct relay_awaited awaited;
+    struct proxy_awaited awaited;
     struct arena arena;
     if (l->n_awaited == 0 || !take(l, id_of(body), &awaited))
         return false;
@@ -181,14 +181,14 @@ bool relay_answer(struct relay_link *l, struct bytes body)
     Hf__NodeFrame *frame = (Hf__NodeFrame *)pack_parse(&arena, &hf__node_frame__descriptor, body);
     const char *why = frame == NULL ? "the node's answer can't be read" : NULL;
     bool is_result = frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_RESULT;
-    if (is_result && awaited.what == RELAY_KEEPALIVE)
-        relay_link_set_ttl(l, frame->result->ttl_ms);
+    if (is_result && awaited.what == PROXY_KEEPALIVE)
+        proxy_connection_set_ttl(l, frame->result->ttl_ms);
     else if (is_result)
         on_opened(l, frame->result, awaited.ttl_ms);
     if (frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_QUERY)
         why = filter(&l->user, awaited.what, frame->query);
     if (why != NULL) {
-        relay_fail(l, awaited.own, HF__FAILURE__CODE__DENIED, why);
+        proxy_fail(l, awaited.own, HF__FAILURE__CODE__DENIED, why);
     } else {
         frame->id = awaited.own;
         pack_add_frame(stream_out(l->near), &frame->base);

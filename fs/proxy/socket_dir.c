@@ -148,7 +148,7 @@ static int create_socket(struct relay_place *p, mode_t mode)
     (void)unlink(address.sun_path);
     p->listen_fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (p->listen_fd >= 0 && bind(p->listen_fd, (struct sockaddr *)&address, sizeof address) == 0 &&
-        chmod(address.sun_path, mode) == 0 && listen(p->listen_fd, RELAY_BACKLOG) == 0 &&
+        chmod(address.sun_path, mode) == 0 && listen(p->listen_fd, PROXY_BACKLOG) == 0 &&
         rename(address.sun_path, p->socket) == 0)
         return 0;
     int error = -errno;

@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#define RELAY_BACKLOG 4096 /* All clients reconnect concurrently after a daemon restart. */
+#define PROXY_BACKLOG 4096 /* All clients reconnect concurrently after a daemon restart. */
 
 struct relay_place {
     char *directory; /* Owned; NULL: none. */

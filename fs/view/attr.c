@@ -9,7 +9,7 @@
 
 static bool is_releasing(const struct fs *fs, const Hf__Hold *hold)
 {
-    return hold->session_bound && lockers_release(fs, pack_bytes(hold->owner));
+    return hold->session_bound && lock_owner_is_releasing(fs, pack_bytes(hold->owner));
 }
 
 /* Return true if a lease that is being released is already hidden on this mount. It stays visible
@@ -125,7 +125,7 @@ void attr_inode(const struct inode *inode, struct stat *ret_stat)
 
 bool attr_inode_locked(struct fs *fs, const struct inode *inode, struct stat *ret_stat)
 {
-    if (inode->kind != INODE_HOLD || inode->file_id != 0 || !lockers_on_inode(fs, inode))
+    if (inode->kind != INODE_HOLD || inode->file_id != 0 || !lock_owners_on_inode(fs, inode))
         return false;
     struct target name = target_of_inode(inode);
     attr_inode(lock_file_find(fs, &name)->inode, ret_stat);

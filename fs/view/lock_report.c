@@ -7,7 +7,7 @@
 #include <string.h>
 #include <time.h>
 
-void lock_text_time(uint64_t wall_ms, struct buf *out)
+void lock_report_time(uint64_t wall_ms, struct buf *out)
 {
     time_t seconds = (time_t)(wall_ms / 1000);
     struct tm tm;
@@ -39,7 +39,7 @@ static ProtobufCBinaryData host_of(const Hf__Hold *h)
                          : (ProtobufCBinaryData){(size_t)(slash - h->owner.data), h->owner.data};
 }
 
-static void lock_text_hold(const Hf__Hold *h, const Hf__Node *node, struct buf *out)
+static void lock_report_hold(const Hf__Hold *h, const Hf__Node *node, struct buf *out)
 {
     uint64_t n_holds = node->holds_total > node->n_holds ? node->holds_total : node->n_holds;
     add_value(out, "owner", h->owner);
@@ -48,9 +48,9 @@ static void lock_text_hold(const Hf__Hold *h, const Hf__Node *node, struct buf *
     buf_printf(out, "mode=%s\n", wire_hold_mode_name(h->mode, h->limit));
     buf_printf(out, "token=%" PRIu64 "\n", WIRE_SHOWN_TOKEN(h));
     buf_printf(out, "since=");
-    lock_text_time(h->since_wall_ms, out);
+    lock_report_time(h->since_wall_ms, out);
     buf_printf(out, "\nexpires=");
-    lock_text_time(h->expires_wall_ms, out);
+    lock_report_time(h->expires_wall_ms, out);
     buf_printf(out, "\nremaining_ms=%" PRIu64 "\n", h->remaining_ms);
     buf_printf(out, "ttl_ms=%" PRIu64 "\n", h->ttl_ms);
     if (h->limit != 0)
@@ -66,6 +66,6 @@ void lock_text_add(const Hf__Node *node, struct buf *out)
     for (size_t i = 0; i < node->n_holds; i++) {
         if (i > 0)
             buf_add(out, "\n", 1);
-        lock_text_hold(node->holds[i], node, out);
+        lock_report_hold(node->holds[i], node, out);
     }
 }

@@ -14,6 +14,6 @@
 void lock_text_add(const Hf__Node *node, struct buf *out);
 
 /* Append a wall-clock time in the format "2026-11-24T06:20:01.123Z". */
-void lock_text_time(uint64_t wall_ms, struct buf *out);
+void lock_report_time(uint64_t wall_ms, struct buf *out);
 
 #endif

@@ -15,7 +15,7 @@
 
 #define SWEEP_MS 1000u
 
-/* A file that may be watched, or a released name, to be examined after WATCHERS_AGE_MS. */
+/* A file that may be watched, or a released name, to be examined after INOTIFY_AGE_MS. */
 struct candidate {
     STAILQ_ENTRY(candidate) link;
     uint64_t number;
@@ -57,13 +57,13 @@ struct watchers *watchers_new(struct fs *fs)
     STAILQ_INIT(&w->candidates);
     (void)uv_timer_init(fs->loop, &w->timer); /* Never fails. */
     w->timer.data = w;
-    w->all.on_event = watchers_on_everything;
-    w->all.on_news = watchers_on_everything_news;
+    w->all.on_event = inotify_dir_on_event;
+    w->all.on_news = inotify_dir_on_subscription;
     saved_begin(&fs->saved, &w->saved, &type, 0);
     return w;
 }
 
-void watchers_start(struct fs *fs)
+void inotify_start(struct fs *fs)
 {
     if (fs->options->dirwatch)
         path_events_start(&fs->path_events, &fs->watchers->all, "");
@@ -100,7 +100,7 @@ void watchers_free(struct watchers *w)
     {
         unwatch(w, one);
     }
-    watchers_free_crowds(w);
+    inotify_free_tracked_paths(w);
     path_events_stop(&w->fs->path_events, &w->all);
     HASH_CLEAR(hh, w->gone);
     saved_end(&w->fs->saved, &w->saved);
@@ -122,7 +122,7 @@ static bool is_gone(const struct watchers *w, uint64_t number)
     return (i != NULL && i->unlinked) || is_remembered(w, number);
 }
 
-void watchers_unlinked(struct fs *fs, uint64_t number)
+void inotify_unlinked(struct fs *fs, uint64_t number)
 {
     struct inode *i = inode_get(&fs->inodes, number);
     if (i != NULL && i->kind == INODE_HOLD) {
@@ -131,7 +131,7 @@ void watchers_unlinked(struct fs *fs, uint64_t number)
     }
     /* After FORGET, only dirwatch or a followed file could report the deletion again. */
     if (fs->options->dirwatch || fs->watchers->watched != NULL)
-        watchers_replayed(fs, number);
+        inotify_replayed(fs, number);
 }
 
 static void remember(struct watchers *w, uint64_t number)
@@ -144,7 +144,7 @@ static void remember(struct watchers *w, uint64_t number)
     saved_changed(&w->fs->saved, &w->saved);
 }
 
-void watchers_replayed(struct fs *fs, uint64_t number)
+void inotify_replayed(struct fs *fs, uint64_t number)
 {
     struct watchers *w = fs->watchers;
     struct watched *one;
@@ -173,16 +173,16 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 int watchers_restore(struct fs *fs)
 {
     saved_restore(&fs->saved, SAVED_WATCHERS, &saved__watchers__descriptor, take, fs->watchers);
-    watchers_restore_crowds(fs->watchers);
+    inotify_restore_tracked_paths(fs->watchers);
     return 0;
 }
 
-bool watchers_is_over(struct fs *fs, const struct notice *n)
+bool inotify_is_obsolete(struct fs *fs, const struct notice *n)
 {
     return is_gone(fs->watchers, n->number);
 }
 
-bool watchers_directory_is_known(struct fs *fs, const char *path)
+bool inotify_directory_is_known(struct fs *fs, const char *path)
 {
     const char *slash = strrchr(path, '/');
     if (slash == NULL)
@@ -194,30 +194,30 @@ bool watchers_directory_is_known(struct fs *fs, const char *path)
     return i != NULL && i->n_lookups > 0;
 }
 
-struct inode *watchers_inode(struct fs *fs, uint64_t number)
+struct inode *inotify_inode(struct fs *fs, uint64_t number)
 {
     struct inode *i = inode_get(&fs->inodes, number);
     return i != NULL && i->n_lookups > 0 ? i : NULL;
 }
 
-void watchers_tell_deleted(struct fs *fs, uint64_t number, const char *path, mode_t mode)
+void inotify_report_deleted(struct fs *fs, uint64_t number, const char *path, mode_t mode)
 {
-    const struct inode *i = watchers_inode(fs, number);
+    const struct inode *i = inotify_inode(fs, number);
     if (is_gone(fs->watchers, number) ||
-        (i == NULL && (!fs->options->dirwatch || !watchers_directory_is_known(fs, path))))
+        (i == NULL && (!fs->options->dirwatch || !inotify_directory_is_known(fs, path))))
         return;
     notifier_deleted(fs->notifier, i != NULL ? i->path : path, number, i != NULL ? i->type : mode);
 }
 
 /* ---- Files ---- */
 
-struct look {
+struct file_query {
     struct fs *fs;
     uint64_t number;
 };
 
 /* Return true if the file that inode `i` represents still exists according to `node`. */
-static bool stands(const struct inode *i, const Hf__Node *node)
+static bool still_exists(const struct inode *i, const Hf__Node *node)
 {
     if (node->n_holds < node->holds_total)
         return true; /* The list of holds is truncated. */
@@ -233,39 +233,39 @@ static bool stands(const struct inode *i, const Hf__Node *node)
     return false;
 }
 
-static void on_look(void *arg, const struct client_reply *reply)
+static void on_file_response(void *arg, const struct client_reply *reply)
 {
-    struct look *l = arg;
+    struct file_query *l = arg;
     struct fs *fs = l->fs;
     struct watchers *w = fs->watchers;
-    const struct inode *i = watchers_inode(fs, l->number);
+    const struct inode *i = inotify_inode(fs, l->number);
     struct watched *one;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
     HASH_FIND(hh, w->watched, &l->number, sizeof l->number, one);
     if (one != NULL && node == NULL) {
         path_events_again(&fs->path_events, &one->follower);
-    } else if (one != NULL && i != NULL && !w->closed && !stands(i, node)) {
-        watchers_tell_deleted(fs, l->number, i->path, i->type);
+    } else if (one != NULL && i != NULL && !w->closed && !still_exists(i, node)) {
+        inotify_report_deleted(fs, l->number, i->path, i->type);
         unwatch(w, one);
     }
     free(l);
 }
 
-static void look(struct watched *one)
+static void file_query(struct watched *one)
 {
     struct fs *fs = one->fs;
     Hf__Query query = HF__QUERY__INIT;
-    const struct inode *i = watchers_inode(fs, one->number);
+    const struct inode *i = inotify_inode(fs, one->number);
     if (i == NULL || fs->failed)
         return;
-    struct look *l = xcalloc(1, sizeof *l);
+    struct file_query *l = xcalloc(1, sizeof *l);
     l->fs = fs;
     l->number = one->number;
     query.what = HF__QUERY__WHAT__SHOW;
     query.path = pack_binary(bytes_str(i->path));
     query.brief = true;
-    if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_look, l) < 0) {
+    if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_file_response, l) < 0) {
         free(l);
         path_events_again(&fs->path_events, &one->follower);
     }
@@ -280,21 +280,21 @@ static void on_file_news(struct follower *f, enum path_events_news news, uint64_
 {
     (void)news; /* In every case, the end of the hold may have been missed. */
     (void)index;
-    look(watched_of(f));
+    file_query(watched_of(f));
 }
 
 static void on_file_event(struct follower *f, const Hf__Event *e)
 {
     struct watched *one = watched_of(f);
     struct fs *fs = one->fs;
-    struct inode *i = watchers_inode(fs, one->number);
+    struct inode *i = inotify_inode(fs, one->number);
     if (i == NULL || i->kind == INODE_DIRECTORY) {
         unwatch(fs->watchers, one);
     } else if (i->kind == INODE_FREE || (i->is_draft && e->type == WIRE_EFFECT_ENDED)) {
         if (e->type == WIRE_EFFECT_ENDED || e->type == WIRE_EFFECT_REMOVED)
-            look(one); /* Other holders may remain. */
+            file_query(one); /* Other holders may remain. */
     } else if (e->token == i->id && e->type == WIRE_EFFECT_ENDED) {
-        watchers_tell_deleted(fs, one->number, i->path, i->type);
+        inotify_report_deleted(fs, one->number, i->path, i->type);
         unwatch(fs->watchers, one);
     } else if (e->token == i->id && e->type == WIRE_EFFECT_RENAMED) {
         char *to = pack_text(e->path2);
@@ -324,7 +324,7 @@ static void watch(struct fs *fs, const struct inode *i)
 }
 
 /* Return true if a watch on this inode depends on events from other clients. */
-static bool needs_news(struct fs *fs, const struct inode *i)
+static bool needs_events(struct fs *fs, const struct inode *i)
 {
     if (i->kind == INODE_FREE)
         return !fs->options->dirwatch && lock_file_at(fs, i->path) == NULL;
@@ -339,10 +339,10 @@ static bool consider(struct fs *fs, struct inode *i, bool probed)
 {
     if (i->kind != INODE_DIRECTORY && i->n_open == 0 && !is_gone(fs->watchers, i->number)) {
         if (i->ended)
-            watchers_tell_deleted(fs, i->number, i->path, i->type);
-        else if (needs_news(fs, i) && probed)
+            inotify_report_deleted(fs, i->number, i->path, i->type);
+        else if (needs_events(fs, i) && probed)
             watch(fs, i);
-        else if (needs_news(fs, i) && !notifier_probe(fs->notifier, i->path, i->number))
+        else if (needs_events(fs, i) && !notifier_probe(fs->notifier, i->path, i->number))
             return false;
     }
     i->known_ms = 0;
@@ -358,7 +358,7 @@ add_candidate(struct watchers *w, uint64_t number, const char *path, mode_t mode
     c->path = path != NULL ? xstrdup(path) : NULL;
     c->mode = mode;
     if (STAILQ_EMPTY(&w->candidates))
-        (void)uv_timer_start(&w->timer, on_timer, WATCHERS_AGE_MS, 0); /* Never fails. */
+        (void)uv_timer_start(&w->timer, on_timer, INOTIFY_AGE_MS, 0); /* Never fails. */
     STAILQ_INSERT_TAIL(&w->candidates, c, link);
     return c;
 }
@@ -368,7 +368,7 @@ void watchers_known(struct fs *fs, struct inode *inode)
     struct watchers *w = fs->watchers;
     if (w->closed || inode->known_ms != 0 || inode->kind == INODE_DIRECTORY || inode->n_open > 0)
         return;
-    if (inode->kind == INODE_HOLD && !inode->ended && !needs_news(fs, inode))
+    if (inode->kind == INODE_HOLD && !inode->ended && !needs_events(fs, inode))
         return; /* The mount always learns when its own lease ends. */
     inode->known_ms = uv_now(fs->loop);
     (void)add_candidate(w, inode->number, NULL, 0);
@@ -388,7 +388,7 @@ void watchers_restored(struct fs *fs)
 void watchers_on_done(void *fs, const struct notice *n)
 {
     struct watchers *w = ((struct fs *)fs)->watchers;
-    struct inode *i = watchers_inode(fs, n->number);
+    struct inode *i = inotify_inode(fs, n->number);
     if (n->type != NOTICE_PROBE || n->error != ENOENT || w->closed || i == NULL)
         return;
     i->known_ms = uv_now(w->timer.loop); /* The kernel's FORGET may be still to come. */
@@ -396,11 +396,11 @@ void watchers_on_done(void *fs, const struct notice *n)
 }
 
 /* Process one candidate. Return: false if it must be retried later. */
-static bool look_at(struct watchers *w, const struct candidate *c)
+static bool process_candidate(struct watchers *w, const struct candidate *c)
 {
-    struct inode *i = watchers_inode(w->fs, c->number);
+    struct inode *i = inotify_inode(w->fs, c->number);
     if (c->path != NULL)
-        watchers_tell_deleted(w->fs, c->number, c->path, c->mode);
+        inotify_report_deleted(w->fs, c->number, c->path, c->mode);
     else if (i != NULL && i->known_ms == c->since_ms) /* Otherwise a newer candidate exists. */
         return consider(w->fs, i, c->probed);
     return true;
@@ -413,10 +413,10 @@ static void sweep(struct watchers *w)
     uint64_t now = uv_now(w->timer.loop);
     HASH_ITER(hh, w->watched, one, next)
     {
-        const struct inode *i = watchers_inode(w->fs, one->number);
+        const struct inode *i = inotify_inode(w->fs, one->number);
         if (i == NULL) {
             unwatch(w, one);
-        } else if (now - one->probed_ms >= WATCHERS_PROBE_MS) {
+        } else if (now - one->probed_ms >= INOTIFY_PROBE_MS) {
             one->probed_ms = now;
             (void)notifier_probe(w->fs->notifier, i->path, i->number); /* Best effort. */
         }
@@ -428,8 +428,8 @@ static void on_timer(uv_timer_t *timer)
     struct watchers *w = timer->data;
     struct candidate *c;
     uint64_t now = uv_now(timer->loop);
-    while ((c = STAILQ_FIRST(&w->candidates)) != NULL && now - c->since_ms >= WATCHERS_AGE_MS) {
-        if (!look_at(w, c))
+    while ((c = STAILQ_FIRST(&w->candidates)) != NULL && now - c->since_ms >= INOTIFY_AGE_MS) {
+        if (!process_candidate(w, c))
             break;
         STAILQ_REMOVE_HEAD(&w->candidates, link);
         candidate_free(c);
@@ -439,15 +439,15 @@ static void on_timer(uv_timer_t *timer)
         sweep(w);
     }
     if (c != NULL)
-        (void)uv_timer_start(timer, on_timer,
-                             WATCHERS_AGE_MS - (now - c->since_ms) % WATCHERS_AGE_MS, 0);
+        (void)uv_timer_start(timer, on_timer, INOTIFY_AGE_MS - (now - c->since_ms) % INOTIFY_AGE_MS,
+                             0);
     else if (w->watched != NULL)
         (void)uv_timer_start(timer, on_timer, SWEEP_MS, 0);
 }
 
 /* ---- This mount's holds ---- */
 
-bool watchers_is_ours(const struct fs *fs, const Hf__Event *e)
+bool inotify_is_own_event(const struct fs *fs, const Hf__Event *e)
 {
     return leases_find(&fs->leases, e->token) != NULL ||
            owner_is_of(&fs->namer, pack_bytes(e->owner));
@@ -457,7 +457,7 @@ void watchers_on_own_event(struct fs *fs, const Hf__Event *e)
 {
     struct watchers *w = fs->watchers;
     if (w->closed || e->type != WIRE_EFFECT_ENDED || e->deadline_ns == 0 ||
-        !watchers_is_ours(fs, e))
+        !inotify_is_own_event(fs, e))
         return; /* A session-bound lock has no file of its own. */
     const struct lease *lease = leases_find(&w->fs->leases, e->token);
     if (lease != NULL && lease->left)
@@ -466,7 +466,7 @@ void watchers_on_own_event(struct fs *fs, const Hf__Event *e)
         e->code == WIRE_CODE_RELEASED)
         return; /* The directory still exists, because an entry was created in it. */
     uint64_t number = inode_hold_number(e->token);
-    struct inode *i = watchers_inode(fs, number);
+    struct inode *i = inotify_inode(fs, number);
     if (i == NULL && !fs->options->dirwatch)
         return;
     char *path = pack_text(e->path);
@@ -480,6 +480,6 @@ void watchers_on_own_event(struct fs *fs, const Hf__Event *e)
     else if (e->code == WIRE_CODE_RELEASED)
         watchers_known(fs, i);
     else if (fs->options->dirwatch || i->n_open == 0)
-        watchers_tell_deleted(fs, number, path, mode);
+        inotify_report_deleted(fs, number, path, mode);
     free(path);
 }

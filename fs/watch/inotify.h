@@ -2,7 +2,7 @@
  *
  * Lock files get IN_DELETE_SELF when their hold ends, on any host and for any reason. The kernel
  * does not report which files are watched. A file counts as watched if it is not open, the kernel
- * still caches it WATCHERS_AGE_MS after its last lookup or close, and it survives a probe
+ * still caches it INOTIFY_AGE_MS after its last lookup or close, and it survives a probe
  * (notifier_probe()). While that is so, the mount subscribes to the path's events, unless the hold
  * is its own. Files that were only looked up cost the cluster nothing. As on a local disk, an open
  * file gets the event after its last close.
@@ -23,13 +23,13 @@
 #include "fs/core/fs.h"
 #include "fs/watch/inotify_thread.h"
 
-#define WATCHERS_AGE_MS   50u
-#define WATCHERS_PROBE_MS 10000u /* Interval between probes of a followed file. */
+#define INOTIFY_AGE_MS   50u
+#define INOTIFY_PROBE_MS 10000u /* Interval between probes of a followed file. */
 
 struct watchers;
 
 struct watchers *watchers_new(struct fs *fs);
-void watchers_start(struct fs *fs); /* Call once the file system is mounted. */
+void inotify_start(struct fs *fs); /* Call once the file system is mounted. */
 void watchers_close(struct watchers *w);
 void watchers_free(struct watchers *w);
 
@@ -46,13 +46,13 @@ void watchers_on_own_event(struct fs *fs, const Hf__Event *event);
 
 /* Record that the kernel has removed the name of inode `number`, because a program unlinked it or
  * because the inotify thread replayed the removal. */
-void watchers_unlinked(struct fs *fs, uint64_t number);
-void watchers_replayed(struct fs *fs, uint64_t number);
+void inotify_unlinked(struct fs *fs, uint64_t number);
+void inotify_replayed(struct fs *fs, uint64_t number);
 
 /* Callback for a notice that the inotify thread has processed. */
 void watchers_on_done(void *fs, const struct notice *n);
 
 /* Return true if the kernel has already seen the removal of this notice's file. */
-bool watchers_is_over(struct fs *fs, const struct notice *n);
+bool inotify_is_obsolete(struct fs *fs, const struct notice *n);
 
 #endif

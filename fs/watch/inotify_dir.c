@@ -15,27 +15,27 @@
 
 /* A path whose existence needs a query: it has other sessions' locks, can have several holders, or
  * has a small file. */
-struct crowded_path {
+struct tracked_path {
     struct saved saved; /* Must be first. */
     char *path;         /* Hash key. Owned. */
     bool is_new;        /* A write occurred, and the file may not have been reported yet. */
     uint32_t uid;       /* User ID of the writer. */
-    bool asking;
-    bool ask_again;
+    bool in_flight;
+    bool query_again;
     bool failed; /* The last query failed. */
     UT_hash_handle hh;
 };
 
-static void on_crowd(void *arg, const struct client_reply *reply);
+static void on_tracked_response(void *arg, const struct client_reply *reply);
 
-struct crowd_look {
+struct tracked_query {
     struct fs *fs;
     char *path; /* Owned. */
 };
 
 static void pack(const struct saved *s, struct buf *out)
 {
-    const struct crowded_path *c = (const struct crowded_path *)s;
+    const struct tracked_path *c = (const struct tracked_path *)s;
     Saved__ToldPath m = SAVED__TOLD_PATH__INIT;
     m.path = pack_binary(bytes_str(c->path));
     m.is_new = c->is_new;
@@ -45,45 +45,46 @@ static void pack(const struct saved *s, struct buf *out)
 
 static const struct saved_type type = {.kind = SAVED_TOLD_PATH, .pack = pack};
 
-static void crowd_free(struct watchers *w, struct crowded_path *c)
+static void tracked_free(struct watchers *w, struct tracked_path *c)
 {
-    HASH_DEL(w->crowds, c);
+    HASH_DEL(w->tracked_paths, c);
     saved_end(&w->fs->saved, &c->saved);
     free(c->path);
     free(c);
 }
 
-static struct crowded_path *crowd_find(struct watchers *w, const char *path)
+static struct tracked_path *tracked_find(struct watchers *w, const char *path)
 {
-    struct crowded_path *c;
-    HASH_FIND_STR(w->crowds, path, c);
+    struct tracked_path *c;
+    HASH_FIND_STR(w->tracked_paths, path, c);
     return c;
 }
 
-static struct crowded_path *crowd_add(struct watchers *w, const char *path)
+static struct tracked_path *tracked_add(struct watchers *w, const char *path)
 {
-    struct crowded_path *c = xcalloc(1, sizeof *c);
+    struct tracked_path *c = xcalloc(1, sizeof *c);
     c->path = xstrdup(path);
-    HASH_ADD_KEYPTR(hh, w->crowds, c->path, strlen(c->path), c);
+    HASH_ADD_KEYPTR(hh, w->tracked_paths, c->path, strlen(c->path), c);
     saved_begin(&w->fs->saved, &c->saved, &type, 0);
     return c;
 }
 
 /* Query whether the path still has a holder or a file. */
-static void crowd_look(struct fs *fs, struct crowded_path *c)
+static void tracked_query(struct fs *fs, struct tracked_path *c)
 {
     Hf__Query query = HF__QUERY__INIT;
-    c->ask_again = c->asking;
-    if (c->asking || fs->failed)
+    c->query_again = c->in_flight;
+    if (c->in_flight || fs->failed)
         return;
-    struct crowd_look *l = xcalloc(1, sizeof *l);
+    struct tracked_query *l = xcalloc(1, sizeof *l);
     l->fs = fs;
     l->path = xstrdup(c->path);
     query.what = HF__QUERY__WHAT__SHOW;
     query.path = pack_binary(bytes_str(c->path));
     query.brief = true;
-    if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_crowd, l) == 0) {
-        c->asking = true;
+    if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_tracked_response, l) ==
+        0) {
+        c->in_flight = true;
         c->failed = false;
         return;
     }
@@ -102,41 +103,41 @@ static bool is_known(const struct fs *fs, const char *path, const Hf__File *file
 
 /* Report the creation or deletion that `node` implies. Return: false if the path needs no more
  * tracking. */
-static bool crowd_tell(struct fs *fs, struct crowded_path *c, const Hf__Node *node)
+static bool tracked_report(struct fs *fs, struct tracked_path *c, const Hf__Node *node)
 {
     bool none = node->holds_total == 0 && node->n_holds == 0 && node->file == NULL;
-    bool tells = watchers_directory_is_known(fs, c->path);
+    bool reports = inotify_directory_is_known(fs, c->path);
     if (c->is_new) {
         if (none || (node->file != NULL && node->file->hold_token != 0))
             /* The file is already gone, or belongs to a lease, which has its own events. */
             return false;
         c->is_new = false;
         saved_changed(&fs->saved, &c->saved);
-        if (tells && !is_known(fs, c->path, node->file))
+        if (reports && !is_known(fs, c->path, node->file))
             notifier_created(fs->notifier, c->path, INODE_FREE_BIT, S_IFREG, c->uid);
-    } else if (none && tells) {
+    } else if (none && reports) {
         notifier_deleted(fs->notifier, c->path, INODE_FREE_BIT, S_IFREG);
     }
     return !none;
 }
 
-static void on_crowd(void *arg, const struct client_reply *reply)
+static void on_tracked_response(void *arg, const struct client_reply *reply)
 {
-    struct crowd_look *l = arg;
+    struct tracked_query *l = arg;
     struct fs *fs = l->fs;
     struct watchers *w = fs->watchers;
-    struct crowded_path *c = crowd_find(w, l->path);
+    struct tracked_path *c = tracked_find(w, l->path);
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
     if (c != NULL && !w->closed) {
-        c->asking = false;
+        c->in_flight = false;
         c->failed = node == NULL;
-        if (c->ask_again) {
-            crowd_look(fs, c);
+        if (c->query_again) {
+            tracked_query(fs, c);
         } else if (c->failed) {
             path_events_again(&fs->path_events, &w->all);
-        } else if (!crowd_tell(fs, c, node)) {
-            crowd_free(w, c);
+        } else if (!tracked_report(fs, c, node)) {
+            tracked_free(w, c);
         }
     }
     free(l->path);
@@ -144,7 +145,7 @@ static void on_crowd(void *arg, const struct client_reply *reply)
 }
 
 /* Return true if the path already exists locally, through a lock of this mount or a known file. */
-static bool stands_here(struct fs *fs, const char *path)
+static bool exists_locally(struct fs *fs, const char *path)
 {
     const struct inode *i = inode_free_lock_at(&fs->inodes, path);
     const struct lock_file *f = lock_file_at(fs, path);
@@ -161,33 +162,33 @@ static bool stands_here(struct fs *fs, const char *path)
     return false;
 }
 
-static void crowd_event(struct fs *fs, const Hf__Event *e, const char *path)
+static void on_tracked_event(struct fs *fs, const Hf__Event *e, const char *path)
 {
     struct watchers *w = fs->watchers;
-    struct crowded_path *c = crowd_find(w, path);
+    struct tracked_path *c = tracked_find(w, path);
     if (c == NULL) {
-        c = crowd_add(w, path);
-        if (e->type == WIRE_EFFECT_GRANTED && !stands_here(fs, path) &&
-            watchers_directory_is_known(fs, path))
+        c = tracked_add(w, path);
+        if (e->type == WIRE_EFFECT_GRANTED && !exists_locally(fs, path) &&
+            inotify_directory_is_known(fs, path))
             notifier_created(fs->notifier, path, INODE_FREE_BIT, S_IFREG, e->uid);
     }
     if (e->type == WIRE_EFFECT_ENDED)
-        crowd_look(fs, c);
+        tracked_query(fs, c);
 }
 
 /* Handle an event for a small file. A replaced file is removed first, so watchers get both events.
  */
 static void file_event(struct fs *fs, const Hf__Event *e, const char *path)
 {
-    struct crowded_path *c = crowd_find(fs->watchers, path);
+    struct tracked_path *c = tracked_find(fs->watchers, path);
     if (e->type == WIRE_EFFECT_REMOVED) {
         const struct inode *i = inode_free_lock_at(&fs->inodes, path);
         /* Use the lease's inode number, so that a lease that ended with the file is reported once.
          */
         uint64_t number = i != NULL ? i->number : inode_hold_number(e->token);
-        watchers_tell_deleted(fs, number, path, S_IFREG);
+        inotify_report_deleted(fs, number, path, S_IFREG);
     } else if (c == NULL) {
-        c = crowd_add(fs->watchers, path);
+        c = tracked_add(fs->watchers, path);
         c->is_new = true;
         c->uid = e->uid;
     } else if (!c->is_new) {
@@ -196,11 +197,11 @@ static void file_event(struct fs *fs, const Hf__Event *e, const char *path)
     if (c != NULL) {
         c->is_new = true;
         saved_changed(&fs->saved, &c->saved);
-        crowd_look(fs, c);
+        tracked_query(fs, c);
     }
 }
 
-static bool is_crowd(const Hf__Event *e)
+static bool needs_tracking(const Hf__Event *e)
 {
     return e->deadline_ns == 0 || e->mode != WIRE_MODE_EXCLUSIVE || e->limit != 0 ||
            e->start != 0 || e->end_inverted != 0;
@@ -211,52 +212,52 @@ static void lease_event(struct fs *fs, const Hf__Event *e, const char *path)
     uint64_t number = inode_hold_number(e->token);
     mode_t mode = attr_type_of_kind(e->kind);
     if (e->type == WIRE_EFFECT_ENDED) {
-        watchers_tell_deleted(fs, number, path, mode);
+        inotify_report_deleted(fs, number, path, mode);
     } else if (e->type == WIRE_EFFECT_GRANTED) {
-        if (watchers_directory_is_known(fs, path))
+        if (inotify_directory_is_known(fs, path))
             notifier_created(fs->notifier, path, number, mode, e->uid);
     } else if (e->type == WIRE_EFFECT_RENAMED) {
         char *to = pack_text(e->path2);
-        struct inode *i = watchers_inode(fs, number);
+        struct inode *i = inotify_inode(fs, number);
         if (i != NULL)
             inode_moved(&fs->inodes, i, to);
-        if (watchers_directory_is_known(fs, path) && watchers_directory_is_known(fs, to))
+        if (inotify_directory_is_known(fs, path) && inotify_directory_is_known(fs, to))
             notifier_renamed(fs->notifier, path, to, number, mode);
         free(to);
     }
 }
 
-void watchers_on_everything(struct follower *f, const Hf__Event *e)
+void inotify_dir_on_event(struct follower *f, const Hf__Event *e)
 {
     struct watchers *w = (struct watchers *)((char *)f - offsetof(struct watchers, all));
     struct fs *fs = w->fs;
     bool is_file = cluster_event_is_of_file(e);
     bool changes = e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_ENDED ||
                    e->type == WIRE_EFFECT_RENAMED || is_file;
-    if (!changes || (is_file ? cluster_did_to_file(fs, e) : watchers_is_ours(fs, e)))
+    if (!changes || (is_file ? cluster_did_to_file(fs, e) : inotify_is_own_event(fs, e)))
         return; /* The kernel saw the change, or watchers_on_own_event() reports it. */
     char *path = pack_text(e->path);
     if (is_file)
         file_event(fs, e, path);
-    else if (is_crowd(e))
-        crowd_event(fs, e, path);
+    else if (needs_tracking(e))
+        on_tracked_event(fs, e, path);
     else
         lease_event(fs, e, path);
     free(path);
 }
 
-void watchers_on_everything_news(struct follower *f, enum path_events_news news, uint64_t index)
+void inotify_dir_on_subscription(struct follower *f, enum path_events_news news, uint64_t index)
 {
     struct watchers *w = (struct watchers *)((char *)f - offsetof(struct watchers, all));
-    struct crowded_path *c, *next;
+    struct tracked_path *c, *next;
     (void)index;
     if (news == PATH_EVENTS_GAP)
         LOG_WARN("events were missed: directory watchers were not told of all", "paths=%u",
-                 (unsigned)HASH_COUNT(w->crowds));
-    HASH_ITER(hh, w->crowds, c, next)
+                 (unsigned)HASH_COUNT(w->tracked_paths));
+    HASH_ITER(hh, w->tracked_paths, c, next)
     {
         if (news == PATH_EVENTS_GAP || c->failed)
-            crowd_look(w->fs, c);
+            tracked_query(w->fs, c);
     }
 }
 
@@ -265,9 +266,9 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     struct watchers *w = arg;
     const Saved__ToldPath *m = (const Saved__ToldPath *)message;
     char *path = pack_text(m->path);
-    bool good = crowd_find(w, path) == NULL;
+    bool good = tracked_find(w, path) == NULL;
     if (good) {
-        struct crowded_path *c = crowd_add(w, path);
+        struct tracked_path *c = tracked_add(w, path);
         c->saved.place = place;
         c->is_new = m->is_new;
         c->uid = m->uid;
@@ -277,16 +278,16 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     return good;
 }
 
-void watchers_restore_crowds(struct watchers *w)
+void inotify_restore_tracked_paths(struct watchers *w)
 {
     saved_restore(&w->fs->saved, SAVED_TOLD_PATH, &saved__told_path__descriptor, take, w);
 }
 
-void watchers_free_crowds(struct watchers *w)
+void inotify_free_tracked_paths(struct watchers *w)
 {
-    struct crowded_path *c, *next;
-    HASH_ITER(hh, w->crowds, c, next)
+    struct tracked_path *c, *next;
+    HASH_ITER(hh, w->tracked_paths, c, next)
     {
-        crowd_free(w, c);
+        tracked_free(w, c);
     }
 }

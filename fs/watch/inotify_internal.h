@@ -12,7 +12,7 @@
 
 struct candidate; /* inotify.c */
 struct watched;
-struct crowded_path; /* inotify_dir.c */
+struct tracked_path; /* inotify_dir.c */
 STAILQ_HEAD(candidate_list, candidate);
 
 struct gone {
@@ -25,35 +25,35 @@ struct watchers {
     struct fs *fs;
     bool closed;
     uv_timer_t timer;
-    uint64_t swept_ms;                /* Loop time. */
-    struct candidate_list candidates; /* Oldest first. */
-    struct watched *watched;          /* Hash table by inode number. */
-    struct follower all;              /* With dirwatch: the subscription to all paths. */
-    struct crowded_path *crowds;      /* Hash table by path. */
-    struct gone *gone;                /* Hash table of removed files. */
-    struct gone ring[GONE_MAX];       /* Ring buffer that stores the entries of `gone`. */
-    unsigned n_gone;                  /* Total number of entries ever added. */
+    uint64_t swept_ms;                  /* Loop time. */
+    struct candidate_list candidates;   /* Oldest first. */
+    struct watched *watched;            /* Hash table by inode number. */
+    struct follower all;                /* With dirwatch: the subscription to all paths. */
+    struct tracked_path *tracked_paths; /* Hash table by path. */
+    struct gone *gone;                  /* Hash table of removed files. */
+    struct gone ring[GONE_MAX];         /* Ring buffer that stores the entries of `gone`. */
+    unsigned n_gone;                    /* Total number of entries ever added. */
 };
 
 /* Return the inode if the kernel has a reference to it; otherwise NULL. */
-struct inode *watchers_inode(struct fs *fs, uint64_t number);
+struct inode *inotify_inode(struct fs *fs, uint64_t number);
 
 /* Return true if the kernel caches the parent directory of `path`. Other directories cannot be
  * watched. */
-bool watchers_directory_is_known(struct fs *fs, const char *path);
+bool inotify_directory_is_known(struct fs *fs, const char *path);
 
 /* Report the deletion of a file whose hold has ended, if a watcher could receive the event.
  *
  * `path` and `mode` are used if the inode is unknown. */
-void watchers_tell_deleted(struct fs *fs, uint64_t number, const char *path, mode_t mode);
+void inotify_report_deleted(struct fs *fs, uint64_t number, const char *path, mode_t mode);
 
 /* Return true if the event concerns a hold of this mount. */
-bool watchers_is_ours(const struct fs *fs, const Hf__Event *e);
+bool inotify_is_own_event(const struct fs *fs, const Hf__Event *e);
 
 /* Callbacks of the dirwatch subscription to all paths. */
-void watchers_on_everything(struct follower *f, const Hf__Event *e);
-void watchers_on_everything_news(struct follower *f, enum path_events_news news, uint64_t index);
-void watchers_free_crowds(struct watchers *w);
-void watchers_restore_crowds(struct watchers *w);
+void inotify_dir_on_event(struct follower *f, const Hf__Event *e);
+void inotify_dir_on_subscription(struct follower *f, enum path_events_news news, uint64_t index);
+void inotify_free_tracked_paths(struct watchers *w);
+void inotify_restore_tracked_paths(struct watchers *w);
 
 #endif

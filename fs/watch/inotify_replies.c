@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-bool notifier_asks(fuse_req_t req)
+bool inotify_is_replay_request(fuse_req_t req)
 {
     struct fs *fs = fuse_request_fs(req);
     pid_t caller = fuse_req_ctx(req)->pid;
@@ -76,14 +76,15 @@ static struct inode *directory_of(struct fs *fs, fuse_ino_t parent, const char *
     return i;
 }
 
-void notifier_answer_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+void inotify_reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
     const struct notice *n = notifier_current(fs->notifier);
     if (parent == INODE_ROOT && strcmp(name, notifier_secret(fs->notifier)) == 0) {
-        (void)fuse_reply_err(req, NOTIFIER_YES);
+        (void)fuse_reply_err(req, INOTIFY_THREAD_SECRET_ERRNO);
     } else if (n != NULL && names(fs, parent, name, n->path)) {
-        bool gone = n->type == NOTICE_CREATED || n->type == NOTICE_PROBE || watchers_is_over(fs, n);
+        bool gone =
+            n->type == NOTICE_CREATED || n->type == NOTICE_PROBE || inotify_is_obsolete(fs, n);
         struct inode *i = gone ? NULL : subject(fs, n);
         if (i == NULL) {
             (void)fuse_reply_err(req, ENOENT);
@@ -102,7 +103,7 @@ void notifier_answer_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     }
 }
 
-void notifier_answer_getattr(fuse_req_t req, fuse_ino_t ino)
+void inotify_reply_getattr(fuse_req_t req, fuse_ino_t ino)
 {
     const struct inode *i = inode_get(&fuse_request_fs(req)->inodes, ino);
     struct stat st;
@@ -114,7 +115,7 @@ void notifier_answer_getattr(fuse_req_t req, fuse_ino_t ino)
     (void)fuse_reply_attr(req, &st, 0);
 }
 
-void notifier_answer_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t type)
+void inotify_reply_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t type)
 {
     struct fs *fs = fuse_request_fs(req);
     const struct notice *n = notifier_current(fs->notifier);
@@ -131,23 +132,23 @@ void notifier_answer_create(fuse_req_t req, fuse_ino_t parent, const char *name,
     inode_unref(&fs->inodes, i);
 }
 
-void notifier_answer_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+void inotify_reply_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
     const struct notice *n = notifier_current(fs->notifier);
     bool is = n != NULL && n->type == NOTICE_DELETED && names(fs, parent, name, n->path);
     if (is) {
-        watchers_replayed(fs, n->number);
+        inotify_replayed(fs, n->number);
         inode_entries_changed(&fs->inodes, parent);
     }
     (void)fuse_reply_err(req, is ? 0 : EIO);
 }
 
-void notifier_answer_rename(fuse_req_t req,
-                            fuse_ino_t parent,
-                            const char *name,
-                            fuse_ino_t new_parent,
-                            const char *new_name)
+void inotify_reply_rename(fuse_req_t req,
+                          fuse_ino_t parent,
+                          const char *name,
+                          fuse_ino_t new_parent,
+                          const char *new_name)
 {
     struct fs *fs = fuse_request_fs(req);
     const struct notice *n = notifier_current(fs->notifier);

@@ -10,20 +10,20 @@
 
 /* Return true if the request comes from the inotify thread. Each FUSE handler checks this first,
  * and then delegates to one of the functions below. */
-bool notifier_asks(fuse_req_t req);
+bool inotify_is_replay_request(fuse_req_t req);
 
-void notifier_answer_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
-void notifier_answer_getattr(fuse_req_t req, fuse_ino_t ino);
+void inotify_reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
+void inotify_reply_getattr(fuse_req_t req, fuse_ino_t ino);
 
 /* Reply to MKNOD, MKDIR or SYMLINK. */
-void notifier_answer_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t type);
+void inotify_reply_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t type);
 
 /* Reply to UNLINK or RMDIR. */
-void notifier_answer_unlink(fuse_req_t req, fuse_ino_t parent, const char *name);
-void notifier_answer_rename(fuse_req_t req,
-                            fuse_ino_t parent,
-                            const char *name,
-                            fuse_ino_t new_parent,
-                            const char *new_name);
+void inotify_reply_unlink(fuse_req_t req, fuse_ino_t parent, const char *name);
+void inotify_reply_rename(fuse_req_t req,
+                          fuse_ino_t parent,
+                          const char *name,
+                          fuse_ino_t new_parent,
+                          const char *new_name);
 
 #endif

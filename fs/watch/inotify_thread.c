@@ -26,7 +26,7 @@
 struct notifier {
     uv_loop_t *loop;
     const char *dir;
-    char secret[NOTIFIER_SECRET_BYTES + 1];
+    char secret[INOTIFY_THREAD_SECRET_BYTES + 1];
     void (*on_done)(void *arg, const struct notice *n);
     void *arg;
     bool started; /* The thread exists, and `wake` must be closed. */
@@ -131,7 +131,7 @@ static int replay(const struct notifier *t, int root, const struct notice *n)
     struct stat st;
     int error = 0, directory = -1, to = -1;
     if (fstatat(root, t->secret, &st, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT) == 0 ||
-        errno != NOTIFIER_YES)
+        errno != INOTIFY_THREAD_SECRET_ERRNO)
         error = ENOTCONN;
     if (error == 0 && (directory = open_directory(root, n->path)) < 0)
         error = errno;
@@ -193,7 +193,7 @@ static void finish(struct notifier *t, struct notice *n, int wake_fd)
  * (*ret_wake_fd, always set). The thread must not block before this call.
  *
  * Return: 0, or a positive errno, in which case no notice may be replayed. */
-static int be_alone(const struct notifier *t, int *ret_wake_fd)
+static int unshare_descriptors(const struct notifier *t, int *ret_wake_fd)
 {
     *ret_wake_fd = t->wake_fd;
     if (unshare(CLONE_FILES) < 0)
@@ -215,7 +215,7 @@ static void on_fault(int number)
     (void)raise(number); /* SA_RESETHAND has restored the default action. */
 }
 
-static void take_faults(void)
+static void install_fault_handlers(void)
 {
     static const int numbers[] = {SIGSEGV, SIGBUS, SIGABRT, SIGFPE,
                                   SIGILL,  SIGSYS, SIGTRAP, SIGQUIT};
@@ -226,7 +226,7 @@ static void take_faults(void)
             (void)sigaction(numbers[i], &action, NULL); /* Keeps a sanitizer's handler. */
 }
 
-static void rest(uint64_t us)
+static void sleep_us(uint64_t us)
 {
     struct timespec pause = {.tv_nsec = (long)us * 1000};
     (void)nanosleep(&pause, NULL);
@@ -248,23 +248,23 @@ static void *run(void *arg)
     struct notifier *t = arg;
     struct mount_root root = {.fd = -1};
     struct notice *n;
-    int wake_fd, unfit = be_alone(t, &wake_fd);
+    int wake_fd, setup_error = unshare_descriptors(t, &wake_fd);
     t->thread_id = (pid_t)syscall(SYS_gettid);
     for (unsigned i = 1; (n = next_notice(t, &root)) != NULL; i++) {
         bool probe = n->type == NOTICE_PROBE;
         in_mount = true;
-        n->error = unfit == 0 && root.fd < 0 ? mount_root_open(&root, t->dir) : unfit;
+        n->error = setup_error == 0 && root.fd < 0 ? mount_root_open(&root, t->dir) : setup_error;
         if (n->error == 0)
             n->error = replay(t, root.fd, n);
         /* Closing a bind mount waits for an RCU grace period, so a burst of notices shares one. */
-        if (!root.is_clone || n->error == ENOTCONN || i % NOTIFIER_BURST == 0)
+        if (!root.is_clone || n->error == ENOTCONN || i % INOTIFY_THREAD_BURST == 0)
             mount_root_close(&root);
         in_mount = false;
         finish(t, n, wake_fd);
         if (probe)
-            rest(NOTIFIER_PROBE_US);
-        else if (i % NOTIFIER_BURST == 0)
-            rest(NOTIFIER_PAUSE_MS * 1000);
+            sleep_us(INOTIFY_THREAD_PROBE_US);
+        else if (i % INOTIFY_THREAD_BURST == 0)
+            sleep_us(INOTIFY_THREAD_PAUSE_MS * 1000);
     }
     t->thread_id = 0;
     finish(t, NULL, wake_fd);
@@ -361,7 +361,7 @@ static bool start(struct notifier *t)
         uv_close((uv_handle_t *)&t->wake, NULL);
         return false;
     }
-    take_faults();
+    install_fault_handlers();
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_BLOCK, &all, &before); /* The event loop handles all signals. */
     int r = pthread_create(&t->thread, NULL, run, t);
@@ -381,7 +381,7 @@ static bool start(struct notifier *t)
 static bool coalesce(struct notifier *t, struct notice *n)
 {
     struct notice *last;
-    if (t->n_queued < NOTIFIER_COALESCE || n->type != NOTICE_DELETED)
+    if (t->n_queued < INOTIFY_THREAD_COALESCE || n->type != NOTICE_DELETED)
         return false;
     HASH_FIND_STR(t->last_of_path, n->path, last);
     if (last == NULL || last->type != NOTICE_CREATED || last->number != n->number)
@@ -403,7 +403,7 @@ static void add(struct notifier *t, struct notice *n)
     }
     (void)pthread_mutex_lock(&t->mutex);
     bool over = coalesce(t, n);
-    bool full = !over && t->n_queued >= NOTIFIER_QUEUE_MAX;
+    bool full = !over && t->n_queued >= INOTIFY_THREAD_QUEUE_MAX;
     if (!over && !full) {
         TAILQ_INSERT_TAIL(&t->queue, n, link);
         t->n_queued++;
@@ -459,7 +459,7 @@ bool notifier_probe(struct notifier *n, const char *path, uint64_t number)
         return true; /* Probing is impossible, so a retry would not help. */
     struct notice *notice = notice_new(NOTICE_PROBE, path, NULL, number, 0);
     (void)pthread_mutex_lock(&n->mutex);
-    bool room = n->n_probes < NOTIFIER_PROBES_MAX;
+    bool room = n->n_probes < INOTIFY_THREAD_PROBES_MAX;
     if (room) {
         TAILQ_INSERT_TAIL(&n->probes, notice, link);
         n->n_probes++;

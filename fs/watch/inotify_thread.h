@@ -34,13 +34,13 @@
 #include <uthash.h>
 #include <uv.h>
 
-#define NOTIFIER_QUEUE_MAX    4096u /* Queue capacity; further notices are dropped. */
-#define NOTIFIER_COALESCE     256u  /* From this queue length, a create and a delete cancel out. */
-#define NOTIFIER_BURST        64u   /* The thread pauses after this many notices. */
-#define NOTIFIER_PAUSE_MS     5u
-#define NOTIFIER_PROBES_MAX   1024u
-#define NOTIFIER_PROBE_US     500u /* Pause after each probe. */
-#define NOTIFIER_SECRET_BYTES 32u
+#define INOTIFY_THREAD_QUEUE_MAX    4096u /* Queue capacity; further notices are dropped. */
+#define INOTIFY_THREAD_COALESCE     256u /* From this queue length, a create and a delete cancel out. */
+#define INOTIFY_THREAD_BURST        64u /* The thread pauses after this many notices. */
+#define INOTIFY_THREAD_PAUSE_MS     5u
+#define INOTIFY_THREAD_PROBES_MAX   1024u
+#define INOTIFY_THREAD_PROBE_US     500u /* Pause after each probe. */
+#define INOTIFY_THREAD_SECRET_BYTES 32u
 
 enum notice_type {
     NOTICE_CREATED,
@@ -95,9 +95,9 @@ bool notifier_is_caller(const struct notifier *n, pid_t thread_id);
 const struct notice *notifier_current(struct notifier *n);
 
 /* Return the secret name by which the thread recognizes this mount. Its lookup fails with
- * NOTIFIER_YES. */
+ * INOTIFY_THREAD_SECRET_ERRNO. */
 const char *notifier_secret(const struct notifier *n);
-#define NOTIFIER_YES EXFULL
+#define INOTIFY_THREAD_SECRET_ERRNO EXFULL
 
 struct notifier_stats {
     uint64_t done;      /* Notices processed, including probes. */

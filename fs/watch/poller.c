@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <sys/uio.h>
 
-#define LEASE_LOOK_MIN_MS 20u
+#define JEOPARDY_CHECK_MS 20u
 
 struct poller {
     struct handle *handle;
@@ -23,9 +23,9 @@ struct poller {
     struct fuse_pollhandle *wake; /* NULL until a caller blocks in poll. */
     uv_timer_t *timer;            /* Detects the lease's jeopardy; NULL without a lease. */
     bool in_jeopardy;             /* The lease was in jeopardy at the last check. */
-    bool asking;                  /* A query of the lock is in flight. */
-    bool ask_again;               /* Send another query when that one completes. */
-    uint64_t asked_index;         /* handle.seen_index when the query was sent. */
+    bool in_flight;               /* A query of the lock is in flight. */
+    bool query_again;             /* Send another query when that one completes. */
+    uint64_t query_index;         /* handle.seen_index when the query was sent. */
 };
 
 /* ---- Event mask ---- */
@@ -51,7 +51,7 @@ static bool is_wanted(const struct handle *h, const Hf__Node *node)
 
 static bool holds_by_session(const struct handle *h)
 {
-    return locker_of_handle(h) != NULL;
+    return lock_owner_of_handle(h) != NULL;
 }
 
 static bool lease_in_jeopardy(const struct handle *h)
@@ -87,9 +87,9 @@ static void wake(struct poller *p)
 
 /* ---- Querying the lock ---- */
 
-static void look(struct poller *p);
+static void query_lock(struct poller *p);
 
-static void on_look(void *arg, const struct client_reply *reply)
+static void on_response(void *arg, const struct client_reply *reply)
 {
     struct handle *h = arg;
     struct poller *p = h->poller;
@@ -99,9 +99,9 @@ static void on_look(void *arg, const struct client_reply *reply)
         handle_unref(fs, h);
         return;
     }
-    p->asking = false;
+    p->in_flight = false;
     /* A log index never decreases, so a lower one means that the cluster was recreated. */
-    if (answered && reply->query->index < p->asked_index) {
+    if (answered && reply->query->index < p->query_index) {
         h->seen_index = h->news_index = 0;
         handle_changed(h);
     }
@@ -115,32 +115,32 @@ static void on_look(void *arg, const struct client_reply *reply)
         if (news)
             wake(p);
     }
-    if (p->ask_again)
-        look(p);
+    if (p->query_again)
+        query_lock(p);
     else if (!answered)
         path_events_again(&fs->path_events, &p->follower);
     handle_unref(fs, h);
 }
 
-static void look(struct poller *p)
+static void query_lock(struct poller *p)
 {
     struct handle *h = p->handle;
     struct fs *fs = h->fs;
     Hf__Query query = HF__QUERY__INIT;
-    p->ask_again = p->asking;
-    if (p->asking || fs->failed || fs->closed)
+    p->query_again = p->in_flight;
+    if (p->in_flight || fs->failed || fs->closed)
         return;
     query.what = HF__QUERY__WHAT__SHOW;
     struct target target = target_of_inode(h->inode);
     target_query(fs, &target, &query);
     query.or_name = !h->is_of_file;
     query.brief = h->lease == NULL && !holds_by_session(h);
-    if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_look, h) < 0) {
+    if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_response, h) < 0) {
         path_events_again(&fs->path_events, &p->follower);
         return;
     }
-    p->asking = true;
-    p->asked_index = h->seen_index;
+    p->in_flight = true;
+    p->query_index = h->seen_index;
     handle_ref(h);
 }
 
@@ -148,7 +148,7 @@ static void on_news(struct follower *f, enum path_events_news news, uint64_t ind
 {
     (void)news; /* In every case, a change may have been missed. */
     (void)index;
-    look((struct poller *)((char *)f - offsetof(struct poller, follower)));
+    query_lock((struct poller *)((char *)f - offsetof(struct poller, follower)));
 }
 
 static bool is_change(uint32_t type)
@@ -178,7 +178,7 @@ static void on_event(struct follower *f, const Hf__Event *e)
     }
     handle_changed(h);
     if (h->wanted && (e->type == WIRE_EFFECT_REFUSED || e->type == WIRE_EFFECT_GRANTED))
-        look(p); /* A waiter has left the queue. */
+        query_lock(p); /* A waiter has left the queue. */
 }
 
 void poll_on_read(struct handle *h, const Hf__Node *node, uint64_t index)
@@ -232,7 +232,7 @@ static void set_timer(struct poller *p)
     uint64_t at = client_lease_jeopardy_boot_ns(l->deadline);
     /* During jeopardy, check often for its end, so that the next jeopardy wakes the caller again.
      */
-    uint64_t ms = at > now ? (at - now) / NS_PER_MS + 1 : LEASE_LOOK_MIN_MS;
+    uint64_t ms = at > now ? (at - now) / NS_PER_MS + 1 : JEOPARDY_CHECK_MS;
     (void)uv_timer_start(p->timer, on_timer, ms, 0);
 }
 
