@@ -3,6 +3,7 @@
 
 #include "fs/core/fuse_request.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 struct control_handle *
@@ -90,6 +91,7 @@ void control_open(fuse_req_t req, fuse_ino_t node, enum control_file file, char 
 
 void control_handle_unref(struct control_handle *h)
 {
+    assert(h->n_refs > 0);
     if (--h->n_refs > 0)
         return;
     HASH_DEL(h->control->handles, h);

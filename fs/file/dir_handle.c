@@ -4,6 +4,7 @@
 
 #include "saved.pb-c.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -160,11 +161,13 @@ struct dir_handle *dir_handle_new(struct fs *fs, uint64_t number, struct inode *
 
 void dir_handle_ref(struct dir_handle *d)
 {
+    assert(d->n_refs > 0);
     d->n_refs++;
 }
 
 void dir_handle_unref(struct fs *fs, struct dir_handle *d)
 {
+    assert(d->n_refs > 0);
     if (--d->n_refs > 0)
         return;
     HASH_DEL(fs->dir_handles, d);

@@ -1,5 +1,6 @@
 #include "fs/file/handle.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -44,11 +45,13 @@ struct handle *handle_of(fuse_req_t req, const struct fuse_file_info *fi)
 
 void handle_ref(struct handle *h)
 {
+    assert(h->n_refs > 0);
     h->n_refs++;
 }
 
 void handle_unref(struct fs *fs, struct handle *h)
 {
+    assert(h->n_refs > 0);
     if (--h->n_refs > 0)
         return;
     if (h->poller != NULL)

@@ -6,6 +6,7 @@
 
 #include "fs/flock/tree_deadlock.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -80,6 +81,7 @@ void lock_request_finish(struct lock_request *r, int error)
     fs->told_locker = 0;
     locker_ref(l);
     request_free(r);
+    assert(!was_orphan || l->n_orphans > 0);
     if (was_orphan)
         l->n_orphans--;
     if (was_orphan && l->n_orphans == 0)
@@ -256,6 +258,7 @@ void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *
 {
     struct locker *l = r->locker;
     stop_timer(r);
+    assert(r->orphan && l->n_orphans > 0);
     r->in_place = r->orphan = false;
     l->n_orphans--;
     locker_changed(l);

@@ -5,6 +5,7 @@
 #include "raftstore/base/lock_name.h"
 #include "raftstore/wire/codes.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #define KEY_BYTES (LOCK_COMPONENT_BYTES_MAX + 2 * sizeof(uint64_t))
@@ -81,8 +82,11 @@ void lock_file_ref(struct lock_file *f)
 
 void lock_file_unref(struct lock_file *f)
 {
+    assert(f->n_refs > 0);
     if (--f->n_refs > 0)
         return;
+    assert(LIST_EMPTY(&f->lockers) && LIST_EMPTY(&f->fcntl));
+    assert(LIST_EMPTY(&f->releases) && TAILQ_EMPTY(&f->retry));
     HASH_DEL(f->fs->lock_files, f);
     if (f->inode != NULL)
         inode_unref(&f->fs->inodes, f->inode);

@@ -51,6 +51,7 @@ void locker_set_text(struct locker *l, char *text)
 
 void locker_adopt(struct locker *l, struct lease *lease)
 {
+    assert(l->adopted == NULL);
     l->adopted = lease;
     lease->n_adopters++;
     lease_ref(lease);
@@ -169,6 +170,7 @@ struct locker *locker_add_again(struct fs *fs,
 
 void locker_attach(struct locker *l)
 {
+    assert(l->handle != NULL);
     file_join(l);
     LIST_INSERT_HEAD(&l->handle->lockers, l, in_handle);
 }
@@ -207,6 +209,7 @@ bool locker_move(struct locker *l)
     struct handle *h = l->latest;
     if (h == NULL || h->closed)
         return false;
+    assert(l->handle != NULL && l->handle != h);
     LIST_REMOVE(l, in_handle);
     LIST_INSERT_HEAD(&h->lockers, l, in_handle);
     l->handle = h;
@@ -232,6 +235,10 @@ lock_owner_find_covering(const struct handle *h, enum locker_kind kind, struct p
 
 void locker_lean(struct locker *l, struct locker *on)
 {
+    /* Covering pairs two owners: it never forms a chain. */
+    assert(l != on);
+    assert(l->leans == NULL && l->leaner == NULL);
+    assert(on->leans == NULL && on->leaner == NULL);
     l->leans = on;
     locker_ref(on);
     on->leaner = l;
@@ -252,6 +259,7 @@ void lock_owner_uncover(struct locker *l)
     struct locker *on = l->leans;
     if (on == NULL)
         return;
+    assert(on->leaner == l);
     l->leans = NULL;
     on->leaner = NULL;
     locker_unref(on);
@@ -260,6 +268,7 @@ void lock_owner_uncover(struct locker *l)
 
 void lock_owner_detach(struct locker *l)
 {
+    assert(l->handle != NULL);
     byte_ranges_uncount(&l->ranges);
     file_leave(l);
     LIST_REMOVE(l, in_handle);
@@ -277,20 +286,26 @@ void lockers_forget(struct handle *h)
 
 void locker_ref(struct locker *l)
 {
+    assert(l->n_refs > 0);
     l->n_refs++;
 }
 
 void locker_unref(struct locker *l)
 {
+    assert(l->n_refs > 0);
     if (--l->n_refs > 0)
         return;
+    /* Each request and a covered owner hold a reference. */
+    assert(TAILQ_EMPTY(&l->requests) && l->leaner == NULL);
     saved_end(&l->file->fs->saved, &l->saved);
     locker_set_text(l, NULL);
     if (l->adopted != NULL) {
+        assert(l->adopted->n_adopters > 0);
         l->adopted->n_adopters--;
         lease_unref(l->adopted);
     }
     if (l->leans != NULL) {
+        assert(l->leans->leaner == l);
         l->leans->leaner = NULL;
         locker_unref(l->leans);
     }
