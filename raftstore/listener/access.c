@@ -36,14 +36,14 @@ static enum access_answer never(struct access_denial *ret, const char *why)
     return ACCESS_NO;
 }
 
-/* By kind. --------------------------------------------------------------------------------- */
+/* Authorization by certificate kind. ------------------------------------------------------- */
 
 static bool is_restricted(const struct identity *identity)
 {
     return identity != NULL && identity->kind != IDENTITY_NODE && identity->kind != IDENTITY_CLIENT;
 }
 
-/* A mount's sessions are those of the hosts that its certificate names. */
+/* Return true if a mount opens a session for a host that its certificate does not name. */
 static bool speaks_for_another(const struct identity *identity, const struct lock_command *c)
 {
     return identity->kind == IDENTITY_MOUNT && !identity_speaks_for(identity, c->host);
@@ -81,7 +81,7 @@ bool access_owns_session(struct access *a, const struct lock_table *table, uint6
         return true;
     if (!lock_find_session(table, session_id, &view) || !access_is_own(a, &view))
         return false;
-    a->session_id = session_id; /* It will not change hands: ids are never used again. */
+    a->session_id = session_id; /* Safe to cache: session ids are never reused. */
     return true;
 }
 
@@ -90,8 +90,9 @@ bool access_sees_session(const struct access *a, const struct lock_session_view 
     return access_is_own(a, session) || allows(a, POLICY_READ, bytes_of(NULL, 0));
 }
 
-static enum access_answer
-judge_open(const struct access *a, const struct lock_command *c, struct access_denial *ret_denial)
+static enum access_answer authorize_open(const struct access *a,
+                                         const struct lock_command *c,
+                                         struct access_denial *ret_denial)
 {
     if (!policy_rights_any(a->rights->rules))
         return never(ret_denial, "the policy allows this certificate nothing");
@@ -102,12 +103,12 @@ judge_open(const struct access *a, const struct lock_command *c, struct access_d
     return a->identity->kind == IDENTITY_MOUNT ? ACCESS_YES : ACCESS_YES_HOST;
 }
 
-/* A session that a client knows of was opened by an entry that its leader, and each one after it
- * that is ready, has applied. */
-static enum access_answer judge_session(struct access *a,
-                                        const struct access_state *state,
-                                        const struct lock_command *c,
-                                        struct access_denial *ret_denial)
+/* Check that the command's session belongs to the client. A ready leader has applied every session
+ * that a client can know of; a leader that is not ready defers the decision. */
+static enum access_answer authorize_session(struct access *a,
+                                            const struct access_state *state,
+                                            const struct lock_command *c,
+                                            struct access_denial *ret_denial)
 {
     struct lock_session_view view;
     if (access_owns_session(a, state->table, c->session_id))
@@ -121,11 +122,11 @@ static enum access_answer judge_session(struct access *a,
 
 /* Paths. ----------------------------------------------------------------------------------- */
 
-static enum access_answer judge_paths(const struct access *a,
-                                      const struct lock_command *c,
-                                      unsigned from,
-                                      enum policy_verb verb,
-                                      struct access_denial *ret_denial)
+static enum access_answer authorize_paths(const struct access *a,
+                                          const struct lock_command *c,
+                                          unsigned from,
+                                          enum policy_verb verb,
+                                          struct access_denial *ret_denial)
 {
     for (unsigned i = from; i < c->n_paths; i++)
         if (!allows(a, verb, c->paths[i]))
@@ -171,12 +172,12 @@ static bool names_own_hold(struct access *a,
     return s.any && !s.foreign;
 }
 
-/* A command about a hold. */
-static enum access_answer judge_hold(struct access *a,
-                                     const struct access_state *state,
-                                     const struct lock_command *c,
-                                     struct bytes hint,
-                                     struct access_denial *ret_denial)
+/* Authorize a command that targets an existing hold. */
+static enum access_answer authorize_hold(struct access *a,
+                                         const struct access_state *state,
+                                         const struct lock_command *c,
+                                         struct bytes hint,
+                                         struct access_denial *ret_denial)
 {
     enum policy_verb verb = c->op == LOCK_OP_BREAK ? POLICY_BREAK : POLICY_ACQUIRE;
     enum access_answer yes = ACCESS_YES;
@@ -201,74 +202,76 @@ static enum access_answer judge_hold(struct access *a,
         ret_denial->is_secret = found;
         return ACCESS_NO;
     }
-    enum access_answer rest = judge_paths(a, c, 1, verb, ret_denial);
+    enum access_answer rest = authorize_paths(a, c, 1, verb, ret_denial);
     return rest == ACCESS_YES ? yes : rest;
 }
 
-/* A command about a small file.  One that is named by its number is judged by where it stands; a
- * number that is a lease's, too, names what that stands for, and so does the lock table. */
-static enum access_answer judge_file(struct access *a,
-                                     const struct access_state *state,
-                                     const struct lock_command *c,
-                                     struct bytes hint,
-                                     struct access_denial *ret_denial)
+/* Authorize a command on a small file. A file named by id is checked at its current path. If the id
+ * is also a lease's token, the hold takes precedence, as it does in the lock table. */
+static enum access_answer authorize_file(struct access *a,
+                                         const struct access_state *state,
+                                         const struct lock_command *c,
+                                         struct bytes hint,
+                                         struct access_denial *ret_denial)
 {
     struct lock_hold_view hold;
     struct bytes path;
     if (c->n_paths == 0 || c->token == 0 || (c->flags & LOCK_F_ANYWHERE) == 0 ||
         lock_find_token(state->table, c->token, &hold, &path) ||
         !lock_find_file(state->table, c->token, &path))
-        return judge_hold(a, state, c, hint, ret_denial);
+        return authorize_hold(a, state, c, hint, ret_denial);
     if (!allows(a, POLICY_ACQUIRE, path)) {
         (void)no(ret_denial, POLICY_ACQUIRE, path);
         ret_denial->is_secret = true;
         return ACCESS_NO;
     }
-    return judge_paths(a, c, 1, POLICY_ACQUIRE, ret_denial);
+    return authorize_paths(a, c, 1, POLICY_ACQUIRE, ret_denial);
 }
 
-static enum access_answer judge_acquire(struct access *a,
-                                        const struct access_state *state,
-                                        const struct lock_command *c,
-                                        struct bytes hint,
-                                        struct access_denial *ret_denial)
+static enum access_answer authorize_acquire(struct access *a,
+                                            const struct access_state *state,
+                                            const struct lock_command *c,
+                                            struct bytes hint,
+                                            struct access_denial *ret_denial)
 {
     if (c->n_paths != 1 || !lock_path_is_removed(c->paths[0]))
-        return judge_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
+        return authorize_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
     struct lock_command by_owner = *c;
     by_owner.token = 0; /* The token of an ACQUIRE names a hold on another lock. */
-    return judge_hold(a, state, &by_owner, hint, ret_denial);
+    return authorize_hold(a, state, &by_owner, hint, ret_denial);
 }
 
-/* @c: a resolved command.
- * @hint: its first path as the client sent it. */
-static enum access_answer judge_resolved(struct access *a,
-                                         const struct access_state *state,
-                                         const struct lock_command *c,
-                                         struct bytes hint,
-                                         struct access_denial *ret_denial)
+/* Authorize a command by its operation.
+ *
+ * @c: a resolved command.
+ * @hint: the command's first path as the client sent it. */
+static enum access_answer authorize_resolved(struct access *a,
+                                             const struct access_state *state,
+                                             const struct lock_command *c,
+                                             struct bytes hint,
+                                             struct access_denial *ret_denial)
 {
     switch (c->op) {
     case LOCK_OP_ACQUIRE:
-        return judge_acquire(a, state, c, hint, ret_denial);
+        return authorize_acquire(a, state, c, hint, ret_denial);
     case LOCK_OP_MKDIR:
     case LOCK_OP_RMDIR:
     case LOCK_OP_SETATTR:
-        return judge_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
+        return authorize_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
     case LOCK_OP_WRITE:
     case LOCK_OP_REMOVE:
-        return judge_file(a, state, c, hint, ret_denial);
+        return authorize_file(a, state, c, hint, ret_denial);
     case LOCK_OP_RENEW:
     case LOCK_OP_RELEASE:
     case LOCK_OP_CONVERT:
     case LOCK_OP_NOTE:
     case LOCK_OP_BREAK:
-        return judge_hold(a, state, c, hint, ret_denial);
+        return authorize_hold(a, state, c, hint, ret_denial);
     case LOCK_OP_LINK:
     case LOCK_OP_RENAME:
-        return (c->flags & LOCK_F_FILE) != 0 ? judge_file(a, state, c, hint, ret_denial)
-                                             : judge_hold(a, state, c, hint, ret_denial);
-    default: /* The nodes' own. */
+        return (c->flags & LOCK_F_FILE) != 0 ? authorize_file(a, state, c, hint, ret_denial)
+                                             : authorize_hold(a, state, c, hint, ret_denial);
+    default: /* Operations that only nodes may propose. */
         return never(ret_denial, "it is no command of clients");
     }
 }
@@ -277,14 +280,14 @@ static enum access_answer judge_resolved(struct access *a,
  * name can change before the command is applied, so the requested name must be allowed too.
  *
  * @buffer: LOCK_PATH_BYTES_MAX bytes, into which the denial may point. */
-static enum access_answer judge_requested_names(const struct access *a,
-                                                const struct lock_table *table,
-                                                const struct lock_command *c,
-                                                char *buffer,
-                                                struct access_denial *ret_denial)
+static enum access_answer authorize_requested_names(const struct access *a,
+                                                    const struct lock_table *table,
+                                                    const struct lock_command *c,
+                                                    char *buffer,
+                                                    struct access_denial *ret_denial)
 {
     if (c->parent_id == 0)
-        return judge_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
+        return authorize_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
     struct lock_target target = {c->paths[0], c->parent_id, c->file_id, c->owner,
                                  (c->flags & LOCK_F_OR_NAME) != 0};
     struct bytes path;
@@ -302,10 +305,10 @@ static enum access_answer unresolved(enum lock_code code, struct access_denial *
     return ACCESS_UNRESOLVED;
 }
 
-static enum access_answer resolve_and_judge(struct access *a,
-                                            const struct access_state *state,
-                                            const struct lock_command *c,
-                                            struct access_denial *ret_denial)
+static enum access_answer resolve_and_authorize(struct access *a,
+                                                const struct access_state *state,
+                                                const struct lock_command *c,
+                                                struct access_denial *ret_denial)
 {
     struct lock_resolved storage;
     const struct lock_command *resolved;
@@ -315,17 +318,17 @@ static enum access_answer resolve_and_judge(struct access *a,
     if (code != LOCK_OK && c->parent_id != 0)
         return unresolved(code, ret_denial);
     struct bytes hint = c->n_paths > 0 ? c->paths[0] : bytes_of(NULL, 0);
-    enum access_answer answer = judge_resolved(a, state, resolved, hint, ret_denial);
-    if (answer == ACCESS_YES && c->op == LOCK_OP_ACQUIRE && resolved != c)
-        answer = judge_requested_names(a, state->table, c, storage.paths[0], ret_denial);
-    if (answer == ACCESS_NO && ret_denial->why == NULL && !ret_denial->is_secret)
+    enum access_answer decision = authorize_resolved(a, state, resolved, hint, ret_denial);
+    if (decision == ACCESS_YES && c->op == LOCK_OP_ACQUIRE && resolved != c)
+        decision = authorize_requested_names(a, state->table, c, storage.paths[0], ret_denial);
+    if (decision == ACCESS_NO && ret_denial->why == NULL && !ret_denial->is_secret)
         access_denial_resolved(ret_denial, c->paths, c->n_paths);
-    if (answer != ACCESS_YES_BOUND || c->parent_id == 0)
-        return answer;
+    if (decision != ACCESS_YES_BOUND || c->parent_id == 0)
+        return decision;
     struct lock_command bound = *c; /* Without the flag, the parent must exist. */
     bound.flags &= ~LOCK_F_ANYWHERE;
     code = lock_resolve(state->table, &bound, &storage, &resolved);
-    return code == LOCK_OK ? answer : unresolved(code, ret_denial);
+    return code == LOCK_OK ? decision : unresolved(code, ret_denial);
 }
 
 static enum access_answer by_policy(struct access *a,
@@ -334,18 +337,18 @@ static enum access_answer by_policy(struct access *a,
                                     struct access_denial *ret_denial)
 {
     if (c->op == LOCK_OP_SESSION_OPEN)
-        return judge_open(a, c, ret_denial);
-    enum access_answer answer = judge_session(a, state, c, ret_denial);
-    if (answer != ACCESS_YES)
-        return answer;
-    /* The first attempt was authorized.  Denying the retry would hide its result: a waiter
-     * would be granted a lock that it was told it can't have. */
+        return authorize_open(a, c, ret_denial);
+    enum access_answer decision = authorize_session(a, state, c, ret_denial);
+    if (decision != ACCESS_YES)
+        return decision;
+    /* The first attempt was authorized. Denying the retry would hide its result: a waiter could be
+     * granted a lock after receiving a denial. */
     if (lock_is_repeated(state->table, c->session_id, c->seq))
         return ACCESS_YES;
     if (c->op == LOCK_OP_SESSION_KEEPALIVE || c->op == LOCK_OP_SESSION_CLOSE ||
         c->op == LOCK_OP_CANCEL)
         return ACCESS_YES;
-    return resolve_and_judge(a, state, c, ret_denial);
+    return resolve_and_authorize(a, state, c, ret_denial);
 }
 
 enum access_answer access_command(struct access *a,
@@ -371,14 +374,16 @@ enum access_answer access_admin(const struct access *a, struct access_denial *re
 
 /* Denials. --------------------------------------------------------------------------------- */
 
-/* In single quotes: the sentence stands in log lines, between double ones. */
+/* Append the verb and path. The path is in single quotes, because log lines put the whole message
+ * in double quotes. */
 static void add_path(const char *verb, struct bytes path, struct buf *out)
 {
     const char *quoted = log_quote(path);
     buf_printf(out, "%s '%.*s'", verb, (int)strlen(quoted) - 2, quoted + 1);
 }
 
-static void add_sentence(const struct access *a, const struct access_denial *d, struct buf *out)
+static void
+add_denial_message(const struct access *a, const struct access_denial *d, struct buf *out)
 {
     if (d->why != NULL) {
         buf_add(out, d->why, strlen(d->why));
@@ -422,7 +427,7 @@ void access_denied(struct access_log *log,
 {
     size_t begin = ret_message->size;
     log->denied++;
-    add_sentence(a, d, ret_message);
+    add_denial_message(a, d, ret_message);
     if (!may_write_line(log, now_ms))
         return;
     struct bytes why = bytes_of(ret_message->data + begin, ret_message->size - begin);

@@ -1,7 +1,7 @@
-/* What a client may do, by its certificate, and by the policy if there is one.  Pure, but for the
- * log lines of access_denied().
+/* Authorize client requests by certificate kind or, if one is configured, by policy. This module
+ * does no I/O except for the logging in access_denied().
  *
- * Without a policy the certificate's kind decides:
+ * Without a policy, the certificate kind determines access:
  *
  * | certificate    | reads | locks | break | members, snapshots |
  * |----------------|-------|-------|-------|--------------------|
@@ -9,52 +9,51 @@
  * | node, client   | yes   | yes   | yes   | yes                |
  * | mount, gateway | yes   | yes   | no    | no                 |
  *
- * With one, the policy decides instead, path by path, and nothing is allowed that it does not
- * allow:
+ * A policy replaces those rules, applies per path, and denies by default:
  *
- * | request                                              | needs                                 |
+ * | request                                              | requires                              |
  * |------------------------------------------------------|---------------------------------------|
- * | hello, ping, STATUS, MEMBERS, COUNTS                 | nothing: no lock is named in them     |
+ * | hello, ping, STATUS, MEMBERS, COUNTS                 | nothing: they name no lock            |
  * | SESSION_OPEN                                         | any right                             |
- * | each other command                                   | the session to be its own             |
+ * | every other command                                  | ownership of the session              |
  * | ACQUIRE, RENEW, CONVERT, NOTE, MKDIR, RMDIR, SETATTR | acquire on each path                  |
  * | WRITE, REMOVE (small files)                          | acquire                               |
  * | LINK, RENAME                                         | acquire on both names                 |
- * | RELEASE                                              | acquire, or that the hold is its own  |
+ * | RELEASE                                              | acquire, or ownership of the hold     |
  * | BREAK                                                | break                                 |
- * | SHOW, LIST                                           | read, or on something below           |
- * | LIST_PREFIX                                          | read on something there               |
- * | TOKEN                                                | read or acquire where the hold or the |
- * |                                                      | file stands                           |
- * | SESSIONS                                             | read on "/", else only its own        |
- * | SESSION                                              | read on "/", or that it is its own    |
- * | Subscribe                                            | nothing: what may not be read is left |
- * |                                                      | out; what concerns its own session is |
- * |                                                      | told whatever the path                |
+ * | SHOW, LIST                                           | read on the path or a descendant      |
+ * | LIST_PREFIX                                          | read on some path with the prefix     |
+ * | TOKEN                                                | read or acquire on the path of the    |
+ * |                                                      | hold or file                          |
+ * | SESSIONS                                             | read on "/", else only own sessions   |
+ * | SESSION                                              | read on "/", or ownership             |
+ * | Subscribe                                            | nothing: unreadable events are        |
+ * |                                                      | omitted, except those of the client's |
+ * |                                                      | own session                           |
  * | Admin                                                | admin on "/"                          |
  *
- * A hold or a small file that is named by its number alone (LOCK_F_ANYWHERE) is judged by where it
- * stands, not by the path that came with it.  It may be moved between this and the command's turn in the log, by
- * somebody with the right to move it.  A token that no hold has yet acts at that path only: the
- * next tokens can be guessed.
+ * A hold or small file that is named only by its id (LOCK_F_ANYWHERE) is checked at its current
+ * path, not at the path in the request. An authorized client may move it between the check and the
+ * time the command is applied. A token that no hold has yet is restricted to the path in the
+ * request, because future tokens can be guessed.
  *
  * A request that carries identities (lock/resolve.h) is checked by the paths that they resolve to,
- * because its own paths are only hints.  An acquire through a hard link needs the right both for
- * that name and for the name at which the file is currently locked.  A removed file is checked by
+ * because its own paths are only hints. An acquire through a hard link needs the right both for
+ * that name and for the name at which the file is currently locked. A removed file is checked by
  * its last path (access_rule_path()).
  *
- * A session is its opener's by its host text, which is replicated: a mount's is the host that its
- * certificate names (also without a policy), that of others is set to "KIND/NAME" by the node.  So
- * nobody can end, keep or speak in the name of another one's session, on whatever node; one that
- * was opened by way of a node without a policy answers LOCK_NO_SESSION to all but mounts.
+ * The replicated host string of a session identifies its owner. For a mount, it is the host in the
+ * certificate, even without a policy. For other clients, the node sets it to "KIND/NAME". No client
+ * can therefore close, renew or use another client's session on any node. A session that was opened
+ * through a node without a policy yields LOCK_NO_SESSION for all clients except mounts.
  *
- * A directory on the way to something that may be read is shown as a directory, without the number
- * of its entries and without who holds the lock that it may stand for; a lock or a file at its place
- * is not.  Of a rename of which only one name may be read, the
- * other is not told: it looks like an end or a grant.
+ * An ancestor directory of a readable path is visible, but without its entry count or holders. A
+ * lock or file at such a path is hidden. If only one name of a rename is readable, the event
+ * appears as a release or a grant.
  *
- * Who may acquire somewhere may also renew and release what others hold there, if he names their
- * owner or token: the lock table takes these for authority, as it does without a policy. */
+ * A client with the acquire right on a path may also renew and release other clients' holds there
+ * if it names their owner or token. The lock table accepts these as proof of ownership, with or
+ * without a policy. */
 #ifndef HOLDFAST_LISTENER_ACCESS_H
 #define HOLDFAST_LISTENER_ACCESS_H
 
@@ -64,45 +63,48 @@
 #include "raftstore/lock/view.h"
 #include "raftstore/tls/identity.h"
 
-/* Of one connection. */
+/* Authorization state of one client connection. */
 struct access {
-    const struct identity *identity; /* NULL: none (plain TCP; a Unix socket, which only the node's
-                                        own user can open): everything is allowed. */
-    struct access_rights *rights;    /* NULL: no policy. */
-    uint64_t session_id;             /* One that was found to be its own; 0 = none. */
-    uint32_t level;                  /* Newest that the client knows. */
+    /* NULL allows everything: plaintext TCP, or a Unix socket that only the node's user can open.
+     */
+    const struct identity *identity;
+    struct access_rights *rights; /* NULL if no policy is configured. */
+    uint64_t session_id;          /* Cached id of a session that the client owns; 0 = none. */
+    uint32_t level;               /* Highest feature level that the client supports. */
 };
 
-/* Fill in, or bring up to date: cheap when it is.  `policy` may be NULL. */
+/* Set the client's identity and refresh its rights. Cheap if the policy is unchanged. `policy` may
+ * be NULL. */
 void access_update(struct access *a, const struct identity *identity, struct access_policy *policy);
 void access_deinit(struct access *a);
 
-/* What is known of the cluster where the question is asked. */
+/* The local node's view of the cluster, on which authorization is based. */
 struct access_state {
-    const struct lock_table *table; /* Applied. */
-    bool leads;                     /* Commands are taken. */
-    bool ready;                     /* And all that was done under earlier leaders is applied. */
+    const struct lock_table *table; /* The applied lock table. */
+    bool leads;                     /* This node is the leader and accepts commands. */
+    bool ready; /* This node is the leader and has applied all entries of earlier terms. */
 };
 
-/* Why not. */
+/* Why a request was denied. */
 struct access_denial {
-    const char *why;       /* A sentence (static); NULL: the policy, see below. */
-    enum policy_verb verb; /* What it does not allow, */
-    struct bytes path;     /* and where; borrowed as the request's paths, or the table's. */
-    bool is_secret;        /* The path did not come from the client, who must not be told it. */
-    bool is_resolved;      /* Likewise, but the path was resolved from an identity or a link. */
-    enum lock_code code;   /* With ACCESS_UNRESOLVED: the result to send. */
+    const char *why;       /* Static message; NULL if the policy denied `verb` on `path`. */
+    enum policy_verb verb; /* The denied operation. */
+    struct bytes path;     /* The denied path; borrowed from the request or the lock table. */
+    bool is_secret;        /* `path` was found by token and must not be revealed to the client. */
+    bool is_resolved; /* `path` was resolved from an identity or link and must not be revealed. */
+    enum lock_code code;                    /* With ACCESS_UNRESOLVED: the result to send. */
     char path_storage[LOCK_PATH_BYTES_MAX]; /* Holds `path` if is_resolved. */
 };
 
 enum access_answer {
     ACCESS_YES,
-    ACCESS_NO,         /* *ret_denial says why. */
-    ACCESS_YES_BOUND,  /* Without LOCK_F_ANYWHERE. */
-    ACCESS_YES_HOST,   /* With access.rights->host as the host. */
-    ACCESS_NO_SESSION, /* To be answered LOCK_NO_SESSION; if it is another's, ret_denial->why is
-                          set. */
-    ACCESS_LATER,      /* This leader does not know yet. */
+    ACCESS_NO,        /* Denied; see *ret_denial. */
+    ACCESS_YES_BOUND, /* Allowed after clearing LOCK_F_ANYWHERE. */
+    ACCESS_YES_HOST,  /* Allowed after setting the host to access.rights->host. */
+    /* Respond with LOCK_NO_SESSION. ret_denial->why is set if the session belongs to another
+     * client. */
+    ACCESS_NO_SESSION,
+    ACCESS_LATER,      /* The leader is not ready to decide; the client must retry. */
     ACCESS_UNRESOLVED, /* The target does not exist: respond with ret_denial->code. */
 };
 
@@ -115,32 +117,34 @@ struct bytes access_rule_path(const struct lock_table *table, struct bytes path,
  * `n` paths that the client gave, copy it into the denial and hide it from the client. */
 void access_denial_resolved(struct access_denial *denial, const struct bytes *given, unsigned n);
 
-/* May it send this command?  On a node that does not lead: yes, since it won't be taken. */
+/* Authorize a command. With a policy, a node that is not the leader allows every command, because
+ * the replica rejects it anyway. */
 enum access_answer access_command(struct access *a,
                                   const struct access_state *state,
                                   const struct lock_command *command,
                                   struct access_denial *ret_denial);
 
-/* May it send operators' requests? */
+/* Authorize an administrative request. */
 enum access_answer access_admin(const struct access *a, struct access_denial *ret_denial);
 
-/* May it ask this?  ACCESS_YES or ACCESS_NO.
+/* Authorize a query. Return ACCESS_YES or ACCESS_NO.
  *
- * @table: as it is when the query is answered; NULL: before that, to refuse at once what can be. */
+ * @table: the state from which the response is built; NULL for an early check before the read. */
 enum access_answer access_query(struct access *a,
                                 const struct lock_table *table,
                                 const Hf__Query *query,
                                 struct access_denial *ret_denial);
 
-/* May it see what stands there? */
+/* Return true if the client may see the entry: it is readable, or is a directory above a readable
+ * path. */
 bool access_sees(const struct access *a, struct bytes path, bool is_directory);
 
-/* May it read that (and so, for a directory, know how many entries it has)? */
+/* Return true if the client may read `path`, including a directory's entry count. */
 bool access_reads(const struct access *a, struct bytes path);
 
-/* lock_list() and lock_list_prefix() of what it may see, with the same cursors.  They take as long
- * as what is shown and the policy's paths are many, however much is hidden.  The visitor of
- * access_list() asks access_sees() itself. */
+/* Like lock_list() and lock_list_prefix(), with the same cursors, but limited to what the client
+ * may see. The cost depends on the visible entries and the policy's paths, not on the hidden
+ * entries. The visitor of access_list() must call access_sees() itself. */
 enum lock_code access_list(const struct access *a,
                            const struct lock_table *table,
                            struct bytes directory,
@@ -154,37 +158,37 @@ void access_list_prefix(const struct access *a,
                         bool (*visit)(void *arg, const struct lock_node_view *node),
                         void *arg);
 
-/* May it see this session? */
+/* Return true if the client may see the session. */
 bool access_sees_session(const struct access *a, const struct lock_session_view *session);
 
-/* Is this session its own?  Without a policy, all are. */
+/* Return true if the client owns the session. Always true without a policy. */
 bool access_is_own(const struct access *a, const struct lock_session_view *session);
 bool access_owns_session(struct access *a, const struct lock_table *table, uint64_t session_id);
 
-/* What it may be told of something that happened.
+/* Filter an event for a subscriber.
  *
- * @session_id: whose own events it wants; 0 = none.
- * Return: the effect itself, `room` filled in with what may be told, or NULL: nothing. */
+ * @session_id: the session whose events the client subscribed to; 0 = none.
+ * Return: `effect`, a redacted copy in `room`, or NULL if the event is hidden. */
 const struct lock_effect *access_effect(struct access *a,
                                         const struct lock_table *table,
                                         uint64_t session_id,
                                         const struct lock_effect *effect,
                                         struct lock_effect *room);
 
-/* Denials: counted, and logged at most ACCESS_LINES_MAX a second. */
+/* All denials are counted, but at most this many are logged per second. */
 #define ACCESS_LINES_MAX 10u
 
 struct access_log {
-    uint64_t denied;     /* Since start. */
-    uint64_t second;     /* The one in which n_lines were written. */
-    unsigned n_lines;    /* Of that second. */
-    uint64_t suppressed; /* Lines since the last one that was written. */
+    uint64_t denied;     /* Denials since startup. */
+    uint64_t second;     /* The second to which `n_lines` refers. */
+    unsigned n_lines;    /* Lines logged in the current second. */
+    uint64_t suppressed; /* Lines suppressed since the last logged line. */
 };
 
-/* Every denial passes here.
+/* Count and log a denial, and format its error message.
  *
- * @client: its address, for the line.
- * @ret_message: appended, for the client; without a full stop. */
+ * @client: the client's address, for the log.
+ * @ret_message: the message for the client is appended, without a final period. */
 void access_denied(struct access_log *log,
                    uint64_t now_ms,
                    const struct access *a,

@@ -1,5 +1,5 @@
-/* The policy of a node: what it gives to each certificate, worked out once and shared by the
- * connections of that certificate.  Pure; on the loop's thread. */
+/* Cache the rights that a node's policy grants to each certificate, shared by all connections with
+ * that certificate. Loop thread only; no I/O. */
 #ifndef HOLDFAST_LISTENER_ACCESS_POLICY_H
 #define HOLDFAST_LISTENER_ACCESS_POLICY_H
 
@@ -11,31 +11,32 @@
 
 struct access_policy;
 
-/* What one certificate may do by one policy. */
+/* The rights of one certificate under one policy. */
 struct access_rights {
     RB_ENTRY(access_rights) link;
-    struct access_policy *policy; /* Counts as a reference. */
+    struct access_policy *policy; /* Counted reference. */
     struct policy_rights *rules;  /* Owned. */
     struct identity identity;
-    char host[LOCK_HOST_BYTES_MAX + 1]; /* access_host() of it. */
+    char host[LOCK_HOST_BYTES_MAX + 1]; /* Result of access_host() for `identity`. */
     unsigned n_refs;
 };
 
-/* Take over a policy. Return: with one reference, the caller's. */
+/* Take ownership of `policy`. The caller holds the only reference to the result. */
 struct access_policy *access_policy_new(struct policy *policy);
-struct access_policy *access_policy_ref(struct access_policy *policy); /* NULL is fine. */
-void access_policy_unref(struct access_policy *policy);                /* NULL is fine. */
+struct access_policy *access_policy_ref(struct access_policy *policy); /* Accepts NULL. */
+void access_policy_unref(struct access_policy *policy);                /* Accepts NULL. */
 
-/* The rights of a certificate, shared.  access_rights_put() gives them back; the policy lives as
- * long as rights of it do. */
+/* Return a reference to a certificate's rights; release it with access_rights_put(). The rights
+ * keep the policy alive. */
 struct access_rights *access_rights_get(struct access_policy *policy,
                                         const struct identity *identity);
-void access_rights_put(struct access_rights *rights); /* NULL is fine. */
+void access_rights_put(struct access_rights *rights); /* Accepts NULL. */
 
-/* The host text of a certificate's sessions, by which they are known to be its own: a mount's host,
- * which has no slash in it; of the others "KIND/NAME".
+/* Format the host string that identifies a certificate's sessions: the host name for a mount (which
+ * has no slash), otherwise "KIND/NAME".
  *
- * @out: room for LOCK_HOST_BYTES_MAX + 1; "" if it would be longer (then it can't have any). */
+ * @out: LOCK_HOST_BYTES_MAX + 1 bytes. Set to "" if the string does not fit; such a certificate
+ * cannot open sessions. */
 void access_host(const struct identity *identity, char *out);
 
 #endif

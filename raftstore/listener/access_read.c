@@ -1,4 +1,4 @@
-/* What may be seen: queries, entries, sessions, events. */
+/* Apply a node's access policy to reads: queries, directory listings, sessions and events. */
 #include "raftstore/listener/access.h"
 
 #include "raftstore/lock/resolve.h"
@@ -27,8 +27,8 @@ static bool begins_with(struct bytes path, struct bytes prefix)
            (prefix.size == 0 || memcmp(path.data, prefix.data, prefix.size) == 0);
 }
 
-/* Is there anything that may be read and whose path begins with these bytes?  Where names have several
- * spellings, only the directory is looked at: the list is empty if there is nothing. */
+/* Return true if some readable path can begin with `prefix`. If the policy matches several
+ * spellings of a name, only the parent directory is checked, and the listing may turn out empty. */
 static bool reads_under(const struct access *a, struct bytes prefix)
 {
     const struct bytes *paths;
@@ -44,18 +44,18 @@ static bool reads_under(const struct access *a, struct bytes prefix)
     return false;
 }
 
-/* A hold is also shown to who may renew and release it. */
-static enum access_answer judge_token(const struct access *a,
-                                      const struct lock_table *table,
-                                      uint64_t token,
-                                      struct access_denial *ret_denial)
+/* Authorize a TOKEN query. A client that may renew or release a hold may also see it. */
+static enum access_answer authorize_token(const struct access *a,
+                                          const struct lock_table *table,
+                                          uint64_t token,
+                                          struct access_denial *ret_denial)
 {
     struct lock_hold_view hold;
     struct lock_session_view session;
     struct bytes path;
     bool is_hold = table != NULL && lock_find_token(table, token, &hold, &path);
     if (!is_hold && (table == NULL || !lock_find_file(table, token, &path)))
-        return ACCESS_YES; /* There is nothing to tell. */
+        return ACCESS_YES; /* The response reveals nothing. */
     path = access_rule_path(table, path, bytes_of(NULL, 0));
     if (access_reads(a, path) || policy_rights_allow(a->rights->rules, POLICY_ACQUIRE, path))
         return ACCESS_YES;
@@ -67,10 +67,10 @@ static enum access_answer judge_token(const struct access *a,
     return ACCESS_NO;
 }
 
-static enum access_answer judge_session(const struct access *a,
-                                        const struct lock_table *table,
-                                        uint64_t session_id,
-                                        struct access_denial *ret_denial)
+static enum access_answer authorize_session(const struct access *a,
+                                            const struct lock_table *table,
+                                            uint64_t session_id,
+                                            struct access_denial *ret_denial)
 {
     struct lock_session_view view;
     if (table == NULL || !lock_find_session(table, session_id, &view) ||
@@ -80,11 +80,11 @@ static enum access_answer judge_session(const struct access *a,
     return ACCESS_NO;
 }
 
-/* SHOW and LIST. */
-static enum access_answer judge_target(const struct access *a,
-                                       const struct lock_table *table,
-                                       const Hf__Query *q,
-                                       struct access_denial *ret_denial)
+/* Authorize a SHOW or LIST query. */
+static enum access_answer authorize_target(const struct access *a,
+                                           const struct lock_table *table,
+                                           const Hf__Query *q,
+                                           struct access_denial *ret_denial)
 {
     struct bytes hint = pack_bytes(q->path), path = hint;
     struct lock_target target = {hint, q->parent_id, q->file_id, pack_bytes(q->owner), q->or_name};
@@ -114,24 +114,24 @@ enum access_answer access_query(struct access *a,
     case HF__QUERY__WHAT__STATUS:
     case HF__QUERY__WHAT__MEMBERS:
     case HF__QUERY__WHAT__COUNTS:
-        return ACCESS_YES; /* Numbers, and the nodes' addresses. */
+        return ACCESS_YES; /* These reveal only counts and node addresses. */
     case HF__QUERY__WHAT__SESSIONS:
-        return ACCESS_YES; /* One by one. */
+        return ACCESS_YES; /* Each session is filtered separately. */
     case HF__QUERY__WHAT__SHOW:
     case HF__QUERY__WHAT__LIST:
-        return judge_target(a, table, q, ret_denial);
+        return authorize_target(a, table, q, ret_denial);
     case HF__QUERY__WHAT__LIST_PREFIX:
         return reads_under(a, path) ? ACCESS_YES : no(ret_denial, path);
     case HF__QUERY__WHAT__SESSION:
-        return judge_session(a, table, q->session_id, ret_denial);
+        return authorize_session(a, table, q->session_id, ret_denial);
     case HF__QUERY__WHAT__TOKEN:
-        return judge_token(a, table, q->token, ret_denial);
-    default: /* Of a newer version. */
+        return authorize_token(a, table, q->token, ret_denial);
+    default: /* A query type from a newer version. */
         return no(ret_denial, path);
     }
 }
 
-/* Of a rename, the name that may be seen. */
+/* Convert a rename with only one visible name into a release or a grant of that name. */
 static const struct lock_effect *
 half_of_rename(const struct lock_effect *e, bool sees_old, struct lock_effect *room)
 {
@@ -156,7 +156,8 @@ const struct lock_effect *access_effect(struct access *a,
 {
     if (a->rights == NULL)
         return e;
-    /* Files are nobody's: who made one in a place that he may not read is not told of it, either. */
+    /* Small files belong to no session, so even their creator needs the read right for their
+     * events. */
     bool is_file = e->type == LOCK_EFFECT_FILE || e->type == LOCK_EFFECT_REMOVED;
     if (session_id != 0 && !is_file && e->session_id == session_id &&
         access_owns_session(a, table, session_id))
@@ -172,7 +173,7 @@ const struct lock_effect *access_effect(struct access *a,
     return half_of_rename(e, sees, room);
 }
 
-/* Lists. ----------------------------------------------------------------------------------- */
+/* Listings. -------------------------------------------------------------------------------- */
 
 static struct bytes component_behind(struct bytes path, size_t at)
 {
@@ -181,8 +182,8 @@ static struct bytes component_behind(struct bytes path, size_t at)
     return bytes_of(p, slash != NULL ? (size_t)(slash - p) : path.size - at);
 }
 
-/* What there is in a directory that may not be read, on the way to what may: looked up one by one,
- * however many others are there. */
+/* List the entries of an unreadable directory that lead to readable paths. Each is looked up
+ * directly, so the cost does not depend on the directory's size. */
 static void list_ways(const struct access *a,
                       const struct lock_table *table,
                       struct bytes directory,
@@ -199,7 +200,7 @@ static void list_ways(const struct access *a,
         struct bytes name = component_behind(paths[i], below);
         if (after.size > 0 && bytes_compare(name, after) <= 0)
             continue;
-        after = name; /* Tree order: its like come directly behind it. */
+        after = name; /* In tree order, paths with the same component are adjacent. */
         struct bytes entry = bytes_of(paths[i].data, below + name.size);
         struct lock_node_view view = lock_lookup(table, entry);
         if (view.type != LOCK_NODE_NONE && !visit(arg, &view))
@@ -218,9 +219,9 @@ enum lock_code access_list(const struct access *a,
         return lock_list(table, directory, after, visit, arg);
     struct lock_node_view view = lock_lookup(table, directory);
     if (view.type != LOCK_NODE_DIRECTORY)
-        return LOCK_NOT_FOUND; /* A lock there would not be shown, either. */
+        return LOCK_NOT_FOUND; /* A lock at this path is hidden as well. */
     if (policy_rights_paths_vary(a->rights->rules,
-                                 POLICY_READ)) /* The visitor leaves out the others. */
+                                 POLICY_READ)) /* The visitor filters out hidden entries. */
         return lock_list(table, directory, after, visit, arg);
     list_ways(a, table, directory, after, visit, arg);
     return LOCK_OK;
@@ -228,7 +229,7 @@ enum lock_code access_list(const struct access *a,
 
 struct prefix_list {
     const struct access *access;
-    struct bytes within; /* What may be read, of which this walk is. */
+    struct bytes within; /* The readable subtree that is being walked. */
     bool (*visit)(void *arg, const struct lock_node_view *node);
     void *arg;
     bool stopped;
@@ -238,7 +239,7 @@ static bool prefix_visit(void *arg, const struct lock_node_view *node)
 {
     struct prefix_list *l = arg;
     if (!policy_path_covers(l->within, node->path))
-        return false; /* In tree order all of it came before: "jobs" and "jobs/a" before "jobs2". */
+        return false; /* Past the subtree: tree order puts "jobs/a" before "jobs2". */
     if (!access_reads(l->access, node->path))
         return true;
     l->stopped = !l->visit(l->arg, node);
@@ -251,15 +252,15 @@ static bool prefix_enter(void *arg, struct bytes path)
     return policy_path_covers(l->within, path) && access_reads(l->access, path);
 }
 
-/* On the way to something that may be read, or within it. */
+/* Descend only into readable directories and ancestors of readable paths. */
 static bool prefix_enter_way(void *arg, struct bytes path)
 {
     const struct prefix_list *l = arg;
     return access_sees(l->access, path, true);
 }
 
-/* One walk for each thing that may be read, in order: what may not be is not walked through.  One walk for
- * all where the policy does not tell the bytes of their names. */
+/* Walk each readable subtree in order, skipping hidden ones. If the policy matches several
+ * spellings of a name, walk the whole tree once with a filter. */
 void access_list_prefix(const struct access *a,
                         const struct lock_table *table,
                         struct bytes prefix,

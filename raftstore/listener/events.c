@@ -12,22 +12,22 @@
 #define CHUNK_BYTES (128u * 1024u)
 #define N_BUCKETS   1024u /* A power of two. */
 
-#define FIELD_HEAD_BYTES_MAX 6u /* Tag and size of an encoded event. */
+#define FIELD_HEAD_BYTES_MAX 6u /* Space for the tag and length of an encoded event. */
 
-/* One effect: the struct as it was, its bytes behind it. */
+/* An effect in the ring buffer, followed by the bytes of its paths and owner. */
 struct event_record {
     uint64_t index;
     uint64_t stamp_ns;
-    uint64_t size;             /* Of all of it, a multiple of 8. */
+    uint64_t size;             /* Total size including the trailing bytes; a multiple of 8. */
     struct lock_effect effect; /* Its pointers are stale: see record_effect(). */
 };
 
 struct chunk {
     TAILQ_ENTRY(chunk) link;
-    uint64_t last_ms; /* When it was last added to. */
-    size_t room;      /* Bytes. */
+    uint64_t last_ms; /* Time of the last append. */
+    size_t room;      /* Capacity of `data` in bytes. */
     size_t size;      /* Bytes in use. */
-    uint64_t n;       /* Records; never 0. */
+    uint64_t n;       /* Number of records; never 0. */
     uint64_t last_index;
     _Alignas(8) uint8_t data[];
 };
@@ -41,12 +41,12 @@ struct events {
     uint64_t bytes;
     uint64_t lost_to; /* Effects up to this index may be missing. */
     uint64_t now_ms;
-    uint64_t serial; /* Counts effects: a subscriber gets each only once. */
+    uint64_t serial; /* Numbers the effects, so that each reaches a subscriber only once. */
     unsigned n_subs;
     struct events_counts counts;
     struct sub_list by_session[N_BUCKETS];
     struct sub_list with_prefixes;
-    struct buf field; /* One encoded event. */
+    struct buf field; /* Scratch buffer for one encoded event. */
 };
 
 struct events *events_new(void)
@@ -59,7 +59,7 @@ struct events *events_new(void)
     return e;
 }
 
-/* The ring. -------------------------------------------------------------------------------- */
+/* Ring buffer. ----------------------------------------------------------------------------- */
 
 static struct chunk *take_oldest(struct events *e)
 {
@@ -101,10 +101,10 @@ void events_trim(struct events *e, uint64_t now_ms)
         drop_oldest(e);
 }
 
-/* Room for a new chunk, which a full ring makes by giving up its oldest.
+/* Evict the oldest chunks until `size` more bytes fit.
  *
- * Return: the memory of the last one given up, to be used again: fresh pages cost more than all
- * else here. */
+ * Return: the last evicted chunk for reuse, or NULL. Page faults on fresh memory would dominate the
+ * cost of adding events. */
 static struct chunk *make_room(struct events *e, size_t size)
 {
     struct chunk *c = NULL;
@@ -202,7 +202,7 @@ static bool is_of_file(const struct lock_effect *f)
     return f->type == LOCK_EFFECT_FILE || f->type == LOCK_EFFECT_REMOVED;
 }
 
-/* Whose session it concerns; 0: none. */
+/* Return the session that an effect belongs to, or 0. */
 static uint64_t concerned(const struct lock_effect *f)
 {
     return is_of_file(f) ? 0 : f->session_id;
@@ -213,7 +213,7 @@ static bool sub_wants(const struct events_sub *sub, const struct lock_effect *f)
     return (sub->session_id != 0 && sub->session_id == concerned(f)) || sub_wants_path(sub, f);
 }
 
-/* Encode as one field `events` of the message Events: tag 1, length, the Event. */
+/* Encode an effect as one `events` field of the Events message: tag 1, length, Event. */
 static struct bytes encode(struct events *e,
                            uint64_t index,
                            uint64_t stamp_ns,
@@ -246,13 +246,13 @@ static void deliver_to(struct events *e,
     if (sub->last_serial == e->serial || index <= sub->after_index)
         return;
     sub->last_serial = e->serial;
-    const struct lock_effect *told = sub->filter == NULL ? f : sub->filter(sub->arg, f, &room);
-    if (told == NULL)
+    const struct lock_effect *filtered = sub->filter == NULL ? f : sub->filter(sub->arg, f, &room);
+    if (filtered == NULL)
         return;
-    if (told != f) {
+    if (filtered != f) {
         e->counts.delivered++;
-        sub->deliver(sub->arg, encode(e, index, stamp_ns, told, wall_offset_ns));
-        *field = bytes_of(NULL, 0); /* Its bytes were overwritten. */
+        sub->deliver(sub->arg, encode(e, index, stamp_ns, filtered, wall_offset_ns));
+        *field = bytes_of(NULL, 0); /* encode() overwrote the shared encoding. */
         return;
     }
     if (field->data == NULL)
@@ -378,7 +378,7 @@ events_subscriber(struct events *e, uint64_t session_id, const struct events_sub
     return sub;
 }
 
-void events_tell(struct events *e,
+void events_send(struct events *e,
                  struct events_sub *sub,
                  uint64_t index,
                  const struct lock_effect *effect)

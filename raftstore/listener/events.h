@@ -1,10 +1,9 @@
-/* Notifications: what happened lately, and who wants to hear of it.
+/* Deliver lock events to subscribers, and keep recent events for replay.
  *
- * Every effect of every applied command goes into a ring, as the lock table tells it (one copy, no
- * encoding), so that a client that reconnects can resume behind the last event that it has seen.
- * The ring grows on demand up to EVENTS_RECORDS_MAX records and EVENTS_BYTES_MAX bytes, and gives
- * back what is older than EVENTS_AGE_MS.  An effect is encoded once, and only if a subscriber
- * matches.  On the loop's thread. */
+ * Every effect of an applied command is copied, unencoded, into a ring buffer, so that a
+ * reconnecting client can resume after the last event that it received. The ring grows on demand up
+ * to EVENTS_RECORDS_MAX records and EVENTS_BYTES_MAX bytes, and drops events older than
+ * EVENTS_AGE_MS. An effect is encoded once, and only if a subscriber matches. Loop thread only. */
 #ifndef HOLDFAST_LISTENER_EVENTS_H
 #define HOLDFAST_LISTENER_EVENTS_H
 
@@ -18,25 +17,25 @@
 #define EVENTS_RECORDS_MAX  65536u
 #define EVENTS_BYTES_MAX    (16u * 1024u * 1024u)
 #define EVENTS_AGE_MS       UINT64_C(120000)
-#define EVENTS_PREFIXES_MAX 256u /* Of one subscriber. */
+#define EVENTS_PREFIXES_MAX 256u /* Path prefixes per subscriber. */
 
 struct events;
 
-/* A subscriber; embedded in whatever is notified. Zeroed before its first use. */
+/* A subscriber to events. The caller allocates it and zeroes it before first use. */
 struct events_sub {
     uint64_t session_id;    /* 0 = none. */
-    struct bytes *prefixes; /* Owned, each one too. */
+    struct bytes *prefixes; /* The array and each prefix are owned. */
     unsigned n_prefixes;
-    uint64_t after_index; /* Nothing up to this index. */
-    uint64_t last_serial; /* The effect that it was given last. */
+    uint64_t after_index; /* Only events after this log index are delivered. */
+    uint64_t last_serial; /* Serial number of the last delivered effect. */
     bool active;
-    LIST_ENTRY(events_sub) session_link; /* In a bucket by session. */
-    LIST_ENTRY(events_sub) prefix_link;  /* In the list of those with prefixes. */
-    /* Take one event: the bytes of one `events` field of the message Events, tag included; they
-     * live for the call. */
+    LIST_ENTRY(events_sub) session_link; /* In the hash bucket of `session_id`. */
+    LIST_ENTRY(events_sub) prefix_link;  /* In the list of subscribers with prefixes. */
+    /* Receive one event, encoded as an `events` field of the Events message with its tag. The bytes
+     * are valid only during the call. */
     void (*deliver)(void *arg, struct bytes field);
-    /* NULL, or what it may be told of an effect that it wants: the effect itself, `room` filled in
-     * with something else, or NULL: nothing. */
+    /* Optional filter for matching effects. Returns `effect`, a modified copy in `room`, or NULL to
+     * drop the event. */
     const struct lock_effect *(*filter)(void *arg,
                                         const struct lock_effect *effect,
                                         struct lock_effect *room);
@@ -44,12 +43,12 @@ struct events_sub {
 };
 
 struct events *events_new(void);
-void events_free(struct events *e); /* No subscriber may be left. NULL is accepted. */
+void events_free(struct events *e); /* Requires no subscribers. Accepts NULL. */
 
-/* Effects of one command were applied.
+/* Store and publish the effects of one applied command.
  *
- * @session_id: whose command it was; 0 = nobody's.  What happened to small files is told with it, so
- * that a client knows its own doing; but it concerns no session, only those who follow the path.
+ * @session_id: the session that sent the command, or 0. Small-file events carry it so that a client
+ * recognizes its own changes, but they are delivered only by path.
  * @wall_offset_ns: wall clock minus cluster time, for Event.wall_ms. */
 void events_add(struct events *e,
                 uint64_t index,
@@ -58,53 +57,54 @@ void events_add(struct events *e,
                 const struct lock_effects *effects,
                 int64_t wall_offset_ns);
 
-/* What happened up to `index` is not known (start from a snapshot, an installed image). */
+/* Discard all stored events and mark those up to `index` as missed. Call after loading a snapshot.
+ */
 void events_lost(struct events *e, uint64_t index);
 
-/* Forget what is too old. Call it every second or so. */
+/* Drop events older than EVENTS_AGE_MS. Call about once a second. */
 void events_trim(struct events *e, uint64_t now_ms);
 
-/* Subscribe (instead of what the subscriber had subscribed to before).
+/* Subscribe `sub`, replacing its previous subscription.
  *
- * Return: 0; -EINVAL more than EVENTS_PREFIXES_MAX prefixes. */
+ * Return: 0, or -EINVAL if there are more than EVENTS_PREFIXES_MAX prefixes. */
 int events_subscribe(struct events *e, struct events_sub *sub, const Hf__Subscribe *request);
 void events_unsubscribe(struct events *e, struct events_sub *sub);
 
-/* Who subscribed to this session.
+/* Iterate over the subscribers of a session.
  *
- * @after: the one that this returned before; NULL: the first.
- * Return: NULL: nobody more. */
+ * @after: the previous result, or NULL to start.
+ * Return: the next subscriber, or NULL at the end. */
 struct events_sub *
 events_subscriber(struct events *e, uint64_t session_id, const struct events_sub *after);
 
-/* Tell one of them something that is no part of the log.
+/* Send one subscriber an event that does not come from the log.
  *
- * @index: the log's last one, as far as applied. */
-void events_tell(struct events *e,
+ * @index: the last applied log index. */
+void events_send(struct events *e,
                  struct events_sub *sub,
                  uint64_t index,
                  const struct lock_effect *effect);
 
-/* Is everything behind `from_index` still known? */
+/* Return true if all events after `from_index` are still stored. */
 bool events_reach(const struct events *e, uint64_t from_index);
 
-/* Deliver what matched behind `sub->after_index` and is still known. */
+/* Deliver the stored events after `sub->after_index` that match the subscription. */
 void events_replay(struct events *e, struct events_sub *sub, int64_t wall_offset_ns);
 
 unsigned events_n_subs(const struct events *e);
-uint64_t events_bytes(const struct events *e); /* Memory of the ring. */
+uint64_t events_bytes(const struct events *e); /* Memory used by the ring buffer. */
 
-/* Effects of applied commands, since the start of this node. */
+/* Counts of applied effects since this node started. */
 struct events_counts {
-    uint64_t grants; /* Conversions too. */
+    uint64_t grants; /* Includes conversions. */
     uint64_t waits;
-    uint64_t refusals; /* Of requests that had waited. */
+    uint64_t refusals; /* Waiters that were refused. */
     uint64_t renewals;
     uint64_t releases;
     uint64_t expiries;
-    uint64_t other_ends; /* Broken, ended with a session, ... */
+    uint64_t other_ends; /* Holds that were broken, lost with their session, and so on. */
     uint64_t sessions_ended;
-    uint64_t delivered; /* To subscribers: one to each. */
+    uint64_t delivered; /* Events sent, counted once per subscriber. */
 };
 struct events_counts events_counts(const struct events *e);
 

@@ -1,6 +1,6 @@
-/* Recent times in logarithmic buckets: percentiles within about 6 %, at 4 KiB.
+/* A 4 KiB logarithmic histogram of recent latencies, with percentiles accurate to about 6%.
  *
- * Two windows take turns, so that a percentile covers the last 10 to 20 seconds. */
+ * Two windows alternate, so that a percentile covers the last 10 to 20 seconds. */
 #ifndef HOLDFAST_LISTENER_HISTOGRAM_H
 #define HOLDFAST_LISTENER_HISTOGRAM_H
 
@@ -12,13 +12,13 @@
 struct histogram {
     uint32_t counts[2][HISTOGRAM_BUCKETS];
     unsigned current;
-    uint64_t begin_ns; /* Of the current window. */
+    uint64_t begin_ns; /* Start of the current window. */
 };
 
-/* Record a value (any unit) at this instant. */
+/* Record a value, in any unit, at time `now_ns`. */
 void histogram_add(struct histogram *h, uint64_t now_ns, uint64_t value);
 
-/* The value that `permille` of 1000 recent ones do not exceed; 0 = none recorded. */
+/* Return the given quantile (500 = median) of the recent values, or 0 if there are none. */
 uint64_t histogram_permille(const struct histogram *h, unsigned permille);
 
 #endif

@@ -6,29 +6,28 @@
 
 #include <stdlib.h>
 
-#define LOOKS_MAX 64u /* Holds that a try is compared with. */
-#define TRIES_MAX                                                                                  \
-    4096u /* That are put off.  What is beyond goes into the replica's bounded queue. */
+#define LOOKS_MAX 64u   /* Maximum number of holds examined for one try-lock. */
+#define TRIES_MAX 4096u /* Limit on deferred try-locks; further ones are submitted directly. */
 
-/* A try that was put off. */
-struct
-try {
-    TAILQ_ENTRY(try) link;
+/* A non-blocking acquire that is deferred until a probe completes. */
+struct deferred {
+    TAILQ_ENTRY(deferred) link;
     uint64_t request_id;
-    uint64_t due_ns; /* From then on nobody more is asked. */
+    uint64_t due_ns; /* No new probe is started after this time. */
     size_t size;
     uint8_t packed[];
 };
-TAILQ_HEAD(try_list, try);
+TAILQ_HEAD(deferred_list, deferred);
 
-struct inquiry {
-    LIST_ENTRY(inquiry) of_holder;
-    TAILQ_ENTRY(inquiry) link;
-    struct conn *holder;         /* Who was asked. */
-    struct lock_hold_view hold;  /* `owner` is owned, the other bytes are empty. */
-    struct bytes path;           /* Owned. */
-    uint64_t due_ns;             /* When an answer is no longer waited for. */
-    struct try_list tries, late; /* Before and after the question left. */
+struct holder_probe {
+    LIST_ENTRY(holder_probe) of_holder;
+    TAILQ_ENTRY(holder_probe) link;
+    struct conn *holder;        /* Connection of the probed client. */
+    struct lock_hold_view hold; /* Owns `owner`; the other byte fields are empty. */
+    struct bytes path;          /* Owned. */
+    uint64_t due_ns;            /* Deadline for the holder's response. */
+    struct deferred_list tries,
+        late; /* Try-locks that arrived before and after the probe was sent. */
 };
 
 static uint64_t now(const struct listener *l)
@@ -36,20 +35,21 @@ static uint64_t now(const struct listener *l)
     return clock_mono_ns(l->config.clock);
 }
 
-/* ---- Who is in the way --------------------------------------------------------------------- */
+/* ---- Finding conflicting holders ----------------------------------------------------------- */
 
-/* Of those that are in the way, the first that was granted: each is asked about in its turn. */
+/* Search for the conflicting hold with the lowest token, so that holders are probed in grant order.
+ */
 struct holder_search {
     const struct lock_command *command;
-    uint64_t after; /* Holds up to this token were asked about. */
+    uint64_t after; /* Holds up to this token have been probed. */
     unsigned n;
     bool found;
     struct lock_hold_view hold;
     size_t path_size;
-    char path[LOCK_PATH_BYTES_MAX]; /* Where the hold stands: perhaps above or below. */
+    char path[LOCK_PATH_BYTES_MAX]; /* Path of the hold; may be an ancestor or descendant. */
 };
 
-static bool look_at(void *arg, struct bytes path, const struct lock_hold_view *h)
+static bool visit_hold_at(void *arg, struct bytes path, const struct lock_hold_view *h)
 {
     struct holder_search *s = arg;
     const struct lock_command *c = s->command;
@@ -66,13 +66,13 @@ static bool look_at(void *arg, struct bytes path, const struct lock_hold_view *h
     return true;
 }
 
-static bool look(void *arg, const struct lock_hold_view *h)
+static bool visit_hold(void *arg, const struct lock_hold_view *h)
 {
     struct holder_search *s = arg;
-    return look_at(arg, s->command->paths[0], h);
+    return visit_hold_at(arg, s->command->paths[0], h);
 }
 
-/* The client to ask about a hold; NULL: it is as the table has it. */
+/* Return the connection to probe about a hold, or NULL if the lock table alone decides. */
 static struct conn *holder_of(const struct listener *l,
                               const struct lock_hold_view *h,
                               const struct lock_command *command)
@@ -84,15 +84,16 @@ static struct conn *holder_of(const struct listener *l,
     const struct events_sub *sub = NULL;
     while ((sub = events_subscriber(l->config.events, h->session_id, sub)) != NULL) {
         struct conn *c = sub->arg;
-        if (c->answers && c->session_id == h->session_id) /* Else it only looks on. */
+        /* Other subscribers only observe the session. */
+        if (c->accepts_probes && c->session_id == h->session_id)
             return c;
     }
     return NULL;
 }
 
-/* ---- Questions ----------------------------------------------------------------------------- */
+/* ---- Sending probes ------------------------------------------------------------------------ */
 
-static void ask(struct inquiry *q)
+static void send_probe(struct holder_probe *q)
 {
     struct listener *l = q->holder->listener;
     struct lock_effect wanted = {
@@ -107,9 +108,9 @@ static void ask(struct inquiry *q)
         .path = q->path,
         .owner = q->hold.owner,
     };
-    q->due_ns = now(l) + INQUIRY_MS * NS_PER_MS;
-    TAILQ_INSERT_TAIL(&l->inquiries, q, link);
-    events_tell(l->config.events, q->holder->sub, l->config.applied_index(l->config.arg), &wanted);
+    q->due_ns = now(l) + HOLDER_PROBE_MS * NS_PER_MS;
+    TAILQ_INSERT_TAIL(&l->probes, q, link);
+    events_send(l->config.events, q->holder->sub, l->config.applied_index(l->config.arg), &wanted);
 }
 
 static struct bytes keep(struct bytes b)
@@ -117,19 +118,19 @@ static struct bytes keep(struct bytes b)
     return bytes_of(xmemdup(b.data, b.size), b.size);
 }
 
-/* Return: NULL: there are too many. */
-static struct inquiry *
-inquiry_about(struct conn *holder, struct bytes path, const struct lock_hold_view *h)
+/* Find or create the probe for a path and owner. Return NULL if the client has HOLDER_PROBE_MAX. */
+static struct holder_probe *
+probe_get(struct conn *holder, struct bytes path, const struct lock_hold_view *h)
 {
-    struct inquiry *q;
+    struct holder_probe *q;
     unsigned n = 0;
-    LIST_FOREACH(q, &holder->inquiries, of_holder)
+    LIST_FOREACH(q, &holder->probes, of_holder)
     {
         if (bytes_equal(q->path, path) && bytes_equal(q->hold.owner, h->owner))
             return q;
         n++;
     }
-    if (n >= INQUIRY_MAX)
+    if (n >= HOLDER_PROBE_MAX)
         return NULL;
     q = xcalloc(1, sizeof *q);
     q->holder = holder;
@@ -139,26 +140,26 @@ inquiry_about(struct conn *holder, struct bytes path, const struct lock_hold_vie
     q->path = keep(path);
     TAILQ_INIT(&q->tries);
     TAILQ_INIT(&q->late);
-    LIST_INSERT_HEAD(&holder->inquiries, q, of_holder);
+    LIST_INSERT_HEAD(&holder->probes, q, of_holder);
     return q;
 }
 
-/* Out of all lists; its tries are the caller's. */
-static void inquiry_end(struct inquiry *q)
+/* Unlink and free a probe. The caller must already have taken its try-locks. */
+static void probe_free(struct holder_probe *q)
 {
-    TAILQ_REMOVE(&q->holder->listener->inquiries, q, link);
+    TAILQ_REMOVE(&q->holder->listener->probes, q, link);
     LIST_REMOVE(q, of_holder);
     free((void *)(uintptr_t)q->hold.owner.data);
     free((void *)(uintptr_t)q->path.data);
     free(q);
 }
 
-/* Whoever is in the way of a try next.
+/* Find or create the probe for the next hold that conflicts with `command`.
  *
- * @after: see struct holder_search.
- * Return: NULL: nobody is to be asked. */
-static struct inquiry *
-find_inquiry(struct listener *l, const struct lock_command *command, uint64_t after)
+ * @after: skip holds up to this token.
+ * Return: NULL if no holder needs to be probed. */
+static struct holder_probe *
+find_probe(struct listener *l, const struct lock_command *command, uint64_t after)
 {
     struct access_state state = l->config.state(l->config.arg);
     struct lock_resolved storage;
@@ -166,36 +167,37 @@ find_inquiry(struct listener *l, const struct lock_command *command, uint64_t af
         return NULL;
     struct holder_search s = {.command = command, .after = after};
     struct lock_node_view node = lock_lookup(state.table, command->paths[0]);
-    lock_node_conflicts(state.table, &node, command->start, command->end, command->mode, look, &s);
-    lock_holds_around(state.table, command->paths[0], look_at, &s);
+    lock_node_conflicts(state.table, &node, command->start, command->end, command->mode, visit_hold,
+                        &s);
+    lock_holds_around(state.table, command->paths[0], visit_hold_at, &s);
     struct conn *holder = s.found ? holder_of(l, &s.hold, command) : NULL;
-    return holder != NULL ? inquiry_about(holder, bytes_of(s.path, s.path_size), &s.hold) : NULL;
+    return holder != NULL ? probe_get(holder, bytes_of(s.path, s.path_size), &s.hold) : NULL;
 }
 
-static void wait_for(struct inquiry *q, struct try *t)
+static void wait_for(struct holder_probe *q, struct deferred *t)
 {
     bool is_new = TAILQ_EMPTY(&q->tries);
     TAILQ_INSERT_TAIL(is_new ? &q->tries : &q->late, t, link);
     if (is_new)
-        ask(q);
+        send_probe(q);
 }
 
-bool inquiry_put_off(struct listener *l,
-                     struct request *r,
-                     const struct lock_command *command,
-                     struct bytes packed)
+bool holder_probe_defer(struct listener *l,
+                        struct request *r,
+                        const struct lock_command *command,
+                        struct bytes packed)
 {
-    /* (Of several paths at once the table alone decides.) */
+    /* Acquires of several paths are not probed. */
     if (command->op != LOCK_OP_ACQUIRE || command->wait_ms != 0 || command->n_paths != 1 ||
         l->n_tries >= TRIES_MAX)
         return false;
-    struct inquiry *q = find_inquiry(l, command, 0);
+    struct holder_probe *q = find_probe(l, command, 0);
     if (q == NULL)
         return false;
-    struct try *t = xmalloc(sizeof *t + packed.size);
-    *t = (struct try){.request_id = request_id(r),
-                      .due_ns = now(l) + INQUIRY_MS * NS_PER_MS,
-                      .size = packed.size};
+    struct deferred *t = xmalloc(sizeof *t + packed.size);
+    *t = (struct deferred){.request_id = request_id(r),
+                           .due_ns = now(l) + HOLDER_PROBE_MS * NS_PER_MS,
+                           .size = packed.size};
     memcpy(t->packed, packed.data, packed.size);
     l->n_tries++;
     span_event(r->span, "holder asked", NULL, 0);
@@ -203,36 +205,37 @@ bool inquiry_put_off(struct listener *l,
     return true;
 }
 
-/* ---- Answers ------------------------------------------------------------------------------- */
+/* ---- Responses ----------------------------------------------------------------------------- */
 
-static void submit(struct listener *l, struct try *t)
+static void submit(struct listener *l, struct deferred *t)
 {
     struct request *r = request_find(&l->requests, t->request_id);
     l->n_tries--;
     if (r != NULL)
-        (void)request_submit(l, r, bytes_of(t->packed, t->size)); /* Else its client was told. */
+        /* On failure, the client is notified. */
+        (void)request_submit(l, r, bytes_of(t->packed, t->size));
     free(t);
 }
 
-static void submit_all(struct listener *l, struct try_list *tries)
+static void submit_all(struct listener *l, struct deferred_list *tries)
 {
-    struct try *t;
+    struct deferred *t;
     while ((t = TAILQ_FIRST(tries)) != NULL) {
         TAILQ_REMOVE(tries, t, link);
         submit(l, t);
     }
 }
 
-static struct inquiry *inquiry_answered(struct conn *c, const struct lock_command *command)
+static struct holder_probe *probe_for_response(struct conn *c, const struct lock_command *command)
 {
-    struct inquiry *q;
-    if (command->token != 0 || command->n_paths != 1 || LIST_EMPTY(&c->inquiries))
+    struct holder_probe *q;
+    if (command->token != 0 || command->n_paths != 1 || LIST_EMPTY(&c->probes))
         return NULL;
     const struct listener_config *config = &c->listener->config;
     struct lock_resolved storage;
     if (lock_resolve(config->state(config->arg).table, command, &storage, &command) != LOCK_OK)
         return NULL;
-    LIST_FOREACH(q, &c->inquiries, of_holder)
+    LIST_FOREACH(q, &c->probes, of_holder)
     {
         if (bytes_equal(q->path, command->paths[0]) && bytes_equal(q->hold.owner, command->owner))
             return q;
@@ -240,46 +243,47 @@ static struct inquiry *inquiry_answered(struct conn *c, const struct lock_comman
     return NULL;
 }
 
-bool inquiry_confirmed(struct conn *c, const struct lock_command *command)
+bool holder_probe_confirmed(struct conn *c, const struct lock_command *command)
 {
-    struct inquiry *q =
-        command->op == LOCK_OP_RENEW && command->ttl_ms == 0 ? inquiry_answered(c, command) : NULL;
+    struct holder_probe *q = command->op == LOCK_OP_RENEW && command->ttl_ms == 0
+                                 ? probe_for_response(c, command)
+                                 : NULL;
     if (q == NULL)
         return false;
-    struct try_list tries = TAILQ_HEAD_INITIALIZER(tries);
+    struct deferred_list tries = TAILQ_HEAD_INITIALIZER(tries);
     TAILQ_CONCAT(&tries, &q->tries, link);
     if (TAILQ_EMPTY(&q->late)) {
-        inquiry_end(q);
+        probe_free(q);
     } else {
         TAILQ_CONCAT(&q->tries, &q->late, link);
-        TAILQ_REMOVE(&c->listener->inquiries, q, link);
-        ask(q);
+        TAILQ_REMOVE(&c->listener->probes, q, link);
+        send_probe(q);
     }
     submit_all(c->listener, &tries);
     return true;
 }
 
-void inquiry_released(struct conn *c, const struct lock_command *command)
+void holder_probe_released(struct conn *c, const struct lock_command *command)
 {
     struct listener *l = c->listener;
     bool whole = command->start == 0 && command->end == LOCK_RANGE_END;
-    struct inquiry *q =
-        command->op == LOCK_OP_RELEASE && whole ? inquiry_answered(c, command) : NULL;
+    struct holder_probe *q =
+        command->op == LOCK_OP_RELEASE && whole ? probe_for_response(c, command) : NULL;
     if (q == NULL)
         return;
-    struct try_list tries = TAILQ_HEAD_INITIALIZER(tries);
+    struct deferred_list tries = TAILQ_HEAD_INITIALIZER(tries);
     uint64_t token = q->hold.token;
-    struct try *t;
+    struct deferred *t;
     TAILQ_CONCAT(&tries, &q->tries, link);
     TAILQ_CONCAT(&tries, &q->late, link);
-    inquiry_end(q);
+    probe_free(q);
     while ((t = TAILQ_FIRST(&tries)) != NULL) {
         struct lock_command tried;
         TAILQ_REMOVE(&tries, t, link);
-        q = NULL; /* Others may hold it beside that one. */
+        q = NULL; /* Other holders may share the lock. */
         if (now(l) < t->due_ns &&
             translate_parse(&l->arena, bytes_of(t->packed, t->size), &tried) == 0)
-            q = find_inquiry(l, &tried, token);
+            q = find_probe(l, &tried, token);
         if (q != NULL)
             wait_for(q, t);
         else
@@ -287,29 +291,29 @@ void inquiry_released(struct conn *c, const struct lock_command *command)
     }
 }
 
-/* ---- No answer ----------------------------------------------------------------------------- */
+/* ---- Timeouts and disconnects -------------------------------------------------------------- */
 
-static void give_up(struct inquiry *q)
+static void probe_expire(struct holder_probe *q)
 {
     struct listener *l = q->holder->listener;
-    struct try_list tries = TAILQ_HEAD_INITIALIZER(tries);
+    struct deferred_list tries = TAILQ_HEAD_INITIALIZER(tries);
     TAILQ_CONCAT(&tries, &q->tries, link);
     TAILQ_CONCAT(&tries, &q->late, link);
-    inquiry_end(q);
+    probe_free(q);
     submit_all(l, &tries);
 }
 
-void inquiry_abandon(struct conn *c)
+void holder_probe_abandon(struct conn *c)
 {
-    struct inquiry *q;
-    while ((q = LIST_FIRST(&c->inquiries)) != NULL)
-        give_up(q);
+    struct holder_probe *q;
+    while ((q = LIST_FIRST(&c->probes)) != NULL)
+        probe_expire(q);
 }
 
-uint64_t inquiry_flush(struct listener *l, uint64_t now_ns)
+uint64_t holder_probe_flush(struct listener *l, uint64_t now_ns)
 {
-    struct inquiry *q;
-    while ((q = TAILQ_FIRST(&l->inquiries)) != NULL && q->due_ns <= now_ns)
-        give_up(q);
+    struct holder_probe *q;
+    while ((q = TAILQ_FIRST(&l->probes)) != NULL && q->due_ns <= now_ns)
+        probe_expire(q);
     return q != NULL ? q->due_ns : UINT64_MAX;
 }

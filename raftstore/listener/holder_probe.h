@@ -1,27 +1,29 @@
-/* Is a hold that is in the way of a try still in use?
+/* Before a non-blocking acquire fails, ask the conflicting holder whether it still uses the lock.
  *
- * close(2) ends a flock or fcntl lock, but a mount hears of it from the kernel only when close()
- * has returned, or little before.  Somebody on another host who is told at once, and tries without
- * waiting, can be sooner at the leader than the mount's RELEASE.  So before such a try (an ACQUIRE
- * with wait_ms 0) is refused because of what hangs on another client's session, the leader asks that
- * client:
+ * close(2) releases a flock or fcntl lock, but the kernel notifies the mount only around the time
+ * that close() returns. A process on another host that learns of the close and immediately tries
+ * the lock can reach the leader before the mount's RELEASE. So when a try-lock (an ACQUIRE with
+ * wait_ms 0) conflicts with a session-bound hold of another client, the leader probes that client:
  *
- *     the one that tries        leader                                the one that holds
- *        |--- ACQUIRE, no wait --->|--- event WANTED, code "conflict" ------>| reads all that the
- *        |                         |                                         | kernel has for it
- *        |<-- conflict ------------|<-- RENEW, by owner: it is in use -------|
- *        |<-- granted -------------|<-- RELEASE, by owner: it was closed ----|
+ *     requester                 leader                                      holder
+ *        |--- ACQUIRE, no wait --->|--- event WANTED, code "conflict" ------>| reads all pending
+ *        |                         |                                         | kernel requests
+ *        |<-- conflict ------------|<-- RENEW, by owner: still in use -------|
+ *        |<-- granted -------------|<-- RELEASE, by owner: closed -----------|
  *
- * - The try is put off until the answer has been submitted, and goes into the log behind it.  It
- *   stands in no queue of the lock table: nobody waits for it, and it closes no circle.
- * - The RENEW stays here: what hangs on a session can't be renewed, and the log need not know.
- * - One question about an owner is out at a time.  Whoever comes meanwhile shares the next one: an
- *   answer says nothing about what was closed after it was given.
- * - Who does not answer within INQUIRY_MS, or is not connected, keeps nobody waiting: the try goes
- *   on as it is.  Only clients that know level 1 are asked.  Holds of other sorts need no question:
- *   their ends are answered when they are done.
+ * The try-lock is deferred until the holder's response has been submitted, and follows it in the
+ * log. It is in no queue of the lock table, so it blocks no request and cannot cause a deadlock.
  *
- * On the loop's thread. */
+ * The RENEW is not logged, because a session-bound hold has nothing to renew.
+ *
+ * One probe per path and owner is in flight at a time. Try-locks that arrive meanwhile share the
+ * next probe, because a response says nothing about later closes.
+ *
+ * If the holder is disconnected or does not respond within HOLDER_PROBE_MS, the try-lock is
+ * submitted anyway. Only clients with feature level 1 or higher are probed. Other kinds of hold
+ * need no probe, because their release returns only after it is committed.
+ *
+ * Loop thread only. */
 #ifndef HOLDFAST_LISTENER_HOLDER_PROBE_H
 #define HOLDFAST_LISTENER_HOLDER_PROBE_H
 
@@ -32,38 +34,39 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#define INQUIRY_MS  UINT64_C(200) /* A mount on a busy machine takes some ten. */
-#define INQUIRY_MAX 1024u         /* Questions to one client that are out. */
+#define HOLDER_PROBE_MS  UINT64_C(200) /* Probe timeout; a busy mount takes tens of ms. */
+#define HOLDER_PROBE_MAX 1024u         /* Probes in flight per client. */
 
 struct conn;
 struct listener;
 struct request;
 
-struct inquiry;
-LIST_HEAD(inquiry_list, inquiry);   /* To one client. */
-TAILQ_HEAD(inquiry_queue, inquiry); /* All, the oldest first. */
+struct holder_probe;
+LIST_HEAD(holder_probe_list, holder_probe);   /* Probes to one client. */
+TAILQ_HEAD(holder_probe_queue, holder_probe); /* All probes, oldest first. */
 
-/* A checked command: is it a try that has to wait for an answer?
+/* Defer an authorized command if it is a try-lock whose conflicting holder must be probed.
  *
- * @packed: its bytes; copied.
- * Return: true: it is submitted later. */
-bool inquiry_put_off(struct listener *l,
-                     struct request *r,
-                     const struct lock_command *command,
-                     struct bytes packed);
+ * @packed: the encoded command; copied.
+ * Return: true if the command was deferred and will be submitted later. */
+bool holder_probe_defer(struct listener *l,
+                        struct request *r,
+                        const struct lock_command *command,
+                        struct bytes packed);
 
-/* Does this command say that a hold is in use, and no more?  Then it is not to be submitted. */
-bool inquiry_confirmed(struct conn *c, const struct lock_command *command);
+/* Handle a RENEW that responds to a probe. If this returns true, the caller must not submit the
+ * command. */
+bool holder_probe_confirmed(struct conn *c, const struct lock_command *command);
 
-/* It was submitted: does it end what was asked about? */
-void inquiry_released(struct conn *c, const struct lock_command *command);
+/* Resume the deferred try-locks if `command`, which was just submitted, releases a probed hold. */
+void holder_probe_released(struct conn *c, const struct lock_command *command);
 
-/* The client that was asked is gone. */
-void inquiry_abandon(struct conn *c);
+/* Cancel the probes of a closing connection and submit their try-locks. */
+void holder_probe_abandon(struct conn *c);
 
-/* Give up what took too long.
+/* Expire overdue probes and submit their try-locks.
  *
- * Return: when to call again, by the listener's clock; UINT64_MAX: need not be. */
-uint64_t inquiry_flush(struct listener *l, uint64_t now_ns);
+ * Return: the next deadline on the listener's clock, or UINT64_MAX if there is none. */
+uint64_t holder_probe_flush(struct listener *l, uint64_t now_ns);
 
 #endif

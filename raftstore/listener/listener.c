@@ -7,16 +7,16 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define GRACE_MS           500 /* A new connection is not closed to make room for others. */
-#define EVENTS_FRAME_BYTES (256u * 1024u) /* Gathered events are sealed at this size. */
+#define GRACE_MS           500 /* A connection younger than this is never evicted to make room. */
+#define EVENTS_FRAME_BYTES (256u * 1024u) /* Batched events are framed at this size. */
 
 static void requests_orphan(struct conn *c)
 {
     struct request *r;
     while ((r = LIST_FIRST(&c->requests)) != NULL) {
         LIST_REMOVE(r, link);
-        request_keep_asker(r);
-        r->owner = NULL; /* Freed when its outcome comes. */
+        request_keep_requester(r);
+        r->owner = NULL; /* The request is freed when it completes. */
     }
 }
 
@@ -37,7 +37,7 @@ void conn_close(struct conn *c)
     stream_close(c->stream);
     requests_orphan(c);
     discard_queued(c);
-    inquiry_abandon(c);
+    holder_probe_abandon(c);
     if (c->sub != NULL) {
         events_unsubscribe(l->config.events, c->sub);
         free(c->sub);
@@ -67,7 +67,7 @@ static void conn_count(struct conn *c)
     c->counted = bytes;
 }
 
-/* Does it leave too much unread? */
+/* Return true if the client has too much unread output. */
 static bool conn_is_slow(struct conn *c)
 {
     const struct listener_config *config = &c->listener->config;
@@ -80,7 +80,8 @@ static bool conn_is_slow(struct conn *c)
 
 struct buf *conn_out(struct conn *c)
 {
-    struct buf *out = stream_out(c->stream); /* Marks it for the flush, which closes doomed ones. */
+    /* Schedules the flush, which closes a doomed connection. */
+    struct buf *out = stream_out(c->stream);
     if (c->doomed)
         return NULL;
     if (conn_is_slow(c)) {
@@ -111,7 +112,7 @@ void conn_seal_events(struct conn *c)
 void conn_event(void *arg, struct bytes field)
 {
     struct conn *c = arg;
-    (void)stream_out(c->stream); /* Marks it. */
+    (void)stream_out(c->stream); /* Schedules a flush of the stream. */
     if (c->doomed)
         return;
     if (conn_is_slow(c)) {
@@ -150,7 +151,7 @@ static void conn_drained(void *arg)
     c->listener->config.chunk_taken(c->listener->config.arg, id, false);
 }
 
-/* Input and end. --------------------------------------------------------------------------- */
+/* Input and disconnects. ------------------------------------------------------------------- */
 
 static int conn_on_frame(void *arg, struct bytes body)
 {
@@ -196,13 +197,14 @@ static uint64_t now_ms_of(const struct listener *l)
 static void refuse_full(struct listener *l)
 {
     uint64_t now_ms = now_ms_of(l);
-    if (l->told_full_ms != 0 && now_ms - l->told_full_ms < 10000)
+    if (l->full_logged_ms != 0 && now_ms - l->full_logged_ms < 10000)
         return;
-    l->told_full_ms = now_ms;
+    l->full_logged_ms = now_ms;
     LOG_WARN("too many client connections, more are refused", "max=%u", l->config.connections_max);
 }
 
-/* Who says nothing must not keep clients out: the oldest of them goes, if it had its time. */
+/* Evict the oldest connection without a hello, once it is older than GRACE_MS, so that idle
+ * connections cannot lock out clients. */
 static void make_room(struct listener *l)
 {
     struct conn *oldest = TAILQ_FIRST(&l->fresh);
@@ -228,7 +230,7 @@ void listener_adopt(struct listener *l, struct stream *s)
     c->stream = s;
     c->begin_ms = now_ms_of(l);
     LIST_INIT(&c->requests);
-    LIST_INIT(&c->inquiries);
+    LIST_INIT(&c->probes);
     for (unsigned lane = 0; lane < LANES; lane++)
         flow_init(&c->flows[lane], c);
     TAILQ_INSERT_TAIL(&l->fresh, c, link);
@@ -274,8 +276,8 @@ uint64_t listener_flush(struct listener *l, uint64_t now_ns)
 {
     for (unsigned lane = 0; lane < LANES; lane++)
         admit_queued(&l->schedulers[lane], now_ns);
-    uint64_t inquiry_ns = inquiry_flush(l, now_ns), queued_ns = schedulers_due_ns(l);
-    return inquiry_ns < queued_ns ? inquiry_ns : queued_ns;
+    uint64_t probe_ns = holder_probe_flush(l, now_ns), queued_ns = schedulers_due_ns(l);
+    return probe_ns < queued_ns ? probe_ns : queued_ns;
 }
 
 bool listener_can_admit(const struct listener *l)
@@ -301,7 +303,7 @@ void listener_drop_subscribers(struct listener *l)
     }
 }
 
-/* The object. ------------------------------------------------------------------------------ */
+/* Creation and shutdown. ------------------------------------------------------------------- */
 
 struct listener *listener_new(const struct listener_config *config)
 {
@@ -323,9 +325,9 @@ struct listener *listener_new(const struct listener_config *config)
     scheduler_init(&l->schedulers[LANE_READS], l->config.window, LISTENER_READ_WAIT_NS);
     TAILQ_INIT(&l->fresh);
     TAILQ_INIT(&l->conns);
-    TAILQ_INIT(&l->inquiries);
+    TAILQ_INIT(&l->probes);
     arena_init(&l->arena);
-    arena_init(&l->answer_arena);
+    arena_init(&l->response_arena);
     return l;
 }
 
@@ -349,7 +351,7 @@ void listener_drain(struct listener *l)
     l->draining = true;
 }
 
-struct listener_stats listener_figures(const struct listener *l)
+struct listener_stats listener_basic_stats(const struct listener *l)
 {
     struct listener_stats s = l->stats;
     s.connections = l->n_conns;
@@ -362,7 +364,7 @@ struct listener_stats listener_figures(const struct listener *l)
 
 struct listener_stats listener_stats(const struct listener *l)
 {
-    struct listener_stats s = listener_figures(l);
+    struct listener_stats s = listener_basic_stats(l);
     s.command_p50_us = histogram_permille(&l->command_us, 500);
     s.command_p99_us = histogram_permille(&l->command_us, 990);
     return s;
@@ -389,7 +391,7 @@ static void listener_unref(void *arg)
     access_policy_unref(l->policy);
     buf_deinit(&l->changed);
     arena_deinit(&l->arena);
-    arena_deinit(&l->answer_arena);
+    arena_deinit(&l->response_arena);
     free(l);
     closed(closed_arg);
 }

@@ -1,16 +1,15 @@
-/* The client listener: connections of clients, their requests and their subscriptions.
+/* The client-facing server of a node: connections, requests and subscriptions.
  *
- * It speaks the protocol and knows nothing of Raft: what to do with a request comes from the node
- * through `struct listener_config`, what came of it goes back with listener_done_*().
+ * The listener implements the client protocol and knows nothing about Raft. It passes requests to
+ * the node through `struct listener_config`, and the node returns results with listener_*_done().
  *
- * Bounds: connections, requests in flight per connection (reads, commands and an operator's
- * requests each by themselves; sessions' keepalives always have room), frames, subscribers'
- * prefixes, and output that a client does not read (it is then disconnected; events can be resumed
- * by index), for each and for all together.  A connection that does not say hello in time is
- * closed.  All on the loop's thread.
+ * The listener limits connections, frame sizes, prefixes per subscriber, and requests in flight per
+ * connection (separately for reads, commands and admin requests; keepalives are exempt). It also
+ * limits unread output, per client and in total, and disconnects slow clients, which can resume
+ * their events by index. A connection that sends no hello in time is closed. Loop thread only.
  *
  * Fairness: commands and reads each pass through a scheduler (scheduler.h), in which a connection
- * is a flow.  A connection's commands keep their order, except that keepalives bypass the queue. */
+ * is a flow. A connection's commands keep their order, except that keepalives bypass the queue. */
 #ifndef HOLDFAST_LISTENER_LISTENER_H
 #define HOLDFAST_LISTENER_LISTENER_H
 
@@ -28,12 +27,13 @@
 #include "holdfast.pb-c.h"
 
 #define LISTENER_CONNECTIONS_MAX 10000u
-#define LISTENER_REQUESTS_MAX    16384u               /* In flight on one connection, by kind. */
-#define LISTENER_OUTPUT_MAX      (16u * 1024 * 1024)  /* Not read by the client. */
-#define LISTENER_OUTPUT_TOTAL    (256u * 1024 * 1024) /* Of all clients together; beyond it, */
-#define LISTENER_OUTPUT_FAIR     (64u * 1024)         /* one that does not read may keep this. */
-#define LISTENER_WINDOW          1024u /* Commands in the replica; the same number of reads. */
-#define LISTENER_HELLO_MS        UINT64_C(5000)
+#define LISTENER_REQUESTS_MAX    16384u               /* In flight per connection and kind. */
+#define LISTENER_OUTPUT_MAX      (16u * 1024 * 1024)  /* Unread output per client. */
+#define LISTENER_OUTPUT_TOTAL    (256u * 1024 * 1024) /* Unread output of all clients. */
+/* Limit for a stalled client once LISTENER_OUTPUT_TOTAL is exceeded. */
+#define LISTENER_OUTPUT_FAIR (64u * 1024)
+#define LISTENER_WINDOW      1024u /* Commands in the replica; the same number of reads. */
+#define LISTENER_HELLO_MS    UINT64_C(5000)
 
 /* How long a request may wait for room in the window.  The limit for commands is short because it
  * also bounds the delay of a renewal or release behind them.  Reads must outlast an election. */
@@ -43,10 +43,10 @@
 struct listener;
 struct request_stats;
 
-/* What clients are told about where the leader is. */
+/* The leader hint that is sent to clients. */
 struct listener_leader {
     uint64_t id;         /* 0 = unknown. */
-    const char *address; /* Its client address; "" = unknown. */
+    const char *address; /* The leader's client address; "" = unknown. */
 };
 
 struct listener_config {
@@ -59,41 +59,41 @@ struct listener_config {
     size_t output_total_max;  /* 0 = LISTENER_OUTPUT_TOTAL. */
     uint64_t hello_ms;        /* 0 = LISTENER_HELLO_MS. */
     unsigned window;          /* 0 = LISTENER_WINDOW. */
-    struct audit *audit;      /* For lines about denials; NULL = none. */
-    struct spans *spans;      /* Of requests; NULL = none are made. */
+    struct audit *audit;      /* Audit log for denials and admin requests; NULL = none. */
+    struct spans *spans;      /* Queue for request spans; NULL disables tracing. */
     void *arg;
 
     struct listener_leader (*leader)(void *arg);
-    /* Fill members of the hello; memory from the arena. */
+    /* Fill in the member list of the hello, allocating from `arena`. */
     void (*members)(void *arg, struct arena *arena, Hf__NodeHello *hello);
-    /* A checked command; listener_command_done() follows if REPLICA_OK. */
+    /* Submit a validated command. If this returns REPLICA_OK, listener_command_done() follows. */
     enum replica_status (*submit)(void *arg,
                                   uint64_t now_ns,
                                   uint64_t request_id,
                                   enum replica_urgency urgency,
                                   struct bytes command);
-    /* A linearizable read: listener_read_done() follows if REPLICA_OK. */
+    /* Start a linearizable read. If this returns REPLICA_OK, listener_read_done() follows. */
     enum replica_status (*read)(void *arg, uint64_t now_ns, uint64_t request_id);
-    /* What a policy's decisions are made from, and who is in a try's way (holder_probe.h). */
+    /* Return the state used for authorization and for holder probes (holder_probe.h). */
     struct access_state (*state)(void *arg);
-    /* Append the NodeFrame that answers a query from the present state, as far as `access` lets
-     * that be seen (access_query() said yes); `arena` is for use. */
+    /* Append the NodeFrame that responds to an authorized query, built from the current state and
+     * filtered by `access`. `arena` is scratch memory. */
     void (*answer)(void *arg,
                    const struct access *access,
                    uint64_t frame_id,
                    const Hf__Query *query,
                    struct arena *arena,
                    struct buf *out);
-    /* An operator's request; listener_admin_done() or listener_chunk() follow if REPLICA_OK. Else
-     * *ret_text may say why (static storage). */
+    /* Start an admin request. If this returns REPLICA_OK, listener_admin_done() or listener_chunk()
+     * follows. Otherwise *ret_text may be set to a static error message. */
     enum replica_status (*admin)(void *arg,
                                  uint64_t now_ns,
                                  uint64_t request_id,
                                  const Hf__Admin *admin,
                                  const char **ret_text);
-    /* The client took the chunk put last, or (gone) its connection ended before it did. */
+    /* The last snapshot chunk has been sent or, if `gone`, the connection closed first. */
     void (*chunk_taken)(void *arg, uint64_t request_id, bool gone);
-    /* The cluster's level (wire/level.h), as far as applied. */
+    /* Return the cluster's applied feature level (wire/level.h). */
     uint32_t (*level)(void *arg);
     /* Applied index (for SubscribeReply) and wall clock minus cluster time. */
     uint64_t (*applied_index)(void *arg);
@@ -102,28 +102,30 @@ struct listener_config {
 
 struct listener *listener_new(const struct listener_config *config);
 
-/* Listen on one address more (TCP or Unix).  Return: as bind_listen(). */
+/* Listen on an additional TCP or Unix address. Return: as bind_listen(). */
 int listener_listen(struct listener *l,
                     const struct address *address,
                     bool insecure,
                     char **ret_message);
 uint16_t listener_port(const struct listener *l);
 
-/* A client connected by a stream that is not started yet; it is the listener's from now on. */
+/* Take ownership of a connected client stream that has not been started yet. */
 void listener_adopt(struct listener *l, struct stream *s);
 
-/* Who asked, for audit lines. */
-struct listener_asker {
-    char client[64]; /* Address; "" = unknown: he is gone. */
+/* The client that sent a request, for audit records. */
+struct listener_requester {
+    char client[64]; /* Client address; "" if unknown. */
     enum identity_kind kind;
-    char name[IDENTITY_NAME_BYTES_MAX + 1]; /* Of the certificate. */
+    char name[IDENTITY_NAME_BYTES_MAX + 1]; /* Name in the client certificate. */
     uint8_t trace_id[TRACE_ID_BYTES];       /* All zero = none. */
 };
-void listener_asker(const struct listener *l, uint64_t request_id, struct listener_asker *ret);
-/* Add the pairs client=, certificate=, trace_id=, as far as known. */
-void listener_add_asker(struct buf *line, const struct listener_asker *a);
+void listener_requester(const struct listener *l,
+                        uint64_t request_id,
+                        struct listener_requester *ret);
+/* Append the client=, certificate= and trace_id= fields that are known. */
+void listener_add_requester(struct buf *line, const struct listener_requester *a);
 
-/* Outcomes. A client that has gone meanwhile is no error. */
+/* Complete a request. The client may have disconnected in the meantime. */
 void listener_command_done(struct listener *l,
                            uint64_t now_ns,
                            uint64_t request_id,
@@ -136,57 +138,58 @@ void listener_admin_done(struct listener *l,
                          enum replica_status status,
                          const char *text,
                          uint64_t index);
-/* One piece of an answer in several; `chunk->last` ends the request.  config.chunk_taken follows,
- * unless it was the last.
- * Return: false when the client is gone. */
+/* Send one chunk of a snapshot. `chunk->last` completes the request; for other chunks,
+ * config.chunk_taken follows.
+ * Return: false if the client has disconnected. */
 bool listener_chunk(struct listener *l, uint64_t request_id, const Hf__SnapshotChunk *chunk);
 
-/* Judge clients by this policy from now on, in what is under way too; connections stay.  Who
- * resumes a subscription from before is told that there is a gap: what was kept from him would be
- * missing.
+/* Apply a new policy, including to requests in flight. Connections stay open. A client that resumes
+ * a subscription from before the change is notified of missed events, because the old policy may
+ * have hidden some.
  *
- * @policy: gets a reference of the listener's; NULL: by the kind of their certificates. */
+ * @policy: the listener takes its own reference. NULL authorizes by certificate kind. */
 void listener_set_policy(struct listener *l, struct access_policy *policy);
 
-/* Ends the connections of all subscribers: they missed events, and learn it when they resume. */
+/* Disconnect all subscribers. They learn that they missed events when they resume. */
 void listener_drop_subscribers(struct listener *l);
 
-/* The cluster's level has risen: clients that know of levels are told. */
+/* Notify the clients that support feature levels that the cluster's level has risen. */
 void listener_tell_level(struct listener *l);
 
-/* From now on refuse new requests with SHUTTING_DOWN (and accept no connection). */
+/* Reject new requests with SHUTTING_DOWN, and accept no more connections. */
 void listener_drain(struct listener *l);
 
-/* At the end of each turn of the loop, before what was submitted is proposed.
+/* Admit queued requests and expire holder probes. Call at the end of each loop iteration, before
+ * the replica proposes the submitted commands.
  *
- * Return: when to call again, by the listener's clock; UINT64_MAX: need not be. */
+ * Return: the time of the next call on the listener's clock, or UINT64_MAX if none is needed. */
 uint64_t listener_flush(struct listener *l, uint64_t now_ns);
 
 /* Return true if requests have completed since listener_flush() and queued ones can take their
  * place.  The caller must then call listener_flush() again without waiting. */
 bool listener_can_admit(const struct listener *l);
 
-/* Every second or so: connections without hello. */
+/* Close connections whose hello has timed out. Call about once a second. */
 void listener_sweep(struct listener *l);
 
 struct listener_stats {
     unsigned connections;
-    unsigned requests; /* In flight. */
+    unsigned requests; /* Requests in flight. */
     unsigned subscribers;
-    uint64_t output_bytes;                         /* Not yet taken by clients. */
-    uint64_t accepted, refused_busy, dropped_slow; /* Since start. */
-    uint64_t keepalives;                           /* Of sessions: accepted since start. */
-    uint64_t denied;                               /* Requests; since start. */
-    uint64_t command_p50_us, command_p99_us;       /* Arrival to answer, recent. */
+    uint64_t output_bytes;                         /* Output that clients have not read yet. */
+    uint64_t accepted, refused_busy, dropped_slow; /* Totals since startup. */
+    uint64_t keepalives;                           /* Session keepalives accepted since startup. */
+    uint64_t denied;                               /* Requests denied since startup. */
+    uint64_t command_p50_us, command_p99_us;       /* Recent latency from arrival to response. */
 };
 struct listener_stats listener_stats(const struct listener *l);
 
-/* The same without the percentiles; cheap. */
-struct listener_stats listener_figures(const struct listener *l);
+/* Like listener_stats(), but cheaper because it omits the percentiles. */
+struct listener_stats listener_basic_stats(const struct listener *l);
 
 unsigned listener_connections_max(const struct listener *l);
 
-/* What was counted of requests; lives as long as the listener. */
+/* Return the request counters, which are valid as long as the listener. */
 const struct request_stats *listener_counts(const struct listener *l);
 
 void listener_close(struct listener *l, void (*closed)(void *arg), void *arg);

@@ -1,4 +1,4 @@
-/* What clients may do: the listener's side of access.h. */
+/* Apply the authorization rules of access.h to the requests and events of a client connection. */
 #include "raftstore/listener/listener_internal.h"
 
 #include "raftstore/base/clock.h"
@@ -32,7 +32,8 @@ static void denied(struct conn *c, const struct access_denial *denial, struct bu
     buf_add(ret_message, "", 1);
 }
 
-/* The command with one field set anew: of one that comes twice the last counts. */
+/* Return the encoded command with `field` appended. In protobuf, the last occurrence of a field
+ * wins. */
 static struct bytes append(struct listener *l, struct bytes command, struct bytes field)
 {
     l->changed.size = 0;
@@ -72,8 +73,8 @@ enum access_answer conn_may_command(struct conn *c,
     struct access_denial denial;
     if (a->rights != NULL)
         state = l->config.state(l->config.arg);
-    enum access_answer answer = access_command(a, &state, command, &denial);
-    switch (answer) {
+    enum access_answer decision = access_command(a, &state, command, &denial);
+    switch (decision) {
     case ACCESS_YES_BOUND:
         *bytes = with_flags(l, *bytes, command->flags & ~LOCK_F_ANYWHERE);
         return ACCESS_YES;
@@ -94,17 +95,17 @@ enum access_answer conn_may_command(struct conn *c,
     case ACCESS_LATER:
         break;
     }
-    return answer;
+    return decision;
 }
 
-bool conn_may_query(struct conn *c, const Hf__Query *q, bool answered, struct buf *ret_message)
+bool conn_may_query(struct conn *c, const Hf__Query *q, bool responding, struct buf *ret_message)
 {
     struct listener *l = c->listener;
     struct access *a = conn_access(c);
     struct access_denial denial;
     if (a->rights == NULL)
         return true;
-    const struct lock_table *table = answered ? l->config.state(l->config.arg).table : NULL;
+    const struct lock_table *table = responding ? l->config.state(l->config.arg).table : NULL;
     if (access_query(a, table, q, &denial) == ACCESS_YES)
         return true;
     denied(c, &denial, ret_message);
@@ -127,7 +128,7 @@ conn_filter(void *arg, const struct lock_effect *effect, struct lock_effect *roo
     struct listener *l = c->listener;
     struct access *a = conn_access(c);
     if (level_of_effect(effect->type) > c->access.level)
-        return NULL; /* The client's program does not know what that is. */
+        return NULL; /* The client's version does not support this event type. */
     if (a->rights == NULL)
         return effect;
     return access_effect(a, l->config.state(l->config.arg).table, c->sub->session_id, effect, room);

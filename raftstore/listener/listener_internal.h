@@ -1,4 +1,4 @@
-/* What listener.c (connections) and listener_request.c (what is said on them) share. */
+/* State and functions shared by the source files of the client listener (listener.h). */
 #ifndef HOLDFAST_LISTENER_LISTENER_INTERNAL_H
 #define HOLDFAST_LISTENER_LISTENER_INTERNAL_H
 
@@ -19,42 +19,42 @@ enum lane { LANE_COMMANDS, LANE_READS, LANES };
 
 /* Why a frame is being handled. */
 enum frame_origin {
-    FRAME_ARRIVED,  /* It was just read, and may have to be queued. */
-    FRAME_ADMITTED, /* It was queued, and it is its turn. */
-    FRAME_OVERDUE,  /* It was queued for too long. */
-    FRAME_EVICTED,  /* Its queue was too large, or its connection ended. */
+    FRAME_ARRIVED,  /* The frame was just read, and may have to be queued. */
+    FRAME_ADMITTED, /* The frame was queued and has now been admitted. */
+    FRAME_OVERDUE,  /* The frame timed out in the queue. */
+    FRAME_EVICTED,  /* The queue was too large, or the connection closed. */
 };
 
 /* A client's connection. */
 struct conn {
-    TAILQ_ENTRY(conn) link; /* In `fresh` until its hello, then in `conns`. */
+    TAILQ_ENTRY(conn) link; /* In listener.fresh until the hello, then in listener.conns. */
     struct listener *listener;
     struct stream *stream;
-    struct listener_asker who; /* Once it was asked for: conn_who(). */
-    struct access access;      /* conn_access() brings it up to date. */
+    struct listener_requester requester; /* Cached by conn_requester(). */
+    struct access access;                /* Refreshed by conn_access(). */
     struct request_list requests;
     unsigned n_requests[REQUEST_KINDS];
     struct flow flows[LANES];
     bool hello;
-    bool answers;                  /* Questions about its holds: see holder_probe.h. */
-    uint64_t session_id;           /* For which it sent a command last. */
-    struct inquiry_list inquiries; /* That it was sent. */
-    bool doomed;                   /* Does not read: to be closed at the flush. */
-    uint64_t begin_ms;             /* When it was accepted; the clock's. */
-    struct events_sub *sub;        /* Owned; NULL = never subscribed. */
-    struct buf events;             /* Fields of the Events frame that is being gathered. */
-    uint64_t chunk_request;        /* Whose chunk is on its way; 0 = none. */
-    size_t counted;                /* What of the listener's output_bytes is this one's. */
-    bool is_old_mount;             /* A mount that does not know LOCK_LEVEL_IDENTITY. */
-    char old_mount_host[LOCK_HOST_BYTES_MAX + 1]; /* From its hello. */
+    bool accepts_probes;             /* The client responds to holder probes (holder_probe.h). */
+    uint64_t session_id;             /* Session of the client's last command. */
+    struct holder_probe_list probes; /* Probes in flight to this client. */
+    bool doomed;            /* The client is too slow; the next flush closes the connection. */
+    uint64_t begin_ms;      /* Time of the accept, on the listener's clock. */
+    struct events_sub *sub; /* Owned; NULL = never subscribed. */
+    struct buf events;      /* Encoded events for the next Events frame. */
+    uint64_t chunk_request; /* Request whose snapshot chunk is being sent; 0 = none. */
+    size_t counted;         /* This connection's share of listener.output_bytes. */
+    bool is_old_mount;      /* A mount that does not know LOCK_LEVEL_IDENTITY. */
+    char old_mount_host[LOCK_HOST_BYTES_MAX + 1]; /* Host name from the old mount's hello. */
 };
 
 TAILQ_HEAD(conn_list, conn);
 
 struct listener {
     struct listener_config config;
-    struct arena arena;        /* Requests while they are read. */
-    struct arena answer_arena; /* Answers to queries while they are made. */
+    struct arena arena;          /* Scratch memory for parsing requests. */
+    struct arena response_arena; /* Scratch memory for building query responses. */
     struct requests requests;
     struct scheduler schedulers[LANES];
     struct {
@@ -65,53 +65,54 @@ struct listener {
     struct bind_set binds[LISTENER_BINDS_MAX];
     unsigned n_binds;
     unsigned n_binds_open;
-    struct access_policy *policy; /* NULL: none. */
-    uint64_t policy_index;        /* Events up to this one were filtered by an older one. */
+    struct access_policy *policy; /* NULL if no policy is configured. */
+    uint64_t policy_index;        /* Events up to this index were filtered by an older policy. */
     struct access_log denials;
-    bool has_trace; /* The request that is being read belongs to this trace: */
+    bool has_trace; /* `trace` is the trace context of the current request. */
     struct trace_context trace;
-    struct buf changed;     /* A command with a field set by us. */
-    struct conn_list fresh; /* No hello yet; oldest first. */
+    struct buf changed;     /* Scratch buffer for a command that authorization modified. */
+    struct conn_list fresh; /* Connections without a hello, oldest first. */
     struct conn_list conns;
-    struct inquiry_queue inquiries;
-    unsigned n_tries; /* That wait for their answers. */
+    struct holder_probe_queue probes;
+    unsigned n_tries; /* Try-locks that are deferred for holder probes. */
     unsigned n_conns;
-    size_t output_bytes; /* Waiting for all clients, as of when each was last looked at. */
+    size_t output_bytes; /* Unread output of all clients, as last measured. */
     bool draining;
-    uint64_t told_full_ms;         /* When "too many connections" was logged last. */
+    uint64_t full_logged_ms;       /* When "too many connections" was logged last. */
     uint64_t old_mount_log_due_ms; /* No refused directory rename is logged before this time. */
     struct histogram command_us;
-    unsigned what; /* Kind of the request at hand, for what is counted. */
+    unsigned what; /* Kind of the current request, for request_stats.h. */
     struct request_stats counts;
     struct listener_stats stats;
     void (*closed)(void *arg);
     void *closed_arg;
 };
 
-/* Where to append frames; NULL when the connection has too much unread output (it is doomed). */
+/* Return the output buffer of a connection, or NULL if the client has too much unread output and
+ * will be disconnected. */
 struct buf *conn_out(struct conn *c);
 void conn_close(struct conn *c);
 
-/* What the client may do, as of now. */
+/* Return the client's authorization state under the current policy. */
 struct access *conn_access(struct conn *c);
 
-/* May it send that?  What may not is counted and logged, and the sentence for the client is
- * appended, with a NUL.
+/* Authorize a command, query or admin request. A denial is counted and logged, and a NUL-terminated
+ * error message is appended to `ret_message`.
  *
- * @bytes:    the packed command; set to another one (that lasts until the next call) if it may do
- * it with a field changed.
- * @answered: the answer is about to be made; else it is to be asked for.
+ * @bytes: the encoded command. If it is allowed only with a changed field, this is set to a
+ * modified copy that is valid until the next call.
+ * @responding: true just before the response is built; false for the check before the read.
  * @ret_code: the result to send for ACCESS_UNRESOLVED.
- * Return: ACCESS_YES, _NO, _NO_SESSION, _LATER or _UNRESOLVED. */
+ * Return: for a command, ACCESS_YES, _NO, _NO_SESSION, _LATER or _UNRESOLVED. */
 enum access_answer conn_may_command(struct conn *c,
                                     const struct lock_command *command,
                                     struct bytes *bytes,
                                     enum lock_code *ret_code,
                                     struct buf *ret_message);
-bool conn_may_query(struct conn *c, const Hf__Query *q, bool answered, struct buf *ret_message);
+bool conn_may_query(struct conn *c, const Hf__Query *q, bool responding, struct buf *ret_message);
 bool conn_may_admin(struct conn *c, struct buf *ret_message);
 
-/* struct events_sub.filter */
+/* Filter events by the client's policy and feature level (events_sub.filter). */
 const struct lock_effect *
 conn_filter(void *arg, const struct lock_effect *effect, struct lock_effect *room);
 
@@ -127,47 +128,48 @@ enum old_mount_verdict old_mount_check(struct conn *caller, const struct lock_co
 
 /* listener_trace.c ------------------------------------------------------------------------- */
 
-/* Who it is, without a trace.  With an audit it is called at the hello, so that it is known when
- * the stream is gone. */
-const struct listener_asker *conn_who(struct conn *c);
+/* Return the client's address and certificate, without a trace id. If auditing is enabled, this is
+ * called at the hello, so that the result is still available after the stream closes. */
+const struct listener_requester *conn_requester(struct conn *c);
 
-/* A frame came, with these bytes as its trace (ClientFrame.trace; may be empty). */
+/* Set the trace context of the current frame from ClientFrame.trace, which may be empty. */
 void conn_trace(struct conn *c, struct bytes trace);
 
-/* A request was begun: its place in a trace, its span, a debug line. */
+/* Attach the trace context to a new request, start its span and write a debug log line. */
 void conn_trace_request(struct conn *c, struct request *r, const char *name, struct bytes path);
 
-/* It is answered: with a failure's sentence, or NULL. */
-void request_trace_answered(struct request *r, const char *failure);
+/* End a request's span. `failure` is the error message, or NULL on success. */
+void request_trace_end(struct request *r, const char *failure);
 
-/* The client is gone, but its command is under way: who it was is kept with that. */
-void request_keep_asker(struct request *r);
+/* Save the client's identity in a command that is still in flight when its connection closes. */
+void request_keep_requester(struct request *r);
 
-/* The client is gone, but its command is under way: who it was is kept with that. */
-void request_keep_asker(struct request *r);
+void request_keep_requester(struct request *r);
 
-/* A line of what the client may not do. @what: the verb; may be NULL. */
+/* Write an audit record for a denial. `what` is the denied verb, or NULL. */
 void conn_audit_denied(struct conn *c, const char *what, struct bytes path, struct bytes reason);
 
-/* What an operator asked for, kept with the request; and what became of it. */
+/* conn_audit_admin() saves the audit fields of an admin request, and request_audit_admin() writes
+ * them with the result. */
 void conn_audit_admin(struct conn *c, struct request *r, const Hf__Admin *a);
 void request_audit_admin(struct listener *l,
                          const struct request *r,
                          enum replica_status status,
                          const char *text);
 
-/* End the Events frame that is being gathered, so that what is appended next comes after it. */
+/* Write the batched events as one Events frame, so that later output follows them. */
 void conn_seal_events(struct conn *c);
 
 /* Append one field of an Events frame (struct events_sub.deliver). */
 void conn_event(void *arg, struct bytes field);
 
-/* Give a command to the node, if its client is still there.
+/* Submit a command to the node, unless its client has disconnected.
  *
- * Return: false: it was not taken; the client was told, and the request is over. */
+ * Return: false if the command was not submitted. The request is then freed, and a connected client
+ * has received an error. */
 bool request_submit(struct listener *l, struct request *r, struct bytes command);
 
-/* A frame of a client. Return: 0, or a negative errno that ends the connection. */
+/* Handle a frame from a client. Return: 0, or a negative errno that closes the connection. */
 int conn_frame(struct conn *c, struct bytes body);
 
 /* Handle a request that a scheduler returned, and free it. */

@@ -1,4 +1,4 @@
-/* What clients say, and what they are answered. */
+/* Parse and dispatch client requests, and send the responses. */
 #include "raftstore/listener/listener_internal.h"
 
 #include "raftstore/base/clock.h"
@@ -32,7 +32,7 @@ static void fail(struct conn *c, uint64_t frame_id, Hf__Failure__Code code, cons
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     Hf__Failure failure = HF__FAILURE__INIT;
     failure.code = code;
-    failure.text = (char *)(uintptr_t)text; /* Only read by the packer. */
+    failure.text = (char *)(uintptr_t)text; /* The encoder only reads the string. */
     failure.leader_id = leader.id;
     failure.leader_client_address = (char *)(uintptr_t)leader.address;
     frame.id = frame_id;
@@ -66,19 +66,19 @@ fail_status(struct conn *c, uint64_t frame_id, enum replica_status status, const
     fail(c, frame_id, table[i].code, text != NULL && *text != '\0' ? text : table[i].text);
 }
 
-/* The same, and the request's span ends. */
+/* Send an error response for `r` and end its span. */
 static void
 fail_request(struct conn *c, struct request *r, enum replica_status status, const char *text)
 {
-    request_trace_answered(r, status == REPLICA_NOT_LEADER ? "not the leader" : "not done");
+    request_trace_end(r, status == REPLICA_NOT_LEADER ? "not the leader" : "not done");
     fail_status(c, r->frame_id, status, text);
 }
 
-/* @sentence: ends with a NUL; given up. */
-static void deny(struct conn *c, uint64_t frame_id, struct buf *sentence)
+/* Send a DENIED response, and free the NUL-terminated `message`. */
+static void deny(struct conn *c, uint64_t frame_id, struct buf *message)
 {
-    fail(c, frame_id, HF__FAILURE__CODE__DENIED, (const char *)sentence->data);
-    buf_deinit(sentence);
+    fail(c, frame_id, HF__FAILURE__CODE__DENIED, (const char *)message->data);
+    buf_deinit(message);
 }
 
 /* Requests. -------------------------------------------------------------------------------- */
@@ -89,7 +89,7 @@ static int on_hello(struct conn *c, const Hf__ClientHello *h)
     char agent[VERSION_AGENT_BYTES];
     if (h->version < WIRE_VERSION_MIN || h->version_min > WIRE_VERSION) {
         fail(c, 0, HF__FAILURE__CODE__VERSION, "no protocol version that both sides speak");
-        conn_close(c); /* Writes the answer. */
+        conn_close(c); /* Closing flushes the response. */
         return 0;
     }
     uint32_t level = l->config.level(l->config.arg);
@@ -100,7 +100,7 @@ static int on_hello(struct conn *c, const Hf__ClientHello *h)
             "this cluster serves programs of Holdfast %s or later: install one on this host",
             level_version(level_clients_min(level)));
         fail(c, 0, HF__FAILURE__CODE__VERSION, text);
-        conn_close(c); /* Writes the answer. */
+        conn_close(c); /* Closing flushes the response. */
         return 0;
     }
     c->access.level = h->level;
@@ -123,22 +123,24 @@ static int on_hello(struct conn *c, const Hf__ClientHello *h)
     TAILQ_REMOVE(&l->fresh, c, link);
     TAILQ_INSERT_TAIL(&l->conns, c, link);
     c->hello = true;
-    c->answers = h->level >= 1;
+    c->accepts_probes = h->level >= 1;
     if (l->config.audit != NULL)
-        (void)conn_who(c);
+        (void)conn_requester(c);
     stream_set_frame_bytes_max(c->stream, FRAME_CLIENT_BYTES_MAX);
     LOG_DEBUG("client connected", "agent=%s host=%s", log_quote(bytes_str(h->agent)),
               log_quote(bytes_str(h->host)));
     return 0;
 }
 
-/* A client has one of these under way, or a few. */
+/* Keepalives and session closes are exempt from the in-flight limit, because a client sends few at
+ * a time. */
 static bool is_keepalive(unsigned what)
 {
     return what == LOCK_OP_SESSION_KEEPALIVE || what == LOCK_OP_SESSION_CLOSE;
 }
 
-/* A slot for a request, or NULL after the client was told that it has too many in flight. */
+/* Allocate a request. If the node is stopping or the client has too many in flight, send an error
+ * and return NULL. */
 static struct request *begin(struct conn *c, uint64_t frame_id, enum request_kind kind)
 {
     struct listener *l = c->listener;
@@ -208,8 +210,8 @@ static bool admit(struct conn *c, uint64_t frame_id, enum lane lane, enum replic
     return false;
 }
 
-/* An answer that is not from the log.  There is no stamp: nothing was done at any time. */
-static void answer_code(struct conn *c, uint64_t frame_id, enum lock_code code)
+/* Respond with a result that does not come from the log, and so has no timestamp. */
+static void respond_code(struct conn *c, uint64_t frame_id, enum lock_code code)
 {
     struct listener *l = c->listener;
     const struct lock_result result = {.code = code};
@@ -219,23 +221,24 @@ static void answer_code(struct conn *c, uint64_t frame_id, enum lock_code code)
         translate_result(&result, 0, frame_id, out);
 }
 
-/* Return: false: it may not, and was told. */
+/* Authorize a command. If it may not proceed, send the response and return false. */
 static bool
 may_command(struct conn *c, uint64_t frame_id, const struct lock_command *k, struct bytes *bytes)
 {
-    struct buf sentence = BUF_INIT;
+    struct buf message = BUF_INIT;
     enum lock_code code = LOCK_INVALID;
-    enum access_answer answer = conn_may_command(c, k, bytes, &code, &sentence);
-    if (answer == ACCESS_NO)
-        deny(c, frame_id, &sentence);
-    else if (answer == ACCESS_NO_SESSION) /* Or it is another's: which is nothing to tell. */
-        answer_code(c, frame_id, LOCK_NO_SESSION);
-    else if (answer == ACCESS_UNRESOLVED)
-        answer_code(c, frame_id, code);
-    else if (answer == ACCESS_LATER)
+    enum access_answer decision = conn_may_command(c, k, bytes, &code, &message);
+    if (decision == ACCESS_NO)
+        deny(c, frame_id, &message);
+    else if (decision ==
+             ACCESS_NO_SESSION) /* Do not reveal that another client owns the session. */
+        respond_code(c, frame_id, LOCK_NO_SESSION);
+    else if (decision == ACCESS_UNRESOLVED)
+        respond_code(c, frame_id, code);
+    else if (decision == ACCESS_LATER)
         fail_status(c, frame_id, REPLICA_BUSY, NULL);
-    buf_deinit(&sentence);
-    return answer == ACCESS_YES;
+    buf_deinit(&message);
+    return decision == ACCESS_YES;
 }
 
 /* Return: false if the command was refused and the client has its response. */
@@ -264,14 +267,15 @@ trace_target(struct conn *c, struct request *r, const char *name, const struct l
     conn_trace_request(c, r, name, path);
 }
 
-/* Of these every client sends many, and nobody asks where they went. */
+/* Session commands are frequent and of little interest, so they do not start traces. */
 static bool is_session_op(enum lock_op op)
 {
     return op == LOCK_OP_SESSION_OPEN || op == LOCK_OP_SESSION_KEEPALIVE ||
            op == LOCK_OP_SESSION_CLOSE;
 }
 
-/* Nothing of it is done: a part that some nodes don't know would be done by the others. */
+/* Reject a command that needs a higher feature level. Applying it would make nodes of different
+ * versions diverge. */
 static void refuse_newer(struct conn *c, uint64_t frame_id, struct bytes command)
 {
     char text[200];
@@ -292,8 +296,8 @@ bool request_submit(struct listener *l, struct request *r, struct bytes command)
         return false;
     }
     l->what = r->what;
-    /* The clock is read after the request was: cluster time is stamped from it, and a client
-     * counts its deadline from before it sent. */
+    /* Read the clock after the request has arrived: cluster time is stamped from it, and the client
+     * measures its deadline from before it sent the request. */
     status = l->config.submit(l->config.arg, clock_mono_ns(l->config.clock), request_id(r),
                               urgency_of(r->what), command);
     if (status == REPLICA_OK) {
@@ -303,7 +307,7 @@ bool request_submit(struct listener *l, struct request *r, struct bytes command)
         return true;
     }
     if (status == REPLICA_TOO_NEW) {
-        request_trace_answered(r, "too new");
+        request_trace_end(r, "too new");
         refuse_newer(c, r->frame_id, command);
     } else {
         fail_request(c, r, status, NULL);
@@ -337,8 +341,8 @@ static void on_command(struct conn *c, uint64_t frame_id, struct bytes bytes)
     c->session_id = checked.session_id;
     if (!is_safe_for_old_mounts(c, frame_id, &checked))
         return;
-    if (inquiry_confirmed(c, &checked)) {
-        answer_code(c, frame_id, LOCK_OK);
+    if (holder_probe_confirmed(c, &checked)) {
+        respond_code(c, frame_id, LOCK_OK);
         return;
     }
     struct request *r = begin(c, frame_id, REQUEST_COMMAND);
@@ -350,13 +354,13 @@ static void on_command(struct conn *c, uint64_t frame_id, struct bytes bytes)
                                      (checked.flags & LOCK_F_OR_NAME) != 0};
         trace_target(c, r, wire_op_name(checked.op), &target);
     }
-    if (inquiry_put_off(l, r, &checked, bytes) || !request_submit(l, r, bytes))
+    if (holder_probe_defer(l, r, &checked, bytes) || !request_submit(l, r, bytes))
         return;
     l->stats.keepalives += checked.op == LOCK_OP_SESSION_KEEPALIVE;
-    inquiry_released(c, &checked);
+    holder_probe_released(c, &checked);
 }
 
-/* Move bytes to *at, which goes on behind them. */
+/* Copy `data` to *at, point `data` at the copy, and advance *at. */
 static void copy_bytes(ProtobufCBinaryData *data, uint8_t **at)
 {
     if (data->len > 0)
@@ -365,7 +369,7 @@ static void copy_bytes(ProtobufCBinaryData *data, uint8_t **at)
     *at += data->len;
 }
 
-/* A query with its bytes in one block of memory. */
+/* Copy a query and its byte fields into one allocation. */
 static Hf__Query *query_copy(const Hf__Query *q)
 {
     uint8_t *p = xmalloc(sizeof *q + q->path.len + q->after.len + q->owner.len);
@@ -380,19 +384,20 @@ static Hf__Query *query_copy(const Hf__Query *q)
     return copy;
 }
 
-/* Return: false: it was denied. */
-static bool answer(struct conn *c, uint64_t frame_id, const Hf__Query *q)
+/* Authorize a query against the current state and send the response. Return false if it was denied.
+ */
+static bool respond_query(struct conn *c, uint64_t frame_id, const Hf__Query *q)
 {
     struct listener *l = c->listener;
-    struct buf sentence = BUF_INIT;
-    if (!conn_may_query(c, q, true, &sentence)) {
-        deny(c, frame_id, &sentence);
+    struct buf message = BUF_INIT;
+    if (!conn_may_query(c, q, true, &message)) {
+        deny(c, frame_id, &message);
         return false;
     }
     struct buf *out = conn_out(c);
     if (out != NULL)
-        l->config.answer(l->config.arg, &c->access, frame_id, q, &l->answer_arena, out);
-    arena_reset(&l->answer_arena);
+        l->config.answer(l->config.arg, &c->access, frame_id, q, &l->response_arena, out);
+    arena_reset(&l->response_arena);
     return true;
 }
 
@@ -405,23 +410,23 @@ static const char *enum_name(const ProtobufCEnumDescriptor *descriptor, int valu
 static void on_query(struct conn *c, uint64_t frame_id, const Hf__Query *q)
 {
     struct listener *l = c->listener;
-    struct buf sentence = BUF_INIT;
-    unsigned what = (unsigned)q->what; /* Any number that the client liked. */
+    struct buf message = BUF_INIT;
+    unsigned what = (unsigned)q->what; /* Untrusted: the client can send any value. */
     l->what = what <= HF__QUERY__WHAT__TOKEN ? REQUEST_WHAT_QUERY + what : REQUEST_WHAT_OTHER;
     if (q->what == HF__QUERY__WHAT__STATUS) {
-        if (answer(c, frame_id, q)) /* Needs no majority: it tells what this node knows. */
+        if (respond_query(c, frame_id, q)) /* STATUS reports local state and needs no quorum. */
             request_stats_count(&l->counts, l->what, LOCK_OK);
         return;
     }
     if (q->path.len > LOCK_PATH_BYTES_MAX || q->after.len > LOCK_PATH_BYTES_MAX ||
         q->owner.len > LOCK_OWNER_BYTES_MAX) {
-        fail_status(c, frame_id, REPLICA_BAD, "a name is too long"); /* It would be kept. */
+        fail_status(c, frame_id, REPLICA_BAD, "a name is too long"); /* Bounds the copy below. */
         return;
     }
     if (!admit(c, frame_id, LANE_READS, REPLICA_ORDINARY))
         return;
-    if (!conn_may_query(c, q, false, &sentence)) {
-        deny(c, frame_id, &sentence);
+    if (!conn_may_query(c, q, false, &message)) {
+        deny(c, frame_id, &message);
         return;
     }
     struct request *r = begin(c, frame_id, REQUEST_QUERY);
@@ -445,12 +450,12 @@ static void on_query(struct conn *c, uint64_t frame_id, const Hf__Query *q)
 static void on_admin(struct conn *c, uint64_t frame_id, const Hf__Admin *a)
 {
     struct listener *l = c->listener;
-    struct buf sentence = BUF_INIT;
+    struct buf message = BUF_INIT;
     l->what = REQUEST_WHAT_ADMIN;
     const char *text = NULL;
     uint64_t now_ns = clock_mono_ns(l->config.clock);
-    if (!conn_may_admin(c, &sentence)) {
-        deny(c, frame_id, &sentence);
+    if (!conn_may_admin(c, &message)) {
+        deny(c, frame_id, &message);
         return;
     }
     struct request *r = begin(c, frame_id, REQUEST_ADMIN);
@@ -462,7 +467,7 @@ static void on_admin(struct conn *c, uint64_t frame_id, const Hf__Admin *a)
     conn_audit_admin(c, r, a);
     enum replica_status status = l->config.admin(l->config.arg, now_ns, request_id(r), a, &text);
     if (status != REPLICA_OK) {
-        if (status != REPLICA_NOT_LEADER) /* It will ask the leader. */
+        if (status != REPLICA_NOT_LEADER) /* The client retries at the leader, which audits it. */
             request_audit_admin(l, r, status, text);
         fail_request(c, r, status, text);
         end(l, r);
@@ -488,7 +493,7 @@ static void on_subscribe(struct conn *c, uint64_t frame_id, const Hf__Subscribe 
     uint64_t applied = l->config.applied_index(l->config.arg);
     reply.gap = s->from_index != 0 &&
                 (!events_reach(l->config.events, s->from_index) || s->from_index < l->policy_index);
-    /* A node that lags behind the one subscribed to before still has those events before it. */
+    /* This node may lag behind the client's previous node, so `from_index` may exceed `applied`. */
     reply.index = c->sub->after_index = s->from_index == 0 || reply.gap ? applied : s->from_index;
     frame.id = frame_id;
     request_stats_count(&l->counts, l->what, LOCK_OK);
@@ -548,7 +553,7 @@ static int dispatch(struct conn *c, const Hf__ClientFrame *f)
     case HF__CLIENT_FRAME__BODY_ADMIN:
         on_admin(c, f->id, f->admin);
         return 0;
-    case HF__CLIENT_FRAME__BODY__NOT_SET: /* Something that only a newer version knows. */
+    case HF__CLIENT_FRAME__BODY__NOT_SET: /* A request type from a newer version. */
         fail(c, f->id, HF__FAILURE__CODE__BAD_REQUEST, "unknown kind of request");
         return 0;
     default:
@@ -556,7 +561,8 @@ static int dispatch(struct conn *c, const Hf__ClientFrame *f)
     }
 }
 
-/* Bytes behind a tag of one byte.  Return: what is behind them; NULL: it is something else. */
+/* Parse a length-delimited protobuf field with a one-byte tag. Return the position after it, or
+ * NULL if the input is not that field. */
 static const uint8_t *
 read_bytes(const uint8_t *p, const uint8_t *end, unsigned field, struct bytes *ret)
 {
@@ -568,8 +574,8 @@ read_bytes(const uint8_t *p, const uint8_t *end, unsigned field, struct bytes *r
     return p + size;
 }
 
-/* Is this ClientFrame exactly {id, command} or {id, command, trace}, as nearly all are?  Then its
- * command needs no copy. */
+/* Fast path: parse a ClientFrame that is exactly {id, command} or {id, command, trace} without
+ * copying the command. Return false for any other frame. */
 static bool frame_is_command(struct bytes body,
                              uint64_t *ret_id,
                              struct bytes *ret_command,
@@ -622,7 +628,7 @@ void conn_dequeued(struct scheduled *q, enum frame_origin origin)
     free(q);
 }
 
-/* Outcomes. -------------------------------------------------------------------------------- */
+/* Request completion. ---------------------------------------------------------------------- */
 
 static void command_span(struct request *r,
                          enum replica_status status,
@@ -635,7 +641,7 @@ static void command_span(struct request *r,
         if (result->token != 0)
             span_number(r->span, "holdfast.token", (int64_t)result->token);
     }
-    request_trace_answered(r, status == REPLICA_OK ? NULL : "the outcome is unknown");
+    request_trace_end(r, status == REPLICA_OK ? NULL : "the outcome is unknown");
 }
 
 void listener_command_done(struct listener *l,
@@ -678,12 +684,12 @@ void listener_read_done(struct listener *l, uint64_t id, enum replica_status sta
     l->what = r->what;
     if (status == REPLICA_OK)
         span_event(r->span, "read index confirmed", NULL, 0);
-    if (status == REPLICA_OK && (c == NULL || answer(c, r->frame_id, r->body)))
+    if (status == REPLICA_OK && (c == NULL || respond_query(c, r->frame_id, r->body)))
         request_stats_done(&l->counts, r->what, LOCK_OK,
                            clock_mono_ns(l->config.clock) - r->begin_ns);
     if (c != NULL && status != REPLICA_OK)
         fail_status(c, r->frame_id, status, NULL);
-    request_trace_answered(r, status == REPLICA_OK ? NULL : "no majority");
+    request_trace_end(r, status == REPLICA_OK ? NULL : "no majority");
     end(l, r);
 }
 
@@ -704,7 +710,7 @@ void listener_admin_done(
     if (status == REPLICA_OK)
         admin_counted(l, r);
     request_audit_admin(l, r, status, text);
-    request_trace_answered(r, status == REPLICA_OK ? NULL : text);
+    request_trace_end(r, status == REPLICA_OK ? NULL : text);
     end(l, r);
     if (c == NULL)
         return;
@@ -737,7 +743,7 @@ bool listener_chunk(struct listener *l, uint64_t id, const Hf__SnapshotChunk *ch
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     frame.id = r->frame_id;
     frame.body_case = HF__NODE_FRAME__BODY_CHUNK;
-    frame.chunk = (Hf__SnapshotChunk *)(uintptr_t)chunk; /* Only read by the packer. */
+    frame.chunk = (Hf__SnapshotChunk *)(uintptr_t)chunk; /* The encoder only reads the chunk. */
     pack_add_frame(out, &frame.base);
     if (chunk->last) {
         admin_counted(l, r);

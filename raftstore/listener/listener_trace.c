@@ -1,4 +1,4 @@
-/* Requests' places in traces, their spans, and audit lines of clients' requests. */
+/* Tracing and audit records for client requests. */
 #include "raftstore/listener/listener_internal.h"
 
 #include "raftstore/base/fields.h"
@@ -8,19 +8,19 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-const struct listener_asker *conn_who(struct conn *c)
+const struct listener_requester *conn_requester(struct conn *c)
 {
     const struct identity *identity;
-    struct listener_asker *who = &c->who;
-    if (who->client[0] != '\0')
-        return who;
-    (void)stream_peer_name(c->stream, who->client, sizeof who->client);
+    struct listener_requester *requester = &c->requester;
+    if (requester->client[0] != '\0')
+        return requester;
+    (void)stream_peer_name(c->stream, requester->client, sizeof requester->client);
     identity = stream_identity(c->stream);
     if (identity != NULL) {
-        who->kind = identity->kind;
-        memcpy(who->name, identity->name, strlen(identity->name) + 1);
+        requester->kind = identity->kind;
+        memcpy(requester->name, identity->name, strlen(identity->name) + 1);
     }
-    return who;
+    return requester;
 }
 
 /* ---- Traces ---------------------------------------------------------------------------- */
@@ -36,7 +36,7 @@ void conn_trace(struct conn *c, struct bytes trace)
 static void log_request(struct conn *c, const char *name, struct bytes path)
 {
     char id[TRACE_ID_HEX + 1];
-    LOG_DEBUG("request", "client=%s what=%s path=%s trace_id=%s", conn_who(c)->client, name,
+    LOG_DEBUG("request", "client=%s what=%s path=%s trace_id=%s", conn_requester(c)->client, name,
               log_quote(path), trace_hex(c->listener->trace.trace_id, TRACE_ID_BYTES, id));
 }
 
@@ -56,51 +56,55 @@ void conn_trace_request(struct conn *c, struct request *r, const char *name, str
     span_text(r->span, "rpc.method", bytes_str(name));
     span_text(r->span, "holdfast.lock", path);
     span_number(r->span, "holdfast.node", (int64_t)l->config.node_id);
-    span_text(r->span, "client.address", bytes_str(conn_who(c)->client));
-    span_text(r->span, "enduser.id", bytes_str(conn_who(c)->name));
+    span_text(r->span, "client.address", bytes_str(conn_requester(c)->client));
+    span_text(r->span, "enduser.id", bytes_str(conn_requester(c)->name));
 }
 
-void request_trace_answered(struct request *r, const char *failure)
+void request_trace_end(struct request *r, const char *failure)
 {
     if (r->span == NULL)
         return;
     if (failure != NULL) {
-        span_text(r->span, "error.type", bytes_str("_OTHER")); /* The status has the sentence. */
+        /* The span status has the message. */
+        span_text(r->span, "error.type", bytes_str("_OTHER"));
         span_set_status(r->span, SPAN_ERROR, failure);
     }
     span_end(r->span);
     r->span = NULL;
 }
 
-/* ---- Who ------------------------------------------------------------------------------- */
+/* ---- Requester identity ---------------------------------------------------------------- */
 
-static void asker_of(struct conn *c, const struct trace_context *trace, struct listener_asker *ret)
+static void
+requester_of(struct conn *c, const struct trace_context *trace, struct listener_requester *ret)
 {
-    *ret = c != NULL ? *conn_who(c) : (struct listener_asker){0};
+    *ret = c != NULL ? *conn_requester(c) : (struct listener_requester){0};
     if (trace != NULL)
         memcpy(ret->trace_id, trace->trace_id, sizeof ret->trace_id);
 }
 
-void listener_asker(const struct listener *l, uint64_t request_id, struct listener_asker *ret)
+void listener_requester(const struct listener *l,
+                        uint64_t request_id,
+                        struct listener_requester *ret)
 {
     const struct request *r = request_find(&l->requests, request_id);
     if (r != NULL && r->owner == NULL && r->kind == REQUEST_COMMAND && r->body != NULL)
         memcpy(ret, r->body, sizeof *ret);
     else
-        asker_of(r != NULL ? r->owner : NULL, r != NULL ? r->trace : NULL, ret);
+        requester_of(r != NULL ? r->owner : NULL, r != NULL ? r->trace : NULL, ret);
 }
 
-void request_keep_asker(struct request *r)
+void request_keep_requester(struct request *r)
 {
     struct conn *c = r->owner;
     if (c->listener->config.audit == NULL || r->kind != REQUEST_COMMAND)
         return;
-    struct listener_asker *asker = xmalloc(sizeof *asker);
-    asker_of(c, r->trace, asker);
-    r->body = asker;
+    struct listener_requester *requester = xmalloc(sizeof *requester);
+    requester_of(c, r->trace, requester);
+    r->body = requester;
 }
 
-void listener_add_asker(struct buf *line, const struct listener_asker *a)
+void listener_add_requester(struct buf *line, const struct listener_requester *a)
 {
     static const uint8_t none[TRACE_ID_BYTES];
     char id[TRACE_ID_HEX + 1], text[IDENTITY_NAME_BYTES_MAX + 32];
@@ -113,39 +117,39 @@ void listener_add_asker(struct buf *line, const struct listener_asker *a)
         audit_text(line, "trace_id", trace_hex(a->trace_id, TRACE_ID_BYTES, id));
 }
 
-/* ---- Lines ----------------------------------------------------------------------------- */
+/* ---- Audit records --------------------------------------------------------------------- */
 
 void conn_audit_denied(struct conn *c, const char *what, struct bytes path, struct bytes reason)
 {
     struct listener *l = c->listener;
-    struct listener_asker asker;
+    struct listener_requester requester;
     if (l->config.audit == NULL)
         return;
-    asker_of(c, l->has_trace ? &l->trace : NULL, &asker);
+    requester_of(c, l->has_trace ? &l->trace : NULL, &requester);
     struct buf *line = audit_begin(l->config.audit, "denied");
     audit_text(line, "by", "node");
     audit_u64(line, "node", l->config.node_id);
     audit_text(line, "what", what);
     audit_bytes(line, "path", path);
-    listener_add_asker(line, &asker);
+    listener_add_requester(line, &requester);
     audit_bytes(line, "reason", reason);
     audit_end(l->config.audit);
 }
 
 void conn_audit_admin(struct conn *c, struct request *r, const Hf__Admin *a)
 {
-    struct listener_asker asker;
+    struct listener_requester requester;
     struct buf pairs = BUF_INIT;
     const ProtobufCEnumValue *v =
         protobuf_c_enum_descriptor_get_value(&hf__admin__what__descriptor, (int)a->what);
     if (c->listener->config.audit == NULL)
         return;
-    asker_of(c, r->trace, &asker);
+    requester_of(c, r->trace, &requester);
     field_text(&pairs, "what", v != NULL ? v->name : "?");
     audit_u64(&pairs, "member", a->node_id);
     audit_text(&pairs, "raft_address", a->raft_address);
     audit_text(&pairs, "client_address", a->client_address);
-    listener_add_asker(&pairs, &asker);
+    listener_add_requester(&pairs, &requester);
     r->body = pairs.data;
     r->size = (uint32_t)pairs.size;
 }

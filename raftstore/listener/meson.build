@@ -1,4 +1,4 @@
-# What clients say, may do and are answered, over streams of any kind.
+# The client protocol and its authorization, over any kind of stream.
 listener_sources = files(
   'access.c',
   'access_policy.c',

@@ -103,8 +103,8 @@ void request_stats_failed(struct request_stats *s, unsigned what, int code)
     s->counts[what][REQUEST_CODES + (unsigned)code]++;
 }
 
-/* A kind that came once is shown with its successes, be they none: a rate needs a beginning.  So
- * are those that there always are. */
+/* Return true if a request kind is exported: it is a common kind or has occurred. Its success
+ * counter is exported even at zero, because rate() needs an initial sample. */
 static bool is_shown(const struct request_stats *s, unsigned what)
 {
     bool seen = what == LOCK_OP_ACQUIRE || what == LOCK_OP_RENEW || what == LOCK_OP_RELEASE ||

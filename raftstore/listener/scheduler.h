@@ -63,7 +63,8 @@ void scheduler_finish(struct scheduler *s, struct flow *f, unsigned cost);
 /* Append a copy of `frame` to the flow's queue. */
 void scheduler_enqueue(struct scheduler *s, struct flow *f, uint64_t now_ns, struct bytes frame);
 
-/* Each of these removes a request from the front of its flow's queue, or returns NULL. */
+/* Each scheduler_take*() function removes a request from the front of its flow's queue, or returns
+ * NULL. */
 
 /* The next request in round-robin order, if the window has room. */
 struct scheduled *scheduler_take_next(struct scheduler *s);

@@ -1,8 +1,9 @@
-/* Operators' requests.
+/* Administrative requests to a node: membership, compaction, snapshots and the feature level.
  *
- * SNAPSHOT: a linearizable read says that the state is fresh enough; the shadow writes it to a file
- * beside the store; the worker pool reads that chunk by chunk, each when the client has taken the
- * one before; then the file is deleted.  One at a time. */
+ * A SNAPSHOT request first runs a linearizable read, so that the state is current. The shadow table
+ * is then written to a file in the data directory. The worker pool reads each chunk after the
+ * client has consumed the previous one, and the file is deleted at the end. Only one export runs at
+ * a time. */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/clock.h"
@@ -18,7 +19,7 @@
 
 /* Membership. ------------------------------------------------------------------------------ */
 
-/* A new member, or new addresses of one. */
+/* Add a member, or change the addresses of an existing member. */
 static enum replica_status member_addresses(
     struct node *n, uint64_t now_ns, uint64_t id, const Hf__Admin *a, const char **ret_text)
 {
@@ -59,7 +60,7 @@ void admin_sweep(struct node *n)
 {
     struct replica_view v = replica_view(n->replica);
     if (n->n_compacts > 0 && v.snapshot_index == v.applied_index)
-        admin_compacted(n, v.snapshot_index); /* There was nothing to do. */
+        admin_compacted(n, v.snapshot_index); /* The latest snapshot is already current. */
     while (n->n_compacts > 0 &&
            uv_now(n->config.loop) - n->compacts[0].begin_ms > NODE_COMPACT_MS) {
         listener_admin_done(n->listener, n->compacts[0].request_id, REPLICA_NO_QUORUM,
@@ -69,14 +70,14 @@ void admin_sweep(struct node *n)
     }
 }
 
-/* Snapshots for operators. ----------------------------------------------------------------- */
+/* Snapshot export. ------------------------------------------------------------------------- */
 
 static void export_end(struct node *n)
 {
     struct node_export *e = &n->export;
     if (e->fd >= 0)
-        (void)close(e->fd); /* Only read from. */
-    (void)unlink(e->path);  /* Leftovers are removed at the next start. */
+        (void)close(e->fd); /* Read-only descriptor. */
+    (void)unlink(e->path);  /* If this fails, the next startup removes the file. */
     free(e->chunk);
     e->chunk = NULL;
     e->active = false;
@@ -96,7 +97,7 @@ static void export_job(uv_work_t *job)
     if (e->chunk_size < 0)
         e->chunk_size = -errno;
     else if (e->chunk_size == 0)
-        e->chunk_size = -EIO; /* The file became shorter. */
+        e->chunk_size = -EIO; /* The file was truncated. */
 }
 
 static void export_put(struct node *n)
@@ -118,7 +119,7 @@ static void export_job_done(uv_work_t *job, int status)
 {
     struct node_export *e = job->data;
     struct node *n = (struct node *)((char *)e - offsetof(struct node, export));
-    (void)status; /* Never cancelled. */
+    (void)status; /* The job is never cancelled. */
     e->reading = false;
     if (n->closing) {
         export_end(n);
@@ -158,7 +159,7 @@ export_begin(struct node *n, uint64_t now_ns, uint64_t id, const char **ret_text
     return REPLICA_OK;
 }
 
-/* The state as of now is to be written. */
+/* Start writing the applied state to the export file. */
 static void export_write(struct node *n)
 {
     struct node_export *e = &n->export;
@@ -172,7 +173,7 @@ static void export_write(struct node *n)
                                   .term = v.term,
                                   .conf_index = v.applied_index,
                                   .conf = bytes_of(conf.base, conf.len)};
-    /* A number that no image has, so that the file is recognised as a leftover after a crash. */
+    /* Use an index that no real snapshot has, so that startup removes the file after a crash. */
     store_image_path(n->store, UINT64_MAX - e->number, true, e->path, sizeof e->path);
     e->index = v.applied_index;
     e->writing = true;
@@ -195,7 +196,7 @@ bool admin_read_done(struct node *n, uint64_t request_id, enum replica_status st
     return true;
 }
 
-bool admin_snapshot_written(struct node *n, const char *path, int status, const char *sentence)
+bool admin_snapshot_written(struct node *n, const char *path, int status, const char *message)
 {
     struct node_export *e = &n->export;
     struct stat st;
@@ -203,7 +204,7 @@ bool admin_snapshot_written(struct node *n, const char *path, int status, const 
         return false;
     e->writing = false;
     if (status < 0) {
-        export_fail(n, sentence != NULL ? sentence : uv_strerror(status));
+        export_fail(n, message != NULL ? message : uv_strerror(status));
         return true;
     }
     e->fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -224,7 +225,7 @@ void admin_chunk_taken(void *arg, uint64_t request_id, bool gone)
     if (!e->active || e->request_id != request_id)
         return;
     if (gone)
-        export_end(n); /* Neither written nor read now: it waited for the client. */
+        export_end(n); /* Safe: no job runs while the export waits for the client. */
     else
         export_read(n);
 }
@@ -234,12 +235,12 @@ void admin_close(struct node *n)
     if (!n->export.active)
         return;
     if (n->export.reading)
-        n->n_open++; /* export_job_done() ends it. */
+        n->n_open++; /* export_job_done() drops this reference. */
     else
         export_end(n);
 }
 
-/* Levels. ---------------------------------------------------------------------------------- */
+/* Feature level. --------------------------------------------------------------------------- */
 
 static enum replica_status level_hold(struct node *n, uint64_t id, bool held, const char **ret_text)
 {

@@ -12,13 +12,13 @@
 
 static void check_tls(const struct node_config *c)
 {
-    char *sentence = NULL;
+    char *message = NULL;
     if (c->tls == NULL)
         return;
     option_reader_go_to("tls", 0);
     struct tls_context *tls = tls_check_directory("--tls", c->tls);
     if (tls != NULL && c->id != 0)
-        option_check_result("--tls", node_check_owner(c, tls, &sentence), &sentence);
+        option_check_result("--tls", node_check_owner(c, tls, &message), &message);
     tls_context_unref(tls);
 }
 
@@ -30,7 +30,7 @@ static void check_policy(const struct node_config *c)
     policy_check("--policy", c->policy);
 }
 
-/* Where it listens itself, it must not connect to. */
+/* Check that the other members are reachable and that this node's addresses can be bound. */
 static void check_members(const struct node_config *c)
 {
     const char *remedy = c->tls != NULL || c->insecure ? NULL : "--tls, or --insecure";
@@ -52,11 +52,11 @@ static void check_members(const struct node_config *c)
     option_check_listen("--listen", &c->listen_client, remedy);
 }
 
-/* What is in it, only its node may read. */
+/* Check the data directory without opening its files, which only the node may read. */
 static void check_data(const struct node_config *c)
 {
     struct stat st;
-    char *sentence = NULL, *meta;
+    char *message = NULL, *meta;
     if (c->data == NULL)
         return;
     option_reader_go_to("data", 0);
@@ -68,8 +68,8 @@ static void check_data(const struct node_config *c)
     option_reader_go_to("member", 0);
     if (is_fresh && !c->join && c->n_members > 0 && !option_reader_refused("member")) {
         struct bytes first = {0};
-        int rv = node_first_members(c, &first, &sentence);
-        option_check_result("--member", rv, &sentence);
+        int rv = node_first_members(c, &first, &message);
+        option_check_result("--member", rv, &message);
         free((void *)(uintptr_t)first.data);
     }
     option_reader_go_to("found", 0);

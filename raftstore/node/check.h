@@ -1,13 +1,13 @@
-/* holdfastd --check, behind what options_parse() finds. */
+/* Checks of files and addresses for `holdfastd --check`, run after option parsing. */
 #ifndef HOLDFAST_NODE_CHECK_H
 #define HOLDFAST_NODE_CHECK_H
 
 #include "raftstore/node/options.h"
 
-/* Judge the files and addresses that the options name, and say what is wrong with them.  Blocks for files and
- * names.
+/* Validate the files and addresses that the options name, and print each problem. Blocks on file
+ * I/O and DNS.
  *
- * @config: as far as it could be read. */
+ * @config: may be incomplete if some options were invalid. */
 void check_node(const struct node_config *config, const struct options_telemetry *telemetry);
 
 #endif

@@ -20,7 +20,7 @@ static void table_make(void)
 uint64_t checksum_add(uint64_t sum, const void *data, size_t size)
 {
     const uint8_t *p = data;
-    (void)pthread_once(&table_once, table_make); /* Fails only for a bad control object. */
+    (void)pthread_once(&table_once, table_make); /* Fails only if table_once is invalid. */
     sum = ~sum;
     for (size_t i = 0; i < size; i++)
         sum = table[(sum ^ p[i]) & 0xff] ^ sum >> 8;

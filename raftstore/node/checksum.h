@@ -1,13 +1,14 @@
-/* A 64-bit checksum of images on their way between nodes (CRC-64/XZ).
+/* CRC-64/XZ checksum for snapshots that are transferred between nodes.
  *
- * It finds what a transfer damages; what a disk damages is found by the checksums inside. */
+ * This checksum detects corruption in transit. The checksums inside a snapshot detect corruption on
+ * disk. */
 #ifndef HOLDFAST_NODE_CHECKSUM_H
 #define HOLDFAST_NODE_CHECKSUM_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-/* Continue a checksum (0 to start with) over `size` more bytes. */
+/* Return `sum` extended over `size` more bytes. The initial sum is 0. */
 uint64_t checksum_add(uint64_t sum, const void *data, size_t size);
 
 #endif

@@ -1,4 +1,4 @@
-/* holdfastd: a store node as a process. */
+/* Entry point of holdfastd, the daemon that runs one Raft node. */
 #include "raftstore/base/log.h"
 #include "raftstore/base/memory.h"
 #include "raftstore/base/notify.h"
@@ -27,8 +27,8 @@ static const int signal_numbers[] = {SIGTERM, SIGINT, SIGHUP};
 struct daemon {
     uv_loop_t loop;
     struct node *node;
-    struct audit *audit; /* NULL = none. */
-    struct otlp *otlp;   /* NULL = none. */
+    struct audit *audit; /* NULL if auditing is disabled. */
+    struct otlp *otlp;   /* NULL if tracing is disabled. */
     uv_signal_t signals[N_SIGNALS];
     bool stopping;
     int exit_code;
@@ -51,16 +51,16 @@ static void stop(struct daemon *d)
     node_stop(d->node, on_stopped, d);
 }
 
-/* SIGHUP: certificates may have been renewed, the policy changed, the audit file been moved. */
+/* Handle SIGHUP: reload the certificates and the policy, and reopen the audit log. */
 static void reload(struct daemon *d)
 {
-    char *sentence = NULL;
+    char *message = NULL;
     if (d->node == NULL || d->stopping)
         return;
-    if (node_reload_tls(d->node, &sentence) < 0)
+    if (node_reload_tls(d->node, &message) < 0)
         LOG_ERROR("certificates not reloaded, the old ones stay", "why=%s",
-                  log_quote(bytes_str(sentence)));
-    free(sentence);
+                  log_quote(bytes_str(message)));
+    free(message);
     node_reload_policy(d->node);
     node_reopen_audit(d->node);
 }
@@ -72,22 +72,22 @@ static void on_signal(uv_signal_t *signal, int number)
         reload(d);
         return;
     }
-    if (d->stopping) { /* Raft and the leases recover from this as from a crash. */
+    if (d->stopping) { /* Second signal. Raft and the leases recover as after a crash. */
         LOG_WARN("stopping at once", "signal=%d", number);
         _exit(d->exit_code);
     }
     stop(d);
 }
 
-static void on_failed(void *arg, const char *sentence)
+static void on_failed(void *arg, const char *message)
 {
     struct daemon *d = arg;
-    (void)sentence; /* The node has logged it. */
+    (void)message; /* node_fail() has already logged the message. */
     d->exit_code = OPTIONS_EXIT_FAILED;
     stop(d);
 }
 
-/* A connection is a descriptor: allow as many as we may. */
+/* Each connection needs a descriptor, so raise the soft limit to the hard limit. */
 static void raise_descriptor_limit(void)
 {
     struct rlimit limit;
@@ -102,32 +102,32 @@ static void raise_descriptor_limit(void)
 static void signals_start(struct daemon *d)
 {
     for (unsigned i = 0; i < N_SIGNALS; i++) {
-        (void)uv_signal_init(&d->loop, &d->signals[i]); /* Fails only without descriptors. */
+        (void)uv_signal_init(&d->loop, &d->signals[i]); /* Fails only if out of descriptors. */
         d->signals[i].data = d;
         (void)uv_signal_start(&d->signals[i], on_signal, signal_numbers[i]);
     }
 }
 
-/* Tell it.  Return: what to end with. */
-static int failed(const char *what, int rv, char *sentence)
+/* Log a startup or restore error, free `message`, and return the exit code. */
+static int failed(const char *what, int rv, char *message)
 {
-    LOG_ERROR(what, "why=%s", log_quote(bytes_str(sentence != NULL ? sentence : uv_strerror(rv))));
-    free(sentence);
+    LOG_ERROR(what, "why=%s", log_quote(bytes_str(message != NULL ? message : uv_strerror(rv))));
+    free(message);
     return rv == -EBADMSG  ? OPTIONS_EXIT_DAMAGED
            : rv == -EINVAL ? OPTIONS_EXIT_USAGE
                            : OPTIONS_EXIT_START;
 }
 
-static int start_failed(struct daemon *d, int rv, char *sentence)
+static int start_failed(struct daemon *d, int rv, char *message)
 {
-    int code = failed("can't start", rv, sentence);
+    int code = failed("can't start", rv, message);
     for (unsigned i = 0; i < N_SIGNALS; i++)
         uv_close((uv_handle_t *)&d->signals[i], NULL);
-    (void)uv_run(&d->loop, UV_RUN_DEFAULT); /* Closes what was opened. */
+    (void)uv_run(&d->loop, UV_RUN_DEFAULT); /* Finish closing the handles. */
     return code;
 }
 
-/* Audit and spans, before the node that makes them. */
+/* Open the audit log and the span exporter. Both must exist before the node starts. */
 static int telemetry_open(struct daemon *d,
                           const struct options_telemetry *t,
                           struct node_config *config,
@@ -150,7 +150,8 @@ static int telemetry_open(struct daemon *d,
     return otlp_start(&otlp, &d->otlp, &config->spans, ret_message);
 }
 
-/* Numbers of nodes are used in every cluster, and addresses such as 127.0.0.1 on every host. */
+/* Set the OTLP instance id. Node ids and addresses repeat across clusters, so the id includes the
+ * incarnation of the data directory. */
 static void name_instance(struct daemon *d, uint64_t id)
 {
     char text[48];
@@ -165,7 +166,7 @@ int main(int argc, char **argv)
     struct node_config config;
     struct options_telemetry telemetry;
     struct options_restore restore;
-    char *sentence = NULL;
+    char *message = NULL;
     standard_files_fill();
     memory_init();
     int code = options_parse(argc, argv, &config, &telemetry, &restore);
@@ -177,8 +178,8 @@ int main(int argc, char **argv)
     }
     if (restore.source != NULL) {
         int error =
-            node_restore(&config, restore.source, restore.wait_ms, restore.take_over, &sentence);
-        return error == 0 ? OPTIONS_EXIT_OK : failed("not restored", error, sentence);
+            node_restore(&config, restore.source, restore.wait_ms, restore.take_over, &message);
+        return error == 0 ? OPTIONS_EXIT_OK : failed("not restored", error, message);
     }
     (void)signal(SIGPIPE, SIG_IGN); /* libuv reports EPIPE instead. */
     raise_descriptor_limit();
@@ -193,16 +194,16 @@ int main(int argc, char **argv)
     config.exits_after_stop = !SANITIZED_ADDRESS; /* LeakSanitizer would report the tables. */
     signals_start(&d);
     pem_warn_of_authorities(telemetry.otlp_ca);
-    rv = telemetry_open(&d, &telemetry, &config, &sentence);
+    rv = telemetry_open(&d, &telemetry, &config, &message);
     if (rv == 0)
-        rv = node_start(&config, &d.node, &sentence);
+        rv = node_start(&config, &d.node, &message);
     if (rv < 0) {
-        code = start_failed(&d, rv, sentence);
+        code = start_failed(&d, rv, message);
     } else {
         name_instance(&d, config.id);
         LOG_INFO("serving", "node=%llu version=%s", (unsigned long long)config.id, version_text());
         notify_systemd("READY=1");
-        (void)uv_run(&d.loop, UV_RUN_DEFAULT); /* Ends when everything is closed. */
+        (void)uv_run(&d.loop, UV_RUN_DEFAULT); /* Returns when all handles are closed. */
         code = d.exit_code;
     }
     otlp_stop(d.otlp);

@@ -1,4 +1,4 @@
-/* The two addresses in a member's configuration text: "RAFT,CLIENT". */
+/* Split the "RAFT,CLIENT" address string of a cluster member into its two addresses. */
 #include "raftstore/node/node_internal.h"
 
 #include <stdio.h>

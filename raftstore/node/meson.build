@@ -1,7 +1,7 @@
-# Answers to queries, from the replica's table.
+# Responses to client queries, built from the lock table.
 query_sources = files('member_address.c', 'query.c', 'status_quotas.c')
 
-# What nodes say to each other, over streams of any kind.
+# The protocol between nodes, over any kind of stream.
 peers_sources = files(
   'checksum.c',
   'peers.c',
@@ -10,7 +10,7 @@ peers_sources = files(
   'peers_image_out.c',
 )
 
-# The glue: the loop that ties replica, store, listener and peers together.
+# The event loop that connects the replica, store, listener and peers.
 node_deps = [listener_dep, store_dep, telemetry_dep]
 node_lib = static_library(
   'node',

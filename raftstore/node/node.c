@@ -15,7 +15,7 @@
 
 static void node_close(struct node *n);
 
-/* Small things. ---------------------------------------------------------------------------- */
+/* Failure, wakeup and role changes. -------------------------------------------------------- */
 
 void node_fail(struct node *n, const char *format, ...)
 {
@@ -32,7 +32,7 @@ void node_fail(struct node *n, const char *format, ...)
 
 static void idle_nothing(uv_idle_t *idle)
 {
-    (void)idle; /* Only its being active counts: the poll then does not sleep. */
+    (void)idle; /* An active idle handle keeps the poll from blocking. */
 }
 
 void node_wake(struct node *n)
@@ -44,7 +44,7 @@ void node_wake(struct node *n)
 void node_state_changed(struct node *n)
 {
     if (n->replica == NULL)
-        return; /* It is being made; node_start() calls again. */
+        return; /* Still in replica_new(); node_start() calls this again. */
     struct replica_view v = replica_view(n->replica);
     const struct raft_configuration *c = replica_members(n->replica);
     n->leader_address[0] = '\0';
@@ -67,12 +67,12 @@ void node_state_changed(struct node *n)
              (unsigned long long)v.term, (unsigned long long)v.leader_id);
 }
 
-/* The turn of the loop. -------------------------------------------------------------------- */
+/* Event loop iteration. -------------------------------------------------------------------- */
 
 static void on_timer(uv_timer_t *timer)
 {
-    /* libuv runs timers before I/O: what has arrived meanwhile must be delivered first, so only
-     * see to it that the poll returns at once; on_check() does the rest. */
+    /* libuv runs timers before I/O, but pending input must reach the replica before its timeouts
+     * fire. Only keep the poll from blocking here; on_check() does the work. */
     node_wake(timer->data);
 }
 
@@ -101,7 +101,8 @@ static bool is_drained(struct node *n)
     return !n->transferring && v.n_queued == 0 && v.n_inflight == 0;
 }
 
-/* The leader waits for one of its followers, which need not wake its writer for that. */
+/* Flush the Raft log. While the leader waits for a follower, the follower may write on the loop
+ * thread and avoid waking its writer thread. */
 static void write_log(struct node *n)
 {
     if (!store_flush(n->store, node_is_alive(n) && replica_may_stall(n->replica)))
@@ -116,14 +117,14 @@ static void on_check(uv_check_t *check)
 {
     struct node *n = check->data;
     stall_poll_ended(n);
-    (void)uv_idle_stop(&n->awake); /* Always 0. */
-    node_tell_deferred(n);
+    (void)uv_idle_stop(&n->awake); /* Cannot fail. */
+    node_deliver_deferred(n);
     if (node_is_alive(n))
         flush_replica(n);
     stream_hub_flush(&n->hub);
     write_log(n);
-    if (n->failure != NULL && !n->failure_told) {
-        n->failure_told = true;
+    if (n->failure != NULL && !n->failure_reported) {
+        n->failure_reported = true;
         listener_drain(n->listener);
         n->config.on_failed(n->config.arg, n->failure);
     }
@@ -153,14 +154,14 @@ static void on_sweep(uv_timer_t *timer)
     events_trim(n->events, uv_now(n->config.loop));
     if (!node_is_alive(n))
         return;
-    node_reason_sweep(n);
+    node_readiness_sweep(n);
     resume_shadow(n);
     node_snapshot_sweep(n);
     admin_sweep(n);
-    node_level_tell(n);
+    node_level_report(n);
 }
 
-/* Start. ----------------------------------------------------------------------------------- */
+/* Startup. --------------------------------------------------------------------------------- */
 
 static const struct node_member *own_member(const struct node_config *config)
 {
@@ -170,7 +171,7 @@ static const struct node_member *own_member(const struct node_config *config)
     return NULL;
 }
 
-/* What the replica starts from. */
+/* Create the shadow table and the replica from the stored snapshot and log. */
 static int restore(struct node *n, const struct store_loaded *loaded, char **ret_message)
 {
     struct shadow_config shadow_config = {.loop = n->config.loop,
@@ -196,7 +197,7 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
         rv = -EBADMSG;
     }
     free((void *)(uintptr_t)image.conf.data);
-    /* The bootstrap entry is of term 1, and no term is stored until the first election. */
+    /* The bootstrap entry has term 1, but no term is stored until the first election. */
     if (stored.n_entries > 0 && stored.entries[stored.n_entries - 1].term > stored.term) {
         stored.term = stored.entries[stored.n_entries - 1].term;
         stored.voted_for = 0;
@@ -209,8 +210,9 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
                                     .snapshot_log_bytes = n->config.snapshot_log_bytes,
                                     .snapshot_log_entries = n->config.snapshot_log_entries,
                                     .limits = n->config.limits,
-                                    /* The time in microseconds: more than any copy of this cluster
-         * that began earlier has ever given out, as none does so many. */
+                                    /* Microseconds exceed every token of an earlier copy of this
+                                     * cluster, because no cluster issues a million tokens per
+                                     * second. */
                                     .epoch = clock_wall_ns(clock_system()) / 1000,
                                     .level_newest = LEVEL_NEWEST,
                                     .level_wait_ms = n->config.level_wait_ms,
@@ -276,8 +278,8 @@ static int listen_all(struct node *n,
     return rv;
 }
 
-/* Sockets before anything is written: with a wrong address in its options, a node must not found
- * a cluster in which that address stands for good.  Nothing is accepted before the loop runs. */
+/* Bind the sockets before writing anything: a node with a wrong address must not bootstrap a
+ * cluster that records that address permanently. No connection is accepted until the loop runs. */
 static int start_parts(struct node *n, const struct node_member *own, char **ret_message)
 {
     const struct store_loaded *loaded;
@@ -299,13 +301,13 @@ static int start_parts(struct node *n, const struct node_member *own, char **ret
     n->incarnation = found.incarnation;
     if (found.fresh)
         rv = node_plan_fresh(n, &first, &found.cluster_id, ret_message);
-    else if (node_is_unfounded(&found))
+    else if (node_is_bootstrap_pending(&found))
         node_plan_again(n, &found, &first);
     if (rv == 0)
         rv = listen_all(n, own, found.incarnation, found.cluster_id, ret_message);
     if (rv == 0 && found.fresh) {
         rv = node_initialise(n, &first, found.cluster_id, ret_message);
-        found.entries = &first; /* As it was stored just now. */
+        found.entries = &first; /* The entry that node_initialise() just stored. */
         found.n_entries = n->config.join ? 0 : 1;
     }
     if (rv == 0)
@@ -318,7 +320,7 @@ static int start_parts(struct node *n, const struct node_member *own, char **ret
 static void handles_init(struct node *n)
 {
     uv_loop_t *loop = n->config.loop;
-    (void)uv_check_init(loop, &n->check); /* None of these can fail. */
+    (void)uv_check_init(loop, &n->check); /* These calls cannot fail. */
     (void)uv_prepare_init(loop, &n->prepare);
     (void)uv_timer_init(loop, &n->timer);
     (void)uv_timer_init(loop, &n->sweep);
@@ -332,7 +334,7 @@ static void handles_init(struct node *n)
 
 static void handles_start(struct node *n)
 {
-    (void)uv_check_start(&n->check, on_check); /* None of these can fail. */
+    (void)uv_check_start(&n->check, on_check); /* These calls cannot fail. */
     (void)uv_prepare_start(&n->prepare, on_prepare);
     (void)uv_timer_start(&n->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
     node_wake(n);
@@ -393,7 +395,7 @@ uint64_t node_incarnation(const struct node *n)
     return n->incarnation;
 }
 
-/* Stop. ------------------------------------------------------------------------------------ */
+/* Shutdown. -------------------------------------------------------------------------------- */
 
 static void maybe_free(struct node *n)
 {
@@ -405,7 +407,7 @@ static void maybe_free(struct node *n)
         shadow_abandon(n->shadow);
     else
         shadow_stop(n->shadow);
-    store_close(n->store); /* After what it still has to write, which is the replica's memory. */
+    store_close(n->store); /* Must precede replica_free(): pending writes use its memory. */
     if (!n->config.exits_after_stop)
         replica_free(n->replica);
     events_free(n->events);
@@ -446,7 +448,7 @@ static void handle_closed(uv_handle_t *handle)
 static void node_close(struct node *n)
 {
     n->closing = true;
-    n->n_open++; /* Held while we are in here. */
+    n->n_open++; /* Keep the node alive until this function returns. */
     renewal_deinit(&n->renewal);
     admin_close(n);
     node_http_close(n);
@@ -465,7 +467,7 @@ static void node_close(struct node *n)
 void node_transferred(struct node *n)
 {
     n->transferring = false;
-    node_wake(n); /* on_check() goes on. */
+    node_wake(n); /* on_check() continues the shutdown. */
 }
 
 static void on_stop_late(uv_timer_t *timer)

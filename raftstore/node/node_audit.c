@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#define ALL_OF_ENTRY UINT32_MAX /* As a position's n. */
+#define ALL_OF_ENTRY UINT32_MAX /* Value of audit_position.n that covers a whole entry. */
 
 void node_audit_init(struct node_audit *na,
                      struct audit *audit,
@@ -13,9 +13,9 @@ void node_audit_init(struct node_audit *na,
                      const struct audit_position *last,
                      uint64_t last_index)
 {
-    *na = (struct node_audit){.audit = audit, .node_id = node_id, .told = *last};
+    *na = (struct node_audit){.audit = audit, .node_id = node_id, .recorded = *last};
     if (last->index == 0)
-        na->told = (struct audit_position){.index = last_index, .n = ALL_OF_ENTRY};
+        na->recorded = (struct audit_position){.index = last_index, .n = ALL_OF_ENTRY};
 }
 
 static void waiting_remove(struct node_audit *na, struct node_waiting *w)
@@ -31,15 +31,15 @@ void node_audit_deinit(struct node_audit *na)
     waiting_remove(na, w);
 }
 
-void node_audit_asked(struct node_audit *na, const struct listener *l, uint64_t request_id)
+void node_audit_set_requester(struct node_audit *na, const struct listener *l, uint64_t request_id)
 {
     if (na->audit == NULL)
         return;
-    na->has_asker = true;
-    listener_asker(l, request_id, &na->asker);
+    na->has_requester = true;
+    listener_requester(l, request_id, &na->requester);
 }
 
-/* ---- Who waits ------------------------------------------------------------------------- */
+/* ---- Waiters --------------------------------------------------------------------------- */
 
 static struct node_waiting *waiting_find(struct node_audit *na, const struct lock_effect *f)
 {
@@ -51,39 +51,42 @@ static struct node_waiting *waiting_find(struct node_audit *na, const struct loc
 
 static void waiting_add(struct node_audit *na, const struct lock_effect *f)
 {
-    if (!na->has_asker || f->seq == 0 || HASH_COUNT(na->waiting) >= NODE_AUDIT_WAITING_MAX ||
+    if (!na->has_requester || f->seq == 0 || HASH_COUNT(na->waiting) >= NODE_AUDIT_WAITING_MAX ||
         waiting_find(na, f) != NULL)
         return;
     struct node_waiting *w = xcalloc(1, sizeof *w);
     w->key.session_id = f->session_id;
     w->key.seq = f->seq;
-    w->asker = na->asker;
+    w->requester = na->requester;
     HASH_ADD(hh, na->waiting, key, sizeof w->key, w);
 }
 
-/* ---- Lines ----------------------------------------------------------------------------- */
+/* ---- Audit records --------------------------------------------------------------------- */
 
-/* The next thing of an entry that is told.  Return: NULL: not by us, or not again. */
+/* Start the next audit record of the current entry. Return NULL if another node is responsible for
+ * the record, or if this node has already written it. */
 static struct buf *begin(struct node_audit *na, const char *event)
 {
     uint64_t n = na->n++;
-    bool ours = na->author_id == na->node_id || (na->author_id == 0 && na->term == na->told.term);
-    if (!ours || na->index < na->told.index || (na->index == na->told.index && n <= na->told.n))
+    bool ours =
+        na->author_id == na->node_id || (na->author_id == 0 && na->term == na->recorded.term);
+    if (!ours || na->index < na->recorded.index ||
+        (na->index == na->recorded.index && n <= na->recorded.n))
         return NULL;
-    na->told = (struct audit_position){na->index, n, na->term};
+    na->recorded = (struct audit_position){na->index, n, na->term};
     struct buf *line = audit_begin(na->audit, event);
     audit_text(line, "by", "node");
     audit_u64(line, "node", na->node_id);
     return line;
 }
 
-static void end(struct node_audit *na, struct buf *line, const struct listener_asker *asker)
+static void end(struct node_audit *na, struct buf *line, const struct listener_requester *requester)
 {
-    if (asker != NULL)
-        listener_add_asker(line, asker);
-    field_u64(line, "index", na->told.index);
-    field_u64(line, "n", na->told.n);
-    field_u64(line, "term", na->told.term);
+    if (requester != NULL)
+        listener_add_requester(line, requester);
+    field_u64(line, "index", na->recorded.index);
+    field_u64(line, "n", na->recorded.n);
+    field_u64(line, "term", na->recorded.term);
     audit_end(na->audit);
 }
 
@@ -92,15 +95,18 @@ static int hex_digit(uint8_t c)
     return c >= '0' && c <= '9' ? c - '0' : c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
 }
 
-/* A gateway's owner text is http/SUBJECT/OWNER_ID, each with %XX for what is no plain sign
- * (tools/gateway/codec/owner_id.h).  Only a gateway's word for the subject is taken. */
-static void add_subject(struct buf *line, struct bytes owner, const struct listener_asker *asker)
+/* Add the HTTP subject from a gateway's owner string, http/SUBJECT/OWNER_ID with percent-encoded
+ * parts (tools/gateway/owner.h). The subject is trusted only from a gateway or from a connection
+ * without a certificate. */
+static void
+add_subject(struct buf *line, struct bytes owner, const struct listener_requester *requester)
 {
     static const char prefix[] = "http/";
     const uint8_t *p = owner.data;
     size_t at = sizeof prefix - 1;
     struct buf subject = BUF_INIT;
-    if (asker == NULL || (asker->kind != IDENTITY_GATEWAY && asker->kind != IDENTITY_NONE) ||
+    if (requester == NULL ||
+        (requester->kind != IDENTITY_GATEWAY && requester->kind != IDENTITY_NONE) ||
         owner.size < at || memcmp(p, prefix, at) != 0)
         return;
     for (; at < owner.size && p[at] != '/'; at++) {
@@ -116,8 +122,8 @@ static void add_subject(struct buf *line, struct bytes owner, const struct liste
     buf_deinit(&subject);
 }
 
-/* Why a lock was broken, in the words of who did it.  The state machine does not look at them, so it
- * has not bounded them either. */
+/* Return the caller's reason for breaking a lock. The state machine ignores this field and does not
+ * limit its size, so it is truncated here. */
 static struct bytes reason_of(const struct lock_command *command)
 {
     size_t size = command->note.size;
@@ -139,12 +145,12 @@ static void add_hold(struct buf *line, const struct lock_effect *f)
     audit_u64(line, "limit", f->limit);
 }
 
-static void tell_grant(struct node_audit *na, const struct lock_effect *f)
+static void record_grant(struct node_audit *na, const struct lock_effect *f)
 {
     struct node_waiting *w = f->waited ? waiting_find(na, f) : NULL;
-    const struct listener_asker *asker = w != NULL                     ? &w->asker
-                                         : na->has_asker && !f->waited ? &na->asker
-                                                                       : NULL;
+    const struct listener_requester *requester = w != NULL                         ? &w->requester
+                                                 : na->has_requester && !f->waited ? &na->requester
+                                                                                   : NULL;
     struct buf *line = begin(na, "grant");
     if (line == NULL)
         return;
@@ -158,25 +164,28 @@ static void tell_grant(struct node_audit *na, const struct lock_effect *f)
     audit_u64(line, "pid", f->pid);
     if (f->pid != 0)
         field_u64(line, "uid", f->uid);
-    add_subject(line, f->owner, asker);
-    end(na, line, asker);
+    add_subject(line, f->owner, requester);
+    end(na, line, requester);
 }
 
-/* @whose: owner text with the subject that asked, if that came over HTTP; @reason: empty: none. */
-static void tell(struct node_audit *na,
-                 const char *event,
-                 const struct lock_effect *f,
-                 struct bytes whose,
-                 struct bytes reason)
+/* Write a break or rename record.
+ *
+ * @requester_owner: owner string that contains the HTTP subject of the requester, if any.
+ * @reason: may be empty. */
+static void record(struct node_audit *na,
+                   const char *event,
+                   const struct lock_effect *f,
+                   struct bytes requester_owner,
+                   struct bytes reason)
 {
-    const struct listener_asker *asker = na->has_asker ? &na->asker : NULL;
+    const struct listener_requester *requester = na->has_requester ? &na->requester : NULL;
     struct buf *line = begin(na, event);
     if (line == NULL)
         return;
     add_hold(line, f);
-    add_subject(line, whose, asker);
+    add_subject(line, requester_owner, requester);
     audit_bytes(line, "reason", reason);
-    end(na, line, asker);
+    end(na, line, requester);
 }
 
 static void
@@ -186,17 +195,17 @@ on_effect(struct node_audit *na, const struct lock_command *command, const struc
     switch (f->type) {
     case LOCK_EFFECT_GRANTED:
     case LOCK_EFFECT_CONVERTED:
-        tell_grant(na, f);
+        record_grant(na, f);
         break;
     case LOCK_EFFECT_QUEUED:
         waiting_add(na, f);
         return;
     case LOCK_EFFECT_ENDED:
         if (f->code == LOCK_BROKEN)
-            tell(na, "break", f, command->owner, reason_of(command));
+            record(na, "break", f, command->owner, reason_of(command));
         return;
     case LOCK_EFFECT_RENAMED:
-        tell(na, "rename", f, f->owner, bytes_of(NULL, 0));
+        record(na, "rename", f, f->owner, bytes_of(NULL, 0));
         return;
     case LOCK_EFFECT_REFUSED:
         break;
@@ -208,8 +217,8 @@ on_effect(struct node_audit *na, const struct lock_command *command, const struc
         waiting_remove(na, w);
 }
 
-/* Somebody named a hold that is not his, by its owner or its token.  What a client library undoes
- * is no attempt of anybody's: it asks for it only as long as nobody touched the hold. */
+/* Record an attempt to act on another owner's hold. Commands with LOCK_F_UNTOUCHED are skipped: the
+ * client library sends them on its own to undo a grant. */
 static void on_refused(struct node_audit *na,
                        const struct lock_table *table,
                        const struct lock_command *command)
@@ -225,12 +234,12 @@ static void on_refused(struct node_audit *na,
     (void)lock_resolve(table, command, &storage, &resolved);
     audit_text(line, "what", wire_op_name(command->op));
     audit_bytes(line, "path", resolved->n_paths > 0 ? resolved->paths[0] : bytes_of(NULL, 0));
-    if (command->op != LOCK_OP_BREAK) /* There it is who asks. */
+    if (command->op != LOCK_OP_BREAK) /* In a BREAK, `owner` is the requester. */
         audit_bytes(line, "owner", command->owner);
     audit_u64(line, "token", command->token);
-    add_subject(line, command->owner, na->has_asker ? &na->asker : NULL);
+    add_subject(line, command->owner, na->has_requester ? &na->requester : NULL);
     audit_text(line, "reason", "there is a hold, but not of this owner or token");
-    end(na, line, na->has_asker ? &na->asker : NULL);
+    end(na, line, na->has_requester ? &na->requester : NULL);
 }
 
 void node_audit_effects(struct node_audit *na,
@@ -252,7 +261,7 @@ void node_audit_effects(struct node_audit *na,
         on_effect(na, command, &effects->list[i]);
     if (effects->result.code == LOCK_NOT_OWNER && !effects->result.repeated)
         on_refused(na, table, command);
-    na->has_asker = false;
+    na->has_requester = false;
 }
 
 void node_audit_mark(struct node_audit *na, const char *event)

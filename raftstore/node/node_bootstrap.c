@@ -1,6 +1,6 @@
-/* The first entry of the log: with whom a node founds a cluster.
+/* Build the first Raft log entry of a new cluster, which lists its initial members.
  *
- * When that is done is the replica's to decide (replica_bootstrap.c). */
+ * replica_bootstrap.c decides when the cluster starts. */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/log.h"
@@ -17,7 +17,8 @@ void node_member_text(const struct node_member *m, char *out, size_t size)
                    address_format(&m->client, client, sizeof client));
 }
 
-/* The first entry of the log, the same on all first nodes whatever the order of their options. */
+/* Encode the bootstrap entry. Members are sorted by id, so that all initial nodes produce the same
+ * bytes regardless of option order. */
 static int bootstrap_entry(const struct node_config *config, struct bytes *ret_data)
 {
     struct raft_configuration c;
@@ -30,7 +31,7 @@ static int bootstrap_entry(const struct node_config *config, struct bytes *ret_d
         for (unsigned i = 0; i < config->n_members; i++)
             if (config->members[i].id > last && (next == NULL || config->members[i].id < next->id))
                 next = &config->members[i];
-        if (next == NULL) { /* An id twice. */
+        if (next == NULL) { /* Duplicate id. */
             rv = -EINVAL;
             break;
         }
@@ -88,7 +89,7 @@ int node_initialise(struct node *n,
     return 0;
 }
 
-bool node_is_unfounded(const struct store_loaded *l)
+bool node_is_bootstrap_pending(const struct store_loaded *l)
 {
     return !l->fresh && l->image.index == 0 && l->n_entries == 1 && l->entries[0].index == 1 &&
            l->term <= 1 && l->voted_for == 0;
@@ -97,12 +98,12 @@ bool node_is_unfounded(const struct store_loaded *l)
 void node_plan_again(struct node *n, struct store_loaded *l, struct replica_entry *first)
 {
     uint64_t cluster_id = 0;
-    char *sentence = NULL;
-    bool same = n->config.join || node_plan_fresh(n, first, &cluster_id, &sentence) < 0 ||
+    char *message = NULL;
+    bool same = n->config.join || node_plan_fresh(n, first, &cluster_id, &message) < 0 ||
                 (cluster_id == l->cluster_id && bytes_equal(first->data, l->entries[0].data));
-    free(sentence);
+    free(message);
     if (same)
-        return; /* Options that can found nothing change nothing. */
+        return; /* Unchanged or invalid options keep the stored entry. */
     LOG_INFO("the members of the new cluster are others than before", "cluster=%016llx members=%u",
              (unsigned long long)cluster_id, n->config.n_members);
     struct replica_write w = {.truncate_from = 1, .entries = first, .n_entries = 1};

@@ -1,4 +1,4 @@
-/* What the listener asks the node for. */
+/* Callbacks through which the client listener reaches the node and its Raft replica. */
 #include "raftstore/node/node_internal.h"
 
 #include <sys/resource.h>
@@ -32,8 +32,8 @@ static enum replica_status clients_submit(void *arg,
     struct node *n = arg;
     if (!node_is_alive(n))
         return REPLICA_STOPPED;
-    /* The shadow is behind, as while it writes a large snapshot: what it still has to apply is in
-     * memory. */
+    /* Apply backpressure while the shadow table lags, for example during a large snapshot, because
+     * its backlog is kept in memory. */
     if (urgency == REPLICA_ORDINARY && shadow_backlog_bytes(n->shadow) > NODE_BACKLOG_BYTES_MAX)
         return REPLICA_BUSY;
     return replica_submit(n->replica, now_ns, request_id, urgency, command);
@@ -72,8 +72,8 @@ static int64_t clients_wall_offset_ns(void *arg)
     return n->wall_offset_ns;
 }
 
-/* Clients must leave descriptors for the store and the other nodes: a log that can't be opened
- * ends the node. */
+/* Return the client connection limit. Descriptors are reserved for the store and for peers, because
+ * failing to open the log is fatal. */
 static unsigned connections_max(void)
 {
     struct rlimit limit;

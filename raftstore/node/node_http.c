@@ -1,4 +1,4 @@
-/* Metrics and health of a node over HTTP. */
+/* The HTTP endpoint of a node for metrics, health and readiness. */
 #include "raftstore/node/node_internal.h"
 #include "raftstore/telemetry/endpoint.h"
 
@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-/* A node with more to catch up than this serves reads late. */
+/* A node that lags by more entries than this delays reads, so it is not ready. */
 #define READY_LAG_MAX 4096u
 
 const char *node_unready(const struct node *n)
@@ -38,7 +38,7 @@ static void on_metrics(void *arg, struct buf *out)
 
 static const char *on_unready(void *arg)
 {
-    const char *why = node_reason(arg);
+    const char *why = node_readiness_reason(arg);
     return why[0] != '\0' ? why : NULL;
 }
 

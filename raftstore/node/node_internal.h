@@ -1,4 +1,4 @@
-/* The node's inside, for node*.c, stall.c, query.c, status.c and admin.c. */
+/* State and functions shared by the source files of the node (node.h). */
 #ifndef HOLDFAST_NODE_NODE_INTERNAL_H
 #define HOLDFAST_NODE_NODE_INTERNAL_H
 
@@ -15,59 +15,60 @@
 
 #include <limits.h>
 
-#define NODE_READ_NS       UINT64_C(5000000000) /* Server side bound of a read. */
-#define NODE_ELECTION_MS   250u                 /* The replica's default. */
-#define NODE_STALL_LOUD_NS UINT64_C(10000000)   /* A longer loop turn is logged. */
-#define NODE_COMPACT_MS    UINT64_C(120000)     /* An operator's COMPACT waits so long. */
-#define NODE_ADDRESS_BYTES 640                  /* "RAFT,CLIENT" of a member. */
+#define NODE_READ_NS       UINT64_C(5000000000) /* Server-side timeout of a read. */
+#define NODE_ELECTION_MS   250u                 /* Default election timeout of the replica. */
+#define NODE_STALL_LOG_NS  UINT64_C(10000000)   /* Longer loop iterations are logged. */
+#define NODE_COMPACT_MS    UINT64_C(120000)     /* Timeout of a COMPACT request. */
+#define NODE_ADDRESS_BYTES 640                  /* Buffer size for a "RAFT,CLIENT" string. */
 #define NODE_COMPACTS_MAX  16
 #define NODE_BACKLOG_BYTES_MAX                                                                     \
-    (64u * 1024 * 1024)         /* Of the shadow; beyond it clients are refused. */
-#define NODE_FILES_RESERVED 400 /* Descriptors kept from clients: nodes (256), store, images. */
-#define NODE_STOP_REQUEST   UINT64_C(0xffffffff) /* No number of a request: generation 0. */
+    (64u * 1024 * 1024)         /* Shadow backlog above which ordinary commands are rejected. */
+#define NODE_FILES_RESERVED 400 /* Descriptors reserved for peers (256), the store and snapshots. */
+/* Request id of the leadership transfer at shutdown. No client request has generation 0. */
+#define NODE_STOP_REQUEST UINT64_C(0xffffffff)
 
-/* How long the loop was busy at a stretch: from the return of its poll to the next one.
- * Resolution is a millisecond (libuv's cached time) for turns that began after a sleep. */
+/* Statistics on how long the event loop is busy between two polls. For iterations that follow a
+ * sleep, the resolution is one millisecond (libuv's cached time). */
 struct node_stall {
     uint64_t poll_from_ns; /* When the last poll began. */
-    uint64_t turn_from_ns; /* When it returned. */
+    uint64_t turn_from_ns; /* When the last poll returned. */
     uint64_t cpu_ns;       /* CPU time of this thread when the last poll began. */
-    struct buckets turns;  /* All of them. */
+    struct buckets turns;  /* Durations of all loop iterations. */
     uint64_t max_ns;
-    uint64_t cpu_max_ns;      /* Most CPU time of one turn: what of a stall is our own doing. */
-    uint64_t snapshot_max_ns; /* While a snapshot was being taken. */
-    uint64_t told_ns;         /* When the last one was logged. */
+    uint64_t cpu_max_ns; /* Most CPU time in one iteration, as opposed to time spent waiting. */
+    uint64_t snapshot_max_ns; /* Longest iteration while a snapshot was being taken. */
+    uint64_t logged_ns;       /* When a stall was last logged. */
 };
 
-/* A snapshot of the lock table on its way to disk. */
+/* State and statistics of the local snapshots of the lock table. */
 struct node_snapshot {
     bool active;
-    struct replica_image image; /* conf is owned. */
+    struct replica_image image; /* Owns image.conf. */
     char path[PATH_MAX];
     uint64_t begin_ns;
-    uint64_t failed_ms; /* Not 0: it failed then (uv_now()), and the replica is to be told later. */
-    uint64_t last_ms;   /* How long the last one took. */
-    uint64_t n;         /* Since start. */
-    uint64_t n_failed;  /* Likewise. */
+    uint64_t failed_ms; /* uv_now() of a failure not yet reported to the replica; 0 = none. */
+    uint64_t last_ms;   /* Duration of the last successful snapshot. */
+    uint64_t n;         /* Successful snapshots since startup. */
+    uint64_t n_failed;  /* Failed snapshots since startup. */
     struct buckets took;
 };
 
-/* An image received from the leader, and its installation. */
+/* A snapshot that was received from the leader and is being installed. */
 struct node_install {
-    bool received;              /* A file is at `path`, not yet given up. */
-    bool installing;            /* The replica took it. */
-    struct replica_image image; /* conf is owned. */
+    bool received;              /* The snapshot file exists at `path`. */
+    bool installing;            /* The replica has accepted the snapshot. */
+    struct replica_image image; /* Owns image.conf. */
     char path[PATH_MAX];
 };
 
-/* An operator's snapshot being streamed to a client. */
+/* A snapshot that is being streamed to a client as a backup. */
 struct node_export {
     bool active;
-    bool writing; /* The shadow is making the file. */
-    bool reading; /* The worker pool reads a chunk. */
+    bool writing; /* The shadow is writing the file. */
+    bool reading; /* The worker pool is reading a chunk. */
     uint64_t request_id;
     uint64_t index;
-    uint64_t number; /* Makes file names differ. */
+    uint64_t number; /* Counter that makes file names unique. */
     char path[PATH_MAX];
     int fd;
     uint64_t size;
@@ -77,38 +78,38 @@ struct node_export {
     uv_work_t job;
 };
 
-/* To be told to the replica outside of its calls. */
+/* A peer event to deliver to the replica later, because the replica is not reentrant. */
 struct node_deferred {
     uint64_t peer;
-    uint64_t index; /* 0: a link went up or down; else of the image that was sent. */
+    uint64_t index; /* Index of the snapshot that was sent; 0 for a link state change. */
     bool good;
-    bool ended; /* Its process did; nothing else. */
+    bool ended; /* The peer's process exited; `index` and `good` are unused. */
 };
 
-/* Why a node can't do its work. */
-enum node_reason_kind {
-    NODE_REASON_NONE,
-    NODE_REASON_FOUNDING,   /* First members are missing. */
-    NODE_REASON_JOINING,    /* It is to be added. */
-    NODE_REASON_REMOVED,    /* It is no member any more. */
-    NODE_REASON_ELSEWHERE,  /* The others know another address. */
-    NODE_REASON_LEADERLESS, /* No majority, or none yet. */
-    NODE_REASON_OTHER,
+/* Why a node is not ready. */
+enum node_readiness_kind {
+    NODE_READINESS_READY,
+    NODE_READINESS_BOOTSTRAPPING, /* Some initial members have not connected. */
+    NODE_READINESS_JOINING,       /* The node waits to be added to a cluster. */
+    NODE_READINESS_REMOVED,       /* The node was removed from the cluster. */
+    NODE_READINESS_WRONG_ADDRESS, /* The cluster has recorded another address for the node. */
+    NODE_READINESS_NO_LEADER,     /* No quorum, or an election is in progress. */
+    NODE_READINESS_OTHER,
 };
 
-struct node_reason {
-    enum node_reason_kind kind;
+struct node_readiness {
+    enum node_readiness_kind kind;
     char why[800];
     char remedy[400];
-    unsigned n_nodes; /* Named in `why`. */
-    bool refused;     /* One of them is there, but does not fit. */
+    unsigned n_nodes; /* Number of nodes listed in `why`. */
+    bool refused;     /* A listed node is reachable, but the handshake was rejected. */
 };
 
 struct node {
     struct node_config config;
     const struct clock *clock;
     char *data;                       /* Owned copy of config.data. */
-    char address[NODE_ADDRESS_BYTES]; /* This node in the Raft configuration. */
+    char address[NODE_ADDRESS_BYTES]; /* This node's address string in the Raft configuration. */
     char raft_address[300];
     char client_address[300];
     struct stream_hub hub;
@@ -116,44 +117,46 @@ struct node {
     struct shadow *shadow;
     uint64_t stored_index; /* The last log index at startup. */
     struct replica *replica;
-    struct peers *peers; /* NULL: embedded, no other nodes. */
+    struct peers *peers; /* NULL in an embedded node, which has no peers. */
     struct listener *listener;
     struct events *events;
     struct node_audit audit;
-    struct endpoint *endpoint; /* NULL: none. */
+    struct endpoint *endpoint; /* NULL if the HTTP endpoint is disabled. */
     uv_check_t check;
     uv_prepare_t prepare;
     uv_timer_t timer; /* Wakes the loop for replica_flush(). */
-    uv_timer_t sweep; /* Once a second. */
+    uv_timer_t sweep; /* Runs periodic maintenance once a second. */
     uv_idle_t awake;  /* Keeps the next poll from sleeping. */
     uv_timer_t stop_timer;
     uint64_t begin_ns;
-    uint64_t incarnation;         /* Of its data directory. */
-    uint64_t cluster_id;          /* 0 = not known yet. */
-    struct renewal renewal;       /* Of the certificate. */
-    uint64_t renewal_ms;          /* When to look at its files again, by the loop's clock. */
-    int64_t tls_told_s;           /* When the end of our certificate was logged; wall clock. */
-    int64_t wall_offset_ns;       /* Wall clock minus cluster time, as of the last turn. */
-    struct access_policy *policy; /* NULL: none. */
-    uv_work_t policy_work;        /* Reading it again. */
+    uint64_t incarnation;   /* Random id of the data directory. */
+    uint64_t cluster_id;    /* 0 = not known yet. */
+    struct renewal renewal; /* Detects renewed certificate files. */
+    uint64_t renewal_ms;    /* uv_now() of the next check of the certificate files. */
+    int64_t tls_warned_s;   /* Wall time of the last certificate expiry warning. */
+    int64_t wall_offset_ns; /* Wall clock minus cluster time, as of the last loop iteration. */
+    struct access_policy *policy; /* NULL if no policy is configured. */
+    uv_work_t policy_work;        /* Worker job that reloads the policy. */
     bool policy_reading, policy_again;
-    struct policy *policy_read; /* The worker's: what it read, or why not. */
-    char *policy_sentence;
+    /* Result of the reload job; NULL on error, with `policy_message` set. */
+    struct policy *policy_read;
+    char *policy_message;
     char leader_address[300];
     uint64_t leader_id;
-    uint64_t n_leader_changes; /* How often another leader became known. */
-    uint64_t led_by;           /* The last leader that was known. */
-    uint64_t n_images_sent, n_images_failed, n_images_installed;
+    uint64_t n_leader_changes; /* Leader changes that this node has seen. */
+    uint64_t led_by;           /* Most recent known leader. */
+    uint64_t n_snapshots_sent, n_snapshot_sends_failed, n_snapshots_installed;
     enum raft_state state;
-    bool votes;                        /* As the members say. */
-    bool level_held;                   /* An operator wants the cluster's level to stay. */
-    bool clock_off;                    /* It was logged that ours is. */
-    bool options_compared;             /* With the members that are recorded. */
-    enum node_reason_kind reason_kind; /* As of the last sweep. */
-    uint64_t search_ms; /* uv_now() when it began to stand for election; 0: it does not. */
-    struct node_reason reason_told; /* What was logged last. */
-    uint64_t reason_told_ms;        /* uv_now() of then. */
-    char reason[1300];              /* Scratch of node_reason(). */
+    bool votes;            /* This node is a voter in the current configuration. */
+    bool level_held;       /* An operator has put the feature level on hold. */
+    bool clock_off;        /* A clock skew warning was logged and still applies. */
+    bool options_compared; /* --member options were compared with the Raft configuration. */
+    enum node_readiness_kind reason_kind; /* Readiness as of the last sweep. */
+    uint64_t
+        candidate_since_ms; /* uv_now() when this node became a candidate; 0 if it is not one. */
+    struct node_readiness reason_logged; /* Last readiness reason that was logged. */
+    uint64_t reason_logged_ms;           /* uv_now() when `reason_logged` was logged. */
+    char reason[1300];                   /* Result buffer of node_readiness_reason(). */
     struct node_stall stall;
     struct node_snapshot snapshot;
     struct node_install install;
@@ -165,68 +168,73 @@ struct node {
     unsigned n_compacts;
     struct node_deferred *deferred; /* Owned. */
     unsigned n_deferred, deferred_alloc;
-    bool started; /* The handles above are initialised. */
+    bool started; /* The libuv handles are initialized. */
     bool transferring;
     bool stopping;  /* node_stop() was called. */
-    bool stop_late; /* Its patience is over. */
-    bool closing;   /* Parts are being closed. */
-    char *failure;  /* Not NULL: can't go on; why. */
-    bool failure_told;
-    unsigned n_open; /* Parts that are not closed yet. */
+    bool stop_late; /* The shutdown timeout has expired. */
+    bool closing;   /* Handles and components are being closed. */
+    char *failure;  /* Message of the fatal error, or NULL. */
+    bool failure_reported;
+    unsigned n_open; /* Open handles, jobs and components; the node is freed at 0. */
     void (*stopped)(void *arg);
     void *stopped_arg;
 };
 
-/* The node can't go on; the first sentence counts. Acts at the end of the turn. */
+/* Report a fatal error. Only the first message is kept. The node stops serving at the end of the
+ * loop iteration. */
 void node_fail(struct node *n, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Can the replica still be called? */
+/* Return true if the replica may still be called. */
 static inline bool node_is_alive(const struct node *n)
 {
     return n->replica != NULL && n->failure == NULL && !n->closing;
 }
 
-/* Client address of a member out of its configuration text "RAFT,CLIENT"; "" if malformed. */
+/* Return the client address in a member's "RAFT,CLIENT" string, or "" if the string is malformed.
+ */
 const char *node_client_address(const char *text);
-/* Copy its Raft part. */
+/* Copy the Raft address in a member's "RAFT,CLIENT" string to `out`. */
 void node_raft_address(const char *text, char *out, size_t size);
 
-/* Leader or role may be another. */
+/* Refresh the cached leader and role from the replica, and log any change. */
 void node_state_changed(struct node *n);
-/* The transfer that node_stop() asked for is over. */
+/* Called when the leadership transfer that node_stop() started has finished. */
 void node_transferred(struct node *n);
-/* Let the next poll not sleep. */
+/* Keep the next poll of the event loop from blocking. */
 void node_wake(struct node *n);
 
 /* node_bootstrap.c */
 
-/* "RAFT,CLIENT" of a member. */
+/* Format a member's addresses as "RAFT,CLIENT". */
 void node_member_text(const struct node_member *m, char *out, size_t size);
 
-/* What a fresh directory is to hold: the first entry, or nothing yet for a joining node. */
+/* Compute the bootstrap entry and cluster id for an empty data directory. A joining node gets no
+ * entry and cluster id 0. */
 int node_plan_fresh(struct node *n,
                     struct replica_entry *ret_first,
                     uint64_t *ret_cluster_id,
                     char **ret_message);
-/* Make the fresh directory hold it. */
+/* Write the result of node_plan_fresh() to the empty data directory. */
 int node_initialise(struct node *n,
                     const struct replica_entry *first,
                     uint64_t cluster_id,
                     char **ret_message);
 
-/* Is there only the first entry, and has this node never voted?  Then its cluster may still be
- * founded with other members, if the options say so now: */
-bool node_is_unfounded(const struct store_loaded *l);
+/* Return true if the log has only the bootstrap entry and this node has never voted. In that state,
+ * node_plan_again() replaces the entry if the --member options have changed. */
+bool node_is_bootstrap_pending(const struct store_loaded *l);
 void node_plan_again(struct node *n, struct store_loaded *l, struct replica_entry *first);
 
-/* Is it the certificate of this node?  Return: 0; -EINVAL, and *ret_message (the caller's). */
+/* Check that the certificate was issued for this node's id.
+ *
+ * Return: 0, or -EINVAL with a malloc()ed *ret_message. */
 int node_check_owner(const struct node_config *config,
                      const struct tls_context *tls,
                      char **ret_message);
 
-/* The configuration of the first members, as the config names them: malloc()ed.
+/* Encode the initial members in `config` as a malloc()ed Raft configuration.
  *
- * Return: 0; -EINVAL, with a malloc()ed sentence. */
+ * Return: 0, or -EINVAL with a malloc()ed *ret_message. */
 int node_first_members(const struct node_config *config,
                        struct bytes *ret_data,
                        char **ret_message);
@@ -234,24 +242,24 @@ int node_first_members(const struct node_config *config,
 /* node_io.c */
 void node_io_deinit(struct node *n);
 
-/* node_tls.c: load the certificates, if there are to be some (as node_reload_tls()); once a second:
- * read them again if they were renewed, and tell before they end. */
+/* node_tls.c: node_load_tls() loads the certificates, if configured, and returns like
+ * node_reload_tls(). node_tls_sweep() runs once a second to reload renewed certificates and to warn
+ * before they expire. */
 int node_load_tls(struct node *n, char **ret_message);
 void node_tls_sweep(struct node *n);
 
-/* node_policy.c: load the policy, if there is to be one. */
+/* node_policy.c: load the access policy, if one is configured. */
 int node_load_policy(struct node *n, char **ret_message);
 void node_policy_deinit(struct node *n);
 
-void node_tell_deferred(struct node *n);
+void node_deliver_deferred(struct node *n);
 void node_snapshot_sweep(struct node *n);
 extern const struct replica_io node_replica_io;
 struct peers_config node_peers_config(struct node *n, uint64_t incarnation, uint64_t cluster_id);
 void node_on_persisted(void *arg, uint64_t ticket);
-void node_on_store_failed(void *arg, const char *sentence);
-void node_on_snapshot(
-    void *arg, uint64_t index, const char *path, int status, const char *sentence);
-void node_on_loaded(void *arg, struct lock_table *table, int status, const char *sentence);
+void node_on_store_failed(void *arg, const char *message);
+void node_on_snapshot(void *arg, uint64_t index, const char *path, int status, const char *message);
+void node_on_loaded(void *arg, struct lock_table *table, int status, const char *message);
 
 /* node_clients.c */
 struct listener_config node_listener_config(struct node *n);
@@ -279,63 +287,67 @@ void status_add_quotas(const struct lock_table *table,
 enum replica_status admin_begin(
     void *arg, uint64_t now_ns, uint64_t request_id, const Hf__Admin *admin, const char **ret_text);
 void admin_chunk_taken(void *arg, uint64_t request_id, bool gone);
-/* A read that admin_begin() asked for may be served. Return: false: not one of ours. */
+/* Complete the read that a SNAPSHOT request started. Return false if `request_id` belongs to
+ * another request. */
 bool admin_read_done(struct node *n, uint64_t request_id, enum replica_status status);
-/* A file made by the shadow. Return: false: not one of ours. */
-bool admin_snapshot_written(struct node *n, const char *path, int status, const char *sentence);
+/* Start streaming an export file that the shadow has written. Return false if `path` is not the
+ * export file. */
+bool admin_snapshot_written(struct node *n, const char *path, int status, const char *message);
 void admin_compacted(struct node *n, uint64_t index);
 void admin_sweep(struct node *n);
-/* Give up what runs. Return: false: a job is still to end (it calls node_unref()). */
+/* Abort a running export. If a read job is in flight, the node stays referenced until it finishes.
+ */
 void admin_close(struct node *n);
 
 /* node_readiness.c */
 
-/* Why this node can't work, with the remedy; "" = it can.  Lives until the next call. */
-const char *node_reason(struct node *n);
-/* The member that says that this node is none any more: its leader, or any if it has none; 0 = nobody. */
+/* Return why the node is not ready, with a remedy, or "" if it is ready. The string is valid until
+ * the next call. */
+const char *node_readiness_reason(struct node *n);
+/* Return the id of a member that reports this node as removed, or 0. If a leader is known, only its
+ * report counts. */
 uint64_t node_removed_by(const struct node *n);
-/* Once a second: log it when it begins and when it ends; likewise a clock that is off. */
-void node_reason_sweep(struct node *n);
+/* Log changes in readiness and clock skew. Called once a second. */
+void node_readiness_sweep(struct node *n);
 
-/* node_http.c: serve metrics and health, if config.http says where; from node_start() and
- * node_close(). */
+/* node_http.c: start and stop the metrics and health endpoint, if config.http is set. */
 int node_http_open(struct node *n, char **ret_message);
 void node_http_close(struct node *n);
 
-/* node_mark.c: what a file in the data directory says by being there. */
+/* node_mark.c: persistent flags, stored as empty files in the data directory. */
 bool node_mark_is_set(const struct node *n, const char *name);
 int node_mark_set(const struct node *n, const char *name, bool on); /* Return: 0; negative errno. */
 
-/* node_take_over.c: another cluster may take over from this node's (node_restore.h). */
+/* node_take_over.c: takeover by another cluster (node_restore.h). */
 
-/* The era of its cluster (replica_era()). */
+/* Return the era of this node's cluster (replica_era()). */
 uint64_t node_era(const struct node *n);
-/* This member belongs to a later era: stop, for good. */
+/* Stop this node permanently, because member `by` belongs to a later era. */
 void node_taken_over(void *arg, uint64_t by);
-/* Was it told so before?  Return: 0; -EBADMSG with a sentence. */
+/* Check for a recorded takeover. Return: 0, or -EBADMSG with a malloc()ed *ret_message. */
 int node_check_taken_over(const struct node *n, char **ret_message);
 
 /* node_standby.c */
 
-/* Is it to stay a standby, unless an operator promotes it?  So its options say, or an operator who has demoted
- * it. */
+/* Return true if this node must remain a standby until an operator promotes it, because of
+ * --standby or an earlier demotion. */
 bool node_stays_standby(const struct node *n);
-/* The members changed: note whether this node was demoted. */
+/* After a membership change, persist whether this node was demoted. */
 void node_note_role(struct node *n, const struct raft_configuration *members);
 
 /* node_level.c */
 void node_level_start(struct node *n);
-/* What the members know, to the replica: whenever it may have changed. */
-void node_level_tell(struct node *n);
+/* Pass each member's supported feature level to the replica. Call whenever one may have changed. */
+void node_level_report(struct node *n);
 enum replica_status node_level_hold(struct node *n, bool held, const char **ret_text);
-/* Fill in what is known of a member's version. */
+/* Fill in the version and feature level of member `m`, if known. */
 void node_level_member(const struct node *n, Hf__Member *m);
 
 /* stall.c */
 void stall_poll_begins(struct node *n, uint64_t now_ns);
 void stall_poll_ended(struct node *n);
 
-/* One part less is open. */
+/* Drop one reference. A closing node is freed with the last one. */
 void node_unref(struct node *n);
 
 #endif

@@ -1,8 +1,8 @@
-/* The replica's outputs, and what store, shadow and peers report: the glue between the parts.
+/* Connect the Raft replica to the store, the shadow table, the peers and the client listener.
  *
- * The functions of node_replica_io run inside calls of the replica and must not call back into it.
- * What peers report may come from inside one of those (a member that is dropped closes its link),
- * so it is noted and told to the replica at the end of the turn, by node_tell_deferred(). */
+ * The node_replica_io callbacks run inside the replica and must not reenter it. Peer events can
+ * occur inside those callbacks (removing a member closes its link), so they are queued, and
+ * node_deliver_deferred() delivers them at the end of the loop iteration. */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/clock.h"
@@ -53,14 +53,14 @@ static void defer(struct node *n, struct node_deferred d)
     node_wake(n);
 }
 
-void node_tell_deferred(struct node *n)
+void node_deliver_deferred(struct node *n)
 {
     for (unsigned i = 0; i < n->n_deferred && node_is_alive(n); i++) {
         struct node_deferred d = n->deferred[i];
         if (d.ended) {
             replica_peer_ended(n->replica, now(), d.peer);
         } else if (d.index == 0) {
-            node_level_tell(n); /* A new cluster need not wait for the sweep to use its level. */
+            node_level_report(n); /* Let a new cluster adopt its feature level before the sweep. */
             replica_peer_connected(n->replica, now(), d.peer, d.good);
         } else {
             replica_image_sent(n->replica, now(), d.peer, d.index, d.good);
@@ -82,9 +82,9 @@ void node_on_persisted(void *arg, uint64_t ticket)
         replica_persisted(n->replica, now(), ticket);
 }
 
-void node_on_store_failed(void *arg, const char *sentence)
+void node_on_store_failed(void *arg, const char *message)
 {
-    node_fail(arg, "%s", sentence);
+    node_fail(arg, "%s", message);
 }
 
 static void io_send(void *arg, uint64_t to, const Hf__PeerFrame *frame)
@@ -105,7 +105,7 @@ static void io_send_image(void *arg, uint64_t to, uint64_t term)
     if (rv < 0) {
         LOG_WARN("image can't be sent", "peer=%llu why=%s", (unsigned long long)to,
                  log_quote(bytes_str(uv_strerror(rv))));
-        /* Index 0 would be taken for a link: there is no image 0. */
+        /* Index 0 would mean a link state change, so use at least 1. */
         defer(n, (struct node_deferred){.peer = to, .index = image.index > 0 ? image.index : 1});
     } else {
         LOG_INFO("sending an image", "peer=%llu index=%llu", (unsigned long long)to,
@@ -130,11 +130,11 @@ static void peer_ended(void *arg, uint64_t id)
     defer(arg, (struct node_deferred){.peer = id, .ended = true});
 }
 
-static void peer_image_sent(void *arg, uint64_t to, uint64_t index, bool delivered)
+static void peer_snapshot_sent(void *arg, uint64_t to, uint64_t index, bool delivered)
 {
     struct node *n = arg;
-    n->n_images_sent += delivered;
-    n->n_images_failed += !delivered;
+    n->n_snapshots_sent += delivered;
+    n->n_snapshot_sends_failed += !delivered;
     defer(arg, (struct node_deferred){.peer = to, .index = index, .good = delivered});
 }
 
@@ -169,7 +169,7 @@ static void peer_cluster_learnt(void *arg, uint64_t cluster_id)
     n->cluster_id = cluster_id;
 }
 
-/* Nothing but the first entry, or less: only then can the directory be one that was emptied. */
+/* Return true if the log has at most the bootstrap entry. Only such a node can have been wiped. */
 static bool node_is_blank(const struct node *n)
 {
     struct replica_view v = replica_view(n->replica);
@@ -182,19 +182,19 @@ static bool node_is_member(const struct node *n, uint64_t id)
     for (unsigned i = 0; i < c->n; i++)
         if (c->servers[i].id == id)
             return true;
-    return c->n == 0; /* Waiting to be added: whoever dials us is of the cluster. */
+    return c->n == 0; /* A joining node has no members yet and accepts any peer as one. */
 }
 
-/* A single member's word stops a node that has nothing to lose: it forgot its votes, and the
- * others may be too few to remember them.  A node with a log was not wiped: then it is the other
- * one that is out of place (removed, or left over from a former cluster of these nodes), or this
- * directory was exchanged; it is not let in anyway, and going on without it is harmless. */
+/* Handle a peer's report that this node's incarnation has changed. One member's report stops a
+ * blank node, which has forgotten its votes and has no data to lose. A node with a log was not
+ * wiped: either the peer is stale (removed, or from an earlier cluster), or the directory was
+ * swapped. The connection is rejected in both cases, so continuing is safe. */
 static void peer_wiped(void *arg, uint64_t by)
 {
     struct node *n = arg;
     unsigned long long id = n->config.id;
     if (!node_is_alive(n) || !node_is_member(n, by) || !node_is_blank(n))
-        return; /* The refusal was logged. */
+        return; /* peers_refused_by() has logged the rejection. */
     LOG_ERROR("a node that has forgotten its votes must not return under its old id",
               "remedy=\"holdfast member remove %llu; holdfast member add NEWID RAFTADDR "
               "CLIENTADDR; start it with --id NEWID --join and an empty directory\"",
@@ -205,13 +205,13 @@ static void peer_wiped(void *arg, uint64_t by)
               n->data, (unsigned long long)by, id);
 }
 
-/* Snapshots of our own. -------------------------------------------------------------------- */
+/* Local snapshots. ------------------------------------------------------------------------- */
 
 static void io_take_snapshot(void *arg, const struct replica_image *image)
 {
     struct node *n = arg;
     struct node_snapshot *s = &n->snapshot;
-    assert(!s->active); /* The replica takes one at a time. */
+    assert(!s->active); /* The replica takes one snapshot at a time. */
     s->active = true;
     s->failed_ms = 0;
     s->begin_ns = now();
@@ -246,13 +246,14 @@ void node_snapshot_sweep(struct node *n)
         snapshot_over(n, false);
 }
 
-/* Told to the replica only after a while, so that a full disk is not tried a thousand times. */
+/* Log a failed snapshot. The replica is notified later, by node_snapshot_sweep(), so that it does
+ * not retry in a tight loop on a full disk. */
 static void snapshot_failed(struct node *n, const char *why)
 {
     LOG_ERROR("snapshot failed", "index=%llu file=%s why=%s",
               (unsigned long long)n->snapshot.image.index, log_quote(bytes_str(n->snapshot.path)),
               log_quote(bytes_str(why)));
-    (void)unlink(n->snapshot.path); /* Leftovers are removed at the next start. */
+    (void)unlink(n->snapshot.path); /* If this fails, the next startup removes the file. */
     n->snapshot.failed_ms = uv_now(n->config.loop);
     n->snapshot.n_failed++;
 }
@@ -266,30 +267,31 @@ static void snapshot_committed(void *arg, int status)
         snapshot_over(n, true);
 }
 
-void node_on_snapshot(void *arg, uint64_t index, const char *path, int status, const char *sentence)
+void node_on_snapshot(void *arg, uint64_t index, const char *path, int status, const char *message)
 {
     struct node *n = arg;
     struct replica_image stored;
     const char *stored_path;
-    (void)index; /* The path tells which one it is. */
-    if (n->closing || admin_snapshot_written(n, path, status, sentence))
+    (void)index; /* The path identifies the snapshot. */
+    if (n->closing || admin_snapshot_written(n, path, status, message))
         return;
     if (status == -EILSEQ) {
-        node_fail(n, "%s", sentence);
+        node_fail(n, "%s", message);
     } else if (status < 0) {
-        snapshot_failed(n, sentence != NULL ? sentence : uv_strerror(status));
+        snapshot_failed(n, message != NULL ? message : uv_strerror(status));
     } else if (n->install.received || (store_snapshot(n->store, &stored, &stored_path) &&
                                        stored.index >= n->snapshot.image.index)) {
-        (void)unlink(path); /* An image of the leader's has overtaken it. */
+        (void)unlink(path); /* Superseded by a snapshot from the leader. */
         snapshot_over(n, false);
     } else {
         store_snapshot_commit(n->store, &n->snapshot.image, path, false, snapshot_committed, n);
     }
 }
 
-/* Images of the leader's. ------------------------------------------------------------------ */
+/* Snapshots from the leader. --------------------------------------------------------------- */
 
-static bool peer_image_wanted(void *arg, uint64_t from, uint64_t index, char *ret_path, size_t size)
+static bool
+peer_snapshot_wanted(void *arg, uint64_t from, uint64_t index, char *ret_path, size_t size)
 {
     struct node *n = arg;
     (void)from;
@@ -305,13 +307,13 @@ static void install_clear(struct node *n)
     n->install.received = n->install.installing = false;
 }
 
-static void peer_image_received(
+static void peer_snapshot_received(
     void *arg, uint64_t from, uint64_t term, const struct replica_image *image, const char *path)
 {
     struct node *n = arg;
     struct node_install *i = &n->install;
     if (!node_is_alive(n)) {
-        (void)unlink(path); /* Leftovers are removed at the next start. */
+        (void)unlink(path); /* If this fails, the next startup removes the file. */
         return;
     }
     i->received = true;
@@ -319,7 +321,7 @@ static void peer_image_received(
     (void)snprintf(i->path, sizeof i->path, "%s", path);
     if (!replica_receive_image(n->replica, now(), from, term, &i->image) && !i->installing) {
         LOG_INFO("image not needed", "index=%llu", (unsigned long long)image->index);
-        (void)unlink(path); /* Leftovers are removed at the next start. */
+        (void)unlink(path); /* If this fails, the next startup removes the file. */
         install_clear(n);
     }
 }
@@ -342,11 +344,11 @@ static void io_install_image(void *arg, const struct replica_image *image)
     struct node *n = arg;
     assert(n->install.received && n->install.image.index == image->index);
     n->install.installing = true;
-    image_set(&n->install.image, image); /* Its term may have been corrected. */
+    image_set(&n->install.image, image); /* The replica may have corrected the term. */
     store_snapshot_commit(n->store, &n->install.image, n->install.path, true, install_committed, n);
 }
 
-void node_on_loaded(void *arg, struct lock_table *table, int status, const char *sentence)
+void node_on_loaded(void *arg, struct lock_table *table, int status, const char *message)
 {
     struct node *n = arg;
     if (!node_is_alive(n)) {
@@ -354,18 +356,20 @@ void node_on_loaded(void *arg, struct lock_table *table, int status, const char 
         return;
     }
     if (status < 0) {
-        node_fail(n, "%s", sentence != NULL ? sentence : uv_strerror(status));
+        node_fail(n, "%s", message != NULL ? message : uv_strerror(status));
         return;
     }
     uint64_t index = n->install.image.index;
-    n->n_images_installed++;
+    n->n_snapshots_installed++;
     LOG_INFO("image installed", "index=%llu", (unsigned long long)index);
     events_lost(n->events, index);
     install_clear(n);
-    n->snapshot.active = false; /* One that failed and was not told yet: the replica forgets it. */
+    /* The replica forgets a local snapshot with an unreported failure. */
+    n->snapshot.active = false;
     replica_image_installed(n->replica, now(), table);
-    listener_drop_subscribers(n->listener); /* They missed events: they resume and learn it. */
-    listener_tell_level(n->listener);       /* It may have come with the image. */
+    /* Subscribers learn of the missed events on resuming. */
+    listener_drop_subscribers(n->listener);
+    listener_tell_level(n->listener); /* The snapshot may have raised the feature level. */
 }
 
 struct peers_config node_peers_config(struct node *n, uint64_t incarnation, uint64_t cluster_id)
@@ -388,14 +392,14 @@ struct peers_config node_peers_config(struct node *n, uint64_t incarnation, uint
         .ended = peer_ended,
         .wiped = peer_wiped,
         .taken_over = node_taken_over,
-        .image_wanted = peer_image_wanted,
-        .image_check = image_check, /* Before the log that it replaces is dropped. */
-        .image_received = peer_image_received,
-        .image_sent = peer_image_sent,
+        .image_wanted = peer_snapshot_wanted,
+        .image_check = image_check, /* Verify before the log is discarded. */
+        .image_received = peer_snapshot_received,
+        .image_sent = peer_snapshot_sent,
     };
 }
 
-/* Outcomes for clients, and state. --------------------------------------------------------- */
+/* Request results and state changes. ------------------------------------------------------- */
 
 static void io_command_done(void *arg,
                             uint64_t request_id,
@@ -405,7 +409,7 @@ static void io_command_done(void *arg,
 {
     struct node *n = arg;
     if (status == REPLICA_OK)
-        node_audit_asked(&n->audit, n->listener, request_id);
+        node_audit_set_requester(&n->audit, n->listener, request_id);
     listener_command_done(n->listener, now(), request_id, status, result, index);
 }
 
@@ -479,11 +483,11 @@ static void io_members_changed(void *arg, const struct raft_configuration *c)
     LOG_INFO("members", "n=%u", c->n);
     if (n->peers != NULL)
         peers_set(n->peers, members, n_members);
-    for (unsigned i = 0; i < c->n; i++) /* Moved: its own options should follow. */
+    for (unsigned i = 0; i < c->n; i++) /* Compare the options again if this node was moved. */
         if (c->servers[i].id == n->config.id && strcmp(c->servers[i].address, n->address) != 0)
             n->options_compared = false;
     node_note_role(n, c);
-    node_state_changed(n); /* The leader's address may be another. */
+    node_state_changed(n); /* The leader's address may have changed. */
 }
 
 static void io_fatal(void *arg, const char *reason)

@@ -1,6 +1,8 @@
-/* What this node and the others know of levels (wire/level.h), for the replica, which decides.
+/* Collect the feature level (wire/level.h) that each member supports, for the replica to choose the
+ * cluster's level.
  *
- * An operator's wish to keep the cluster's level is a mark in the data directory (node_mark.c). */
+ * An operator's hold on the level is stored as a marker file in the data directory (node_mark.c).
+ */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/clock.h"
@@ -15,24 +17,24 @@ void node_level_start(struct node *n)
     n->level_held = node_mark_is_set(n, MARK);
     if (n->peers != NULL)
         peers_set_level(n->peers, LEVEL_NEWEST, n->level_held);
-    node_level_tell(n);
+    node_level_report(n);
 }
 
-void node_level_tell(struct node *n)
+void node_level_report(struct node *n)
 {
     const struct raft_configuration *c = replica_members(n->replica);
     uint64_t now_ns = clock_mono_ns(n->clock);
     for (unsigned i = 0; i < c->n; i++) {
-        struct replica_member_level told = {.held = n->level_held};
+        struct replica_member_level report = {.held = n->level_held};
         struct peers_level level;
         if (c->servers[i].id != n->config.id) {
             if (n->peers == NULL)
                 continue;
-            told.known = peers_level(n->peers, c->servers[i].id, &level);
-            told.newest = level.newest;
-            told.held = level.held;
+            report.known = peers_level(n->peers, c->servers[i].id, &level);
+            report.newest = level.newest;
+            report.held = level.held;
         }
-        replica_member_level(n->replica, now_ns, c->servers[i].id, &told);
+        replica_member_level(n->replica, now_ns, c->servers[i].id, &report);
     }
 }
 
@@ -48,7 +50,7 @@ enum replica_status node_level_hold(struct node *n, bool held, const char **ret_
     n->level_held = held;
     if (n->peers != NULL)
         peers_set_level(n->peers, LEVEL_NEWEST, held);
-    node_level_tell(n);
+    node_level_report(n);
     node_wake(n);
     return REPLICA_OK;
 }
@@ -57,7 +59,7 @@ void node_level_member(const struct node *n, Hf__Member *m)
 {
     struct peers_level level = {.newest = LEVEL_NEWEST, .held = n->level_held};
     m->level_known = m->node_id == n->config.id;
-    m->version = (char *)(uintptr_t)version_text(); /* Only read by the packer. */
+    m->version = (char *)(uintptr_t)version_text(); /* The encoder only reads the string. */
     if (!m->level_known) {
         m->level_known = n->peers != NULL && peers_level(n->peers, m->node_id, &level);
         m->version = (char *)(uintptr_t)level.version;

@@ -1,5 +1,5 @@
-/* Small files in the data directory, each of which says one thing by being there.  They outlive restarts, and a
- * node of an older version, which ignores them, can be started there. */
+/* Persistent flags of a node, stored as empty marker files in its data directory. Older versions
+ * ignore these files, so they do not prevent a downgrade. */
 #include "raftstore/node/node_internal.h"
 
 #include <errno.h>
@@ -16,7 +16,7 @@ static int sync_directory(const char *path)
     if (fd < 0)
         return -errno;
     int rv = fsync(fd) < 0 ? -errno : 0;
-    (void)close(fd); /* Only read from. */
+    (void)close(fd); /* Read-only descriptor. */
     return rv;
 }
 
@@ -34,7 +34,7 @@ int node_mark_set(const struct node *n, const char *name, bool on)
     int fd = on ? open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : unlink(path);
     int rv = fd < 0 && (on || errno != ENOENT) ? -errno : 0;
     if (on && fd >= 0)
-        (void)close(fd); /* Its name says it all. */
+        (void)close(fd); /* The marker has no content. */
     free(path);
     return rv == 0 ? sync_directory(n->data) : rv;
 }

@@ -1,4 +1,4 @@
-/* The metrics of a node.  Everything is counted where it happens; here it is only written down. */
+/* Format the counters of a node's components as Prometheus metrics. */
 #include "raftstore/node/node_internal.h"
 #include "raftstore/wire/codes.h"
 
@@ -90,7 +90,7 @@ static void add_log(const struct node *n, const struct replica_view *v, struct b
               "From the question to the index at which reads may be served.", &f->read_round);
 }
 
-/* ---- Versions that live together ------------------------------------------------------- */
+/* ---- Feature level --------------------------------------------------------------------- */
 
 static void add_level(const struct node *n, struct buf *out)
 {
@@ -107,11 +107,11 @@ static void add_level(const struct node *n, struct buf *out)
             replica_figures(n->replica)->tables_differ);
 }
 
-/* ---- The other nodes ------------------------------------------------------------------- */
+/* ---- Peers ----------------------------------------------------------------------------- */
 
 struct peer_sample {
     uint64_t id;
-    bool voter, up, followed; /* followed: the leader knows the two below. */
+    bool voter, up, followed; /* followed: match_index and silent_ms are valid (leader only). */
     uint64_t match_index, silent_ms, behind_ms;
 };
 
@@ -231,10 +231,10 @@ static void add_snapshots(const struct node *n, const struct replica_view *v, st
           shadow_backlog_bytes(n->shadow));
     p = prometheus_begin(out, "holdfast_node_images_sent_total", "counter",
                          "Snapshots sent to other nodes.");
-    prometheus_labelled(&p, "result", "ok", n->n_images_sent);
-    prometheus_labelled(&p, "result", "failed", n->n_images_failed);
+    prometheus_labelled(&p, "result", "ok", n->n_snapshots_sent);
+    prometheus_labelled(&p, "result", "failed", n->n_snapshot_sends_failed);
     counter(out, "holdfast_node_images_installed_total", "Snapshots of the leader installed.",
-            n->n_images_installed);
+            n->n_snapshots_installed);
 }
 
 /* ---- Loop ------------------------------------------------------------------------------ */
@@ -329,7 +329,7 @@ static void add_events(const struct node *n, struct buf *out)
 
 static void add_clients(const struct node *n, struct buf *out)
 {
-    struct listener_stats l = listener_figures(n->listener);
+    struct listener_stats l = listener_basic_stats(n->listener);
     request_stats_write(listener_counts(n->listener), out);
     gauge(out, "holdfast_node_requests_in_flight", "Requests of clients without an answer.",
           l.requests);

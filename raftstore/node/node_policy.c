@@ -1,5 +1,5 @@
-/* The policy of a node: read at the start, and again when asked, on the worker pool: a large one
- * takes longer to parse than the loop may be kept. */
+/* Load and reload the access policy of a node. Reloads run on the worker pool, because parsing a
+ * large policy would stall the event loop. */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/log.h"
@@ -31,7 +31,7 @@ static void read_job(uv_work_t *job)
 {
     struct node *n = job->data;
     (void)policy_load(n->config.policy, &n->policy_read,
-                      &n->policy_sentence); /* The first tells. */
+                      &n->policy_message); /* On error, policy_read stays NULL. */
 }
 
 static void take_over(struct node *n)
@@ -39,8 +39,8 @@ static void take_over(struct node *n)
     const char *file = log_quote(bytes_str(n->config.policy));
     if (n->policy_read == NULL) {
         LOG_ERROR("policy not reloaded, the old one stays", "file=%s why=%s", file,
-                  log_quote(bytes_str(n->policy_sentence)));
-        node_audit_policy(&n->audit, "refused", n->config.policy, n->policy_sentence);
+                  log_quote(bytes_str(n->policy_message)));
+        node_audit_policy(&n->audit, "refused", n->config.policy, n->policy_message);
         return;
     }
     policy_log_doubts(n->policy_read, n->config.policy);
@@ -55,15 +55,15 @@ static void take_over(struct node *n)
 static void read_done(uv_work_t *job, int status)
 {
     struct node *n = job->data;
-    (void)status; /* Never cancelled. */
+    (void)status; /* The job is never cancelled. */
     n->policy_reading = false;
     if (node_is_alive(n))
         take_over(n);
     policy_free(n->policy_read);
-    free(n->policy_sentence);
+    free(n->policy_message);
     n->policy_read = NULL;
-    n->policy_sentence = NULL;
-    if (n->policy_again && node_is_alive(n)) /* It may have changed while it was being read. */
+    n->policy_message = NULL;
+    if (n->policy_again && node_is_alive(n)) /* The file may have changed during the read. */
         node_reload_policy(n);
     node_unref(n);
 }

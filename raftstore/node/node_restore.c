@@ -15,16 +15,16 @@
 #include <sys/stat.h>
 #include <time.h>
 
-/* So far above the copy's last entry goes the log on: then it is above whatever the old cluster
- * wrote later, and a client that resumes from there is told that it missed something. */
+/* The restored log continues this far above the last entry of the backup. That exceeds any index of
+ * the old cluster, so a resuming subscriber learns that it missed events. */
 #define INDEX_GAP UINT64_C(1000000000000)
 
-/* What is left of the old cluster. */
-struct remains {
+/* State recovered from the old cluster. */
+struct recovered {
     struct lock_table *table; /* Owned; NULL = not read yet. */
     uint64_t index;
     uint64_t term;
-    uint64_t gap; /* So much higher the log goes on. */
+    uint64_t gap; /* Added to `index` for the first index of the new cluster. */
 };
 
 static void ignore_persisted(void *arg, uint64_t ticket)
@@ -33,10 +33,10 @@ static void ignore_persisted(void *arg, uint64_t ticket)
     (void)ticket;
 }
 
-static void ignore_failure(void *arg, const char *sentence)
+static void ignore_failure(void *arg, const char *message)
 {
-    (void)arg; /* Told by the next call on the store. */
-    (void)sentence;
+    (void)arg; /* The next call on the store returns the error. */
+    (void)message;
 }
 
 static int open_store(uv_loop_t *loop,
@@ -52,7 +52,7 @@ static int open_store(uv_loop_t *loop,
     return store_open(&config, ret_store, ret_loaded, ret_message);
 }
 
-static int read_image(const char *path, struct remains *r, char **ret_message)
+static int read_image(const char *path, struct recovered *r, char **ret_message)
 {
     struct replica_image image;
     int rv = image_read(path, &r->table, &image, ret_message);
@@ -64,10 +64,10 @@ static int read_image(const char *path, struct remains *r, char **ret_message)
     return 0;
 }
 
-/* The snapshot and all of the log.  Which of the last entries were committed is not known here; to
- * take one for committed that was not is to do what somebody asked for and was not told. */
+/* Apply the snapshot and the entire log. The commit index is unknown here. Applying an uncommitted
+ * entry is safe: it executes a request whose client received no response. */
 static int
-replay(const char *directory, const struct store_loaded *l, struct remains *r, char **ret_message)
+replay(const char *directory, const struct store_loaded *l, struct recovered *r, char **ret_message)
 {
     int rv = 0;
     if (l->image_path != NULL)
@@ -93,12 +93,12 @@ replay(const char *directory, const struct store_loaded *l, struct remains *r, c
 }
 
 static int
-read_directory(uv_loop_t *loop, const char *directory, struct remains *r, char **ret_message)
+read_directory(uv_loop_t *loop, const char *directory, struct recovered *r, char **ret_message)
 {
     const struct store_loaded *loaded;
     struct store *s;
     char *meta = files_path(directory, "meta.db");
-    bool is_one = files_exist(meta); /* Or opening it would make one. */
+    bool is_one = files_exist(meta); /* Check first, because store_open() would create it. */
     free(meta);
     int rv = is_one ? open_store(loop, directory, &s, &loaded, ret_message) : 0;
     if (rv < 0)
@@ -116,7 +116,7 @@ read_directory(uv_loop_t *loop, const char *directory, struct remains *r, char *
     return rv;
 }
 
-static int read_source(uv_loop_t *loop, const char *source, struct remains *r, char **ret_message)
+static int read_source(uv_loop_t *loop, const char *source, struct recovered *r, char **ret_message)
 {
     struct stat st;
     if (stat(source, &st) != 0) {
@@ -140,7 +140,7 @@ static int visit_ttl(void *arg, const struct lock_row *row)
     return 0;
 }
 
-/* In suspend time passes too, for clients as well. */
+/* Sleep on CLOCK_BOOTTIME, because client leases also expire while this host is suspended. */
 static void wait_until(uint64_t boot_ns)
 {
     struct timespec until = {.tv_sec = (time_t)(boot_ns / 1000000000),
@@ -149,7 +149,7 @@ static void wait_until(uint64_t boot_ns)
         ;
 }
 
-static void wait_for_clients(const struct remains *r, uint64_t wait_ms)
+static void wait_for_clients(const struct recovered *r, uint64_t wait_ms)
 {
     uint64_t now_ns = clock_boot_ns(clock_system());
     if (wait_ms == NODE_RESTORE_WAIT_AUTO) {
@@ -158,7 +158,7 @@ static void wait_for_clients(const struct remains *r, uint64_t wait_ms)
     }
     if (wait_ms == 0)
         return;
-    if (wait_ms > LOCK_TTL_MS_MAX) /* Nothing lasts longer. */
+    if (wait_ms > LOCK_TTL_MS_MAX) /* No lease or session lasts longer. */
         wait_ms = LOCK_TTL_MS_MAX;
     time_t until_s = (time_t)(clock_wall_ns(clock_system()) / NS_PER_S + (wait_ms + 999) / 1000);
     struct tm tm;
@@ -173,7 +173,8 @@ static void wait_for_clients(const struct remains *r, uint64_t wait_ms)
     wait_until(now_ns + wait_ms * NS_PER_MS);
 }
 
-/* The old cluster's nodes must not take the new one for theirs, whose members may be the same. */
+/* Derive a new cluster id, so that old nodes reject the new cluster even if it has the same
+ * members. */
 static uint64_t cluster_id(const struct lock_table *t, struct bytes conf)
 {
     struct lock_digest d = lock_digest(t);
@@ -183,11 +184,11 @@ static uint64_t cluster_id(const struct lock_table *t, struct bytes conf)
     return id != 0 ? id : 1;
 }
 
-static int found(const struct node_config *config,
-                 struct store *s,
-                 const struct remains *r,
-                 struct bytes conf,
-                 char **ret_message)
+static int bootstrap(const struct node_config *config,
+                     struct store *s,
+                     const struct recovered *r,
+                     struct bytes conf,
+                     char **ret_message)
 {
     char path[PATH_MAX];
     struct lock_effects effects;
@@ -209,10 +210,11 @@ static int found(const struct node_config *config,
     return rv;
 }
 
-/* The new directory is ours from before the wait, so that nobody founds another cluster in it. */
+/* Lock the new data directory before waiting, so that no other process bootstraps a cluster in it.
+ */
 static int restore(uv_loop_t *loop,
                    const struct node_config *config,
-                   const struct remains *r,
+                   const struct recovered *r,
                    uint64_t wait_ms,
                    struct bytes conf,
                    char **ret_message)
@@ -229,7 +231,7 @@ static int restore(uv_loop_t *loop,
         rv = -EEXIST;
     } else {
         wait_for_clients(r, wait_ms);
-        rv = found(config, s, r, conf, ret_message);
+        rv = bootstrap(config, s, r, conf, ret_message);
     }
     store_loaded_free(s);
     store_close(s);
@@ -242,7 +244,7 @@ int node_restore(const struct node_config *config,
                  bool take_over,
                  char **ret_message)
 {
-    struct remains r = {.gap = take_over ? REPLICA_ERA_GAP : INDEX_GAP};
+    struct recovered r = {.gap = take_over ? REPLICA_ERA_GAP : INDEX_GAP};
     struct bytes conf = {0};
     uv_loop_t loop;
     int rv = uv_loop_init(&loop);
@@ -257,7 +259,7 @@ int node_restore(const struct node_config *config,
         rv = restore(&loop, config, &r, wait_ms, conf, ret_message);
     lock_table_free(r.table);
     free((void *)(uintptr_t)conf.data);
-    (void)uv_run(&loop, UV_RUN_DEFAULT); /* Closes what the stores left. */
-    (void)uv_loop_close(&loop);          /* Nothing is open. */
+    (void)uv_run(&loop, UV_RUN_DEFAULT); /* Finish closing the handles of the stores. */
+    (void)uv_loop_close(&loop);          /* All handles are closed. */
     return rv;
 }

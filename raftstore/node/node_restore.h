@@ -1,33 +1,33 @@
-/* A new cluster from what is left of another: an image (`holdfast snapshot save`, snapshot-N.db),
- * or the data directory of a node that is left.
+/* Restore a new cluster from a snapshot (`holdfast snapshot save`, snapshot-N.db) or from the data
+ * directory of a surviving node.
  *
- * Each first member makes its data directory from the same source, with the same members; they then
- * have one state, and are one cluster, whose id no node of the old one accepts.
+ * Each initial member creates its data directory from the same source and member list. All then
+ * have the same state and a new cluster id, which the old nodes reject.
  *
- * What the source does not know was perhaps granted after it was made, and its holder may be cut
- * off. So time has to pass before the new cluster grants anything: as long as leases and sessions
- * last. Then everybody has given up by his own clock, but for longer leases; of these the ones that
- * the source knows go on (LOCK_OP_EPOCH), and to others the token is the guarantee. */
+ * The old cluster may have granted locks after the source was written, and their holders may be
+ * partitioned. The new cluster therefore waits for the lifetime of leases and sessions before it
+ * grants anything, so that those holders time out by their own clocks. Longer leases continue if
+ * the source contains them (LOCK_OP_EPOCH). For the rest, only the fencing token protects the
+ * resource. */
 #ifndef HOLDFAST_NODE_NODE_RESTORE_H
 #define HOLDFAST_NODE_NODE_RESTORE_H
 
 #include "raftstore/node/node.h"
 
-#define NODE_RESTORE_WAIT_AUTO   UINT64_MAX /* As long as the longest ttl in the source, ... */
-#define NODE_RESTORE_WAIT_MS_MIN 30000u     /* ... but at least as a mount's leases last. */
+#define NODE_RESTORE_WAIT_AUTO   UINT64_MAX /* Wait for the longest TTL in the source. */
+#define NODE_RESTORE_WAIT_MS_MIN 30000u     /* Minimum automatic wait: a mount's lease TTL. */
 
-/* Make the data directory of a first member; blocking, the wait included.
+/* Create the data directory of an initial member. Blocks, including for the wait.
  *
- * @config:  id, data and members are used.
- * @source:  an image, or a data directory that no process has open.
- * @wait_ms: how long to wait before the new cluster can begin; NODE_RESTORE_WAIT_AUTO.
- * @take_over: the old cluster is out of reach, and may come back.  The new one then begins another era
- *             (replica_era()): its tokens are above those of the old one, whose nodes stop when they hear of
- *             it.
- * @ret_message: on failure, malloc()ed.  Then there is no new cluster in the directory.
+ * @config: only id, data and members are used.
+ * @source: a snapshot file, or a data directory that no process has open.
+ * @wait_ms: delay before the new cluster may start, or NODE_RESTORE_WAIT_AUTO.
+ * @take_over: the old cluster is unreachable and may return. The new cluster starts a new era
+ * (replica_era()): its tokens exceed the old cluster's, and old nodes stop when they learn of it.
+ * @ret_message: malloc()ed on failure. The directory then contains no new cluster.
  *
- * Return: 0; -EINVAL the members; -EBUSY a directory is in use; -EEXIST the new one belongs to a
- *         cluster; -EBADMSG, -ENOTSUP the source can't be used; other negative errno. */
+ * Return: 0; -EINVAL invalid members; -EBUSY a directory is in use; -EEXIST the target already
+ * belongs to a cluster; -EBADMSG or -ENOTSUP unusable source; another negative errno. */
 int node_restore(const struct node_config *config,
                  const char *source,
                  uint64_t wait_ms,

@@ -1,4 +1,5 @@
-/* Is this node to stay a standby?  `holdfast cluster join` gives votes, but not to such a one. */
+/* Track whether a node must remain a standby, so that `holdfast cluster join` does not promote it
+ * to voter. */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/log.h"

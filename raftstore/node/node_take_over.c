@@ -1,8 +1,9 @@
-/* Another cluster has taken over from this node's, while they were out of each other's reach (node_restore.h).
+/* Stop a node permanently after another cluster has taken over during a partition (node_restore.h).
  *
- * An operator has said there that this one is off.  If it is not, or comes back, both grant the same locks, and
- * resources that check tokens refuse its own: so it ends.  Its node hears of that from a former member, stops,
- * and remembers it, since it may be started again where nobody can tell it. */
+ * A takeover assumes that the old cluster is down. If it is running or returns, both clusters grant
+ * the same locks, and resources that check fencing tokens reject the old cluster's. An old node
+ * learns of the takeover from a former member and stops. It also persists that fact, because it may
+ * be restarted where it cannot reach that member. */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/log.h"

@@ -1,4 +1,4 @@
-/* The certificates of a node: loading, renewing, and the warning before they end. */
+/* Load and reload the TLS certificates of a node, and warn before they expire. */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/clock.h"
@@ -7,8 +7,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define EXPIRY_WARN_S (14 * 86400)
-#define EXPIRY_TELL_S 86400
+#define EXPIRY_WARN_S          (14 * 86400)
+#define EXPIRY_WARN_INTERVAL_S 86400
 
 static int64_t wall_s(void)
 {
@@ -44,11 +44,11 @@ int node_load_tls(struct node *n, char **ret_message)
     if (rv < 0)
         return rv;
     rv = node_check_owner(&n->config, tls, ret_message);
-    if (rv == 0) /* Nobody would let it in otherwise. */
+    if (rv == 0) /* Peers would reject an expired or not yet valid certificate. */
         rv = tls_context_check_time(tls, wall_s(), ret_message);
     if (rv == 0) {
         stream_hub_set_tls(&n->hub, tls);
-        n->tls_told_s = 0;
+        n->tls_warned_s = 0;
         renewal_end(&n->renewal);
         LOG_INFO("certificate loaded", "node=%llu expires=%lld", (unsigned long long)n->config.id,
                  (long long)tls_context_expires_s(tls));
@@ -68,11 +68,11 @@ int node_reload_tls(struct node *n, char **ret_message)
 static void on_renewed(void *arg)
 {
     struct node *n = arg;
-    char *sentence = NULL;
-    if (node_reload_tls(n, &sentence) < 0)
+    char *message = NULL;
+    if (node_reload_tls(n, &message) < 0)
         LOG_ERROR("the new certificate can't be used, the old one stays", "why=%s",
-                  log_quote(bytes_str(sentence)));
-    free(sentence);
+                  log_quote(bytes_str(message)));
+    free(message);
 }
 
 void node_tls_sweep(struct node *n)
@@ -84,10 +84,10 @@ void node_tls_sweep(struct node *n)
         renewal_look(&n->renewal, n->config.loop);
     }
     int64_t now_s = wall_s(), left_s = tls_context_expires_s(n->hub.tls) - now_s;
-    if (left_s > EXPIRY_WARN_S ||
-        (n->tls_told_s != 0 && now_s >= n->tls_told_s && now_s - n->tls_told_s < EXPIRY_TELL_S))
+    if (left_s > EXPIRY_WARN_S || (n->tls_warned_s != 0 && now_s >= n->tls_warned_s &&
+                                   now_s - n->tls_warned_s < EXPIRY_WARN_INTERVAL_S))
         return;
-    n->tls_told_s = now_s;
+    n->tls_warned_s = now_s;
     if (left_s >= 0)
         LOG_WARN("the certificate ends soon", "days=%lld remedy=\"put a new one there\"",
                  (long long)(left_s / 86400));

@@ -16,7 +16,7 @@
 
 #define LEVEL_WAIT_MS_MAX (UINT64_C(30) * 86400 * 1000)
 
-#define DATA_DEFAULT "/var/lib/holdfast/node" /* With --config. */
+#define DATA_DEFAULT "/var/lib/holdfast/node" /* Default for --data when --config is given. */
 
 static const char help_head[] =
     "Usage: holdfastd --id N --data DIR --member ID=RAFTHOST:PORT,CLIENTHOST:PORT ...\n"
@@ -122,7 +122,7 @@ static int help(void)
     return OPTIONS_EXIT_OK;
 }
 
-/* A number from 1 up to max. Return: false for anything else. */
+/* Parse a decimal number from 1 to `max`. Return false if `text` is invalid. */
 static bool number(const char *text, uint64_t max, uint64_t *ret)
 {
     char *end;
@@ -135,7 +135,7 @@ static bool number(const char *text, uint64_t max, uint64_t *ret)
     return true;
 }
 
-/* "RAFT,CLIENT" */
+/* Parse "RAFT,CLIENT". Return false if either address is invalid. */
 static bool address_pair(const char *text, struct address *ret_raft, struct address *ret_client)
 {
     char raft[320];
@@ -251,10 +251,10 @@ static int one_option(int option, const char *value, struct node_config *c)
             return option_refuse("--level-wait %s: must be a duration such as 10m, up to 30d",
                                  value);
         return -1;
-    case OPT_CONFIG: /* It has been read. */
+    case OPT_CONFIG: /* The option reader has already read the file. */
         c->data = c->data != NULL ? c->data : DATA_DEFAULT;
         return -1;
-    case OPT_CHECK: /* That, too. */
+    case OPT_CHECK: /* Handled by the option reader. */
         return -1;
     case OPT_VERSION:
         (void)printf("holdfastd %s\n", version_text());
@@ -266,7 +266,7 @@ static int one_option(int option, const char *value, struct node_config *c)
     }
 }
 
-/* Return: -2: the option is none of these. */
+/* Parse a telemetry option. Return: -1 on success; -2 for any other option; else the exit code. */
 static int telemetry_option(int option, const char *value, struct options_telemetry *t)
 {
     switch (option) {
@@ -291,7 +291,7 @@ static int telemetry_option(int option, const char *value, struct options_teleme
     }
 }
 
-/* Return: -2: the option is none of these. */
+/* Parse a restore option. Return: -1 on success; -2 for any other option; else the exit code. */
 static int restore_option(int option, const char *value, struct options_restore *r)
 {
     switch (option) {
@@ -310,7 +310,7 @@ static int restore_option(int option, const char *value, struct options_restore 
     }
 }
 
-/* ---- What belongs together ------------------------------------------------------------------- */
+/* ---- Constraints between options ------------------------------------------------------------ */
 
 struct parsed {
     struct node_config *config;
@@ -340,7 +340,7 @@ static int rule_restore(const struct parsed *p)
     return -1;
 }
 
-static int rule_founding(const struct parsed *p)
+static int rule_bootstrap(const struct parsed *p)
 {
     if (p->config->found && p->config->join)
         return option_refuse("--found founds a cluster, --join does not: they exclude each other");
@@ -416,8 +416,8 @@ static int rule_times(const struct parsed *p)
 }
 
 static int (*const rules[])(const struct parsed *p) = {
-    rule_telemetry,        rule_restore, rule_founding, rule_id,         rule_data,
-    rule_member_addresses, rule_tls,     rule_policy,   rule_own_member, rule_times,
+    rule_telemetry,        rule_restore, rule_bootstrap, rule_id,         rule_data,
+    rule_member_addresses, rule_tls,     rule_policy,    rule_own_member, rule_times,
 };
 
 static int check_rules(const struct parsed *p)

@@ -15,8 +15,9 @@
 #define SWEEP_MS    500
 #define WALL_MS_MAX (UINT64_C(1) << 50)
 #define STEADY_MS   250
-#define LOST_MS     100 /* For so long it is asked again and again whether it has ended. */
-#define GRACE_MS    250 /* Nobody who has just come is sent away to make room. */
+/* After a link is lost, redial rapidly for this long to detect that the peer exited. */
+#define LOST_MS  100
+#define GRACE_MS 250 /* A connection younger than this is never evicted to make room. */
 
 static void link_dial(struct outlink *l);
 static void link_failed(struct outlink *l, const char *what, const char *why, bool slow);
@@ -57,7 +58,7 @@ bool peers_is_member(const struct peers *p, uint64_t id)
     return l != NULL && l->member;
 }
 
-unsigned peers_n_strangers_linked(const struct peers *p)
+unsigned peers_n_nonmembers_linked(const struct peers *p)
 {
     const struct outlink *l;
     unsigned n = 0;
@@ -66,7 +67,7 @@ unsigned peers_n_strangers_linked(const struct peers *p)
     return n;
 }
 
-/* Parse one frame. Return: NULL with a log line for malformed bytes. */
+/* Parse one peer frame. Log a warning and return NULL if it is malformed. */
 static const Hf__PeerFrame *frame_read(struct peers *p, uint64_t from, struct bytes body)
 {
     const Hf__PeerFrame *f =
@@ -79,15 +80,15 @@ static const Hf__PeerFrame *frame_read(struct peers *p, uint64_t from, struct by
     return f;
 }
 
-/* A connection that failed, in words. */
-static const char *link_words(const struct peers *p, int status)
+/* Return the error message for a failed connection. */
+static const char *link_error_message(const struct peers *p, int status)
 {
     if (status == UV_ECONNABORTED && p->config.hub->tls != NULL)
         return "the TLS handshake failed: the log says why";
     return status == UV_EOF ? "it closed the connection" : uv_strerror(status);
 }
 
-/* Links: what we dial. ---------------------------------------------------------------------- */
+/* Outgoing connections. --------------------------------------------------------------------- */
 
 static void link_timer_closed(uv_handle_t *handle)
 {
@@ -128,17 +129,17 @@ static void link_failed(struct outlink *l, const char *what, const char *why, bo
 {
     char address[300];
     struct peers *p = l->peers;
-    if (!l->told)
+    if (!l->logged)
         LOG_WARN(what, "peer=%llu addr=%s why=%s", (unsigned long long)l->id,
                  address_format(&l->address, address, sizeof address), log_quote(bytes_str(why)));
-    l->told = true;
-    if (!l->judged) /* Else the sentence is there. */
+    l->logged = true;
+    if (!l->has_rejection) /* Otherwise `why` already has the handshake error. */
         (void)snprintf(l->why, sizeof l->why, "%s",
                        slow ? "a certificate is refused: the log says why" : why);
-    l->judged = false;
+    l->has_rejection = false;
     l->refused = slow;
-    /* Who was there is asked at once whether it has ended, and soon again: a process that ends may close
-     * its port after its connections.  Not who comes and goes. */
+    /* Redial a stable peer immediately and then rapidly, to detect that it exited: an exiting
+     * process may close its port after its connections. A flapping link gets the normal backoff. */
     uint64_t now_ms = uv_now(l->timer.loop);
     bool steady = l->up && now_ms - l->up_ms >= STEADY_MS;
     l->lost_ms = steady ? now_ms : l->lost_ms;
@@ -148,7 +149,7 @@ static void link_failed(struct outlink *l, const char *what, const char *why, bo
     (void)uv_timer_start(&l->timer, link_retry, slow ? 10 * delay_ms : delay_ms, 0);
 }
 
-static void link_patience_over(uv_timer_t *timer)
+static void link_hello_timeout(uv_timer_t *timer)
 {
     link_failed(timer->data, "peer does not answer", "no hello in time", false);
 }
@@ -158,8 +159,9 @@ static int64_t steady_ms(void)
     return (int64_t)(clock_boot_ns(clock_system()) / NS_PER_MS);
 }
 
-/* Return: the wall clock less our steady one; 0: not told, or no time at all. */
-static int64_t wall_told(uint64_t wall_ms)
+/* Return the offset of a peer's wall clock from the local boot clock, or 0 if `wall_ms` is absent
+ * or implausible. */
+static int64_t peer_wall_offset(uint64_t wall_ms)
 {
     return wall_ms == 0 || wall_ms > WALL_MS_MAX ? 0 : (int64_t)wall_ms - steady_ms();
 }
@@ -175,22 +177,22 @@ static int link_frame(void *arg, struct bytes body)
         stranger = f->hello->stranger;
         l->level = f->hello->level;
         l->level_held = f->hello->level_held;
-        l->wall_ms = wall_told(f->hello->wall_ms);
+        l->wall_ms = peer_wall_offset(f->hello->wall_ms);
         (void)snprintf(l->version, sizeof l->version, "%.63s", f->hello->agent);
-        rv = peers_judge_answer(p, l->id, l->stream, f->hello);
+        rv = peers_validate_response(p, l->id, l->stream, f->hello);
     }
     arena_reset(&p->arena);
-    if (p->closing || rv < 0) /* Closed by `wiped`, or to be closed by our caller. */
+    if (p->closing || rv < 0) /* The `wiped` callback closed the link, or the caller will. */
         return rv < 0 ? rv : -ECANCELED;
     (void)uv_timer_stop(&l->timer);
-    if (stranger && !peers_told_lately(p, l->id, 0))
+    if (stranger && !peers_logged_recently(p, l->id, 0))
         LOG_WARN("this node is no member of the cluster",
                  "known_by=%llu node=%llu "
                  "remedy=\"stop it if it was removed\"",
                  (unsigned long long)l->id, (unsigned long long)p->config.id);
     l->up = true;
     l->up_ms = uv_now(p->config.hub->loop);
-    l->told = false;
+    l->logged = false;
     l->stranger = stranger;
     l->why[0] = '\0';
     LOG_INFO("peer connected", "peer=%llu", (unsigned long long)l->id);
@@ -203,7 +205,8 @@ static void link_ended(void *arg, int status)
     struct outlink *l = arg;
     l->stream = NULL;
     link_failed(l, "peer connection lost",
-                status == -EACCES ? "refused" : link_words(l->peers, status), status == -EACCES);
+                status == -EACCES ? "refused" : link_error_message(l->peers, status),
+                status == -EACCES);
 }
 
 static const struct stream_ops link_ops = {.frame = link_frame, .ended = link_ended};
@@ -225,7 +228,7 @@ static void link_dialled(void *arg, int status, struct stream *s)
         return;
     }
     peers_hello(l->peers, s, l->id, false);
-    (void)uv_timer_start(&l->timer, link_patience_over, PEERS_HELLO_MS, 0);
+    (void)uv_timer_start(&l->timer, link_hello_timeout, PEERS_HELLO_MS, 0);
 }
 
 static void link_dial(struct outlink *l)
@@ -244,7 +247,7 @@ link_new(struct peers *p, uint64_t id, const struct address *address, bool membe
     l->id = id;
     l->address = *address;
     l->member = member;
-    (void)uv_timer_init(p->config.hub->loop, &l->timer); /* Always 0. */
+    (void)uv_timer_init(p->config.hub->loop, &l->timer); /* Cannot fail. */
     l->timer.data = l;
     LIST_INSERT_HEAD(&p->links, l, entry);
     p->n_links++;
@@ -301,7 +304,7 @@ void peers_set(struct peers *p, const struct peers_member *members, unsigned n)
         struct inlink *in = inlink_of(p, l->id);
         next = LIST_NEXT(l, entry);
         if (!l->member && in == NULL) {
-            peers_image_out_cancel(p, l->id);
+            peers_snapshot_out_cancel(p, l->id);
             link_free(l);
         } else if (!l->member && was_member(before, n_before, l->id)) {
             in->removed = true;
@@ -315,12 +318,12 @@ bool peers_is_up(const struct peers *p, uint64_t id)
     return l != NULL && l->up;
 }
 
-struct peers_trouble peers_trouble(const struct peers *p, uint64_t id)
+struct peers_diagnosis peers_diagnosis(const struct peers *p, uint64_t id)
 {
     const struct outlink *l = peers_link(p, id);
     const struct inlink *in = inlink_of(p, id);
     int64_t ours_ms = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_MS) - steady_ms();
-    return (struct peers_trouble){
+    return (struct peers_diagnosis){
         .ahead_ms = l == NULL || !l->up || l->wall_ms == 0 ? 0 : l->wall_ms - ours_ms,
         .why = l == NULL || l->up ? "" : l->why,
         .stranger = l != NULL && l->up && l->stranger,
@@ -352,7 +355,7 @@ void peers_set_level(struct peers *p, uint32_t newest, bool held)
     frame.level = &level;
     LIST_FOREACH(l, &p->links, entry)
     {
-        if (l->level > 0) /* Others take it for a malformed frame. */
+        if (l->level > 0) /* Peers at level 0 would treat the frame as malformed. */
             peers_send(p, l->id, &frame);
     }
 }
@@ -386,13 +389,13 @@ static void inlink_free(struct inlink *in)
     uint64_t id = in->id;
     bool image_stream = in->image_stream;
     stream_close(in->stream);
-    peers_image_in_ended(in);
+    peers_snapshot_in_ended(in);
     LIST_REMOVE(in, entry);
     p->n_inlinks--;
     free(in);
     struct outlink *l = id != 0 && !image_stream ? peers_link(p, id) : NULL;
     if (l != NULL && !l->member && inlink_of(p, id) == NULL)
-        link_free(l); /* Only made to answer it. */
+        link_free(l); /* The link existed only to respond to this non-member. */
 }
 
 void peers_inlink_close(struct inlink *in)
@@ -403,21 +406,22 @@ void peers_inlink_close(struct inlink *in)
 static int inlink_refuse(struct inlink *in, const Hf__PeerHello *h, uint32_t code, const char *why)
 {
     char name[64];
-    uint64_t known = peers_link(in->peers, h->node_id) != NULL ? h->node_id : 0; /* Else anybody. */
-    if (!peers_told_lately(in->peers, known, code << 1 | 1))
+    /* Unknown peers share one rate limit. */
+    uint64_t known = peers_link(in->peers, h->node_id) != NULL ? h->node_id : 0;
+    if (!peers_logged_recently(in->peers, known, code << 1 | 1))
         LOG_ERROR("node refused", "peer=%llu from=%s code=%u why=%s",
                   (unsigned long long)h->node_id, stream_peer_name(in->stream, name, sizeof name),
                   code, log_quote(bytes_str(why)));
     peers_hello_send(in->peers, in->stream, h->node_id, false, code, why);
-    inlink_free(in); /* Closing writes the answer. */
+    inlink_free(in); /* Closing flushes the rejection. */
     return 0;
 }
 
-/* A node that is not a member here talks to us: be able to answer it. */
+/* Open an outgoing link to a non-member that has connected, so that responses can reach it. */
 static void learn_link(struct peers *p, const Hf__PeerHello *h)
 {
     struct address address;
-    if (peers_link(p, h->node_id) != NULL || peers_n_strangers_linked(p) >= PEERS_STRANGERS_LINKS)
+    if (peers_link(p, h->node_id) != NULL || peers_n_nonmembers_linked(p) >= PEERS_NONMEMBER_LINKS)
         return;
     if (address_parse(h->raft_address, &address) < 0 || address.is_unix || address.port == 0) {
         LOG_WARN("node told no usable address", "peer=%llu addr=%s", (unsigned long long)h->node_id,
@@ -433,7 +437,7 @@ static int inlink_hello(struct inlink *in, const Hf__PeerHello *h)
 {
     struct peers *p = in->peers;
     char why[256];
-    uint32_t code = peers_hello_judge(p, in->stream, h, why, sizeof why);
+    uint32_t code = peers_hello_validate(p, in->stream, h, why, sizeof why);
     if (code == 0 && h->to_id != p->config.id) {
         code = PEERS_REFUSED_NODE;
         (void)snprintf(why, sizeof why, "this is node %llu, not node %llu",
@@ -446,7 +450,7 @@ static int inlink_hello(struct inlink *in, const Hf__PeerHello *h)
     in->id = h->node_id;
     in->image_stream = h->image_stream;
     if (old != NULL)
-        inlink_free(old); /* What is still in it is older than what comes now. */
+        inlink_free(old); /* Data still buffered on the old connection is stale. */
     stream_set_frame_bytes_max(in->stream, FRAME_PEER_BYTES_MAX);
     peers_hello(p, in->stream, in->id, in->image_stream);
     if (!in->image_stream)
@@ -454,8 +458,9 @@ static int inlink_hello(struct inlink *in, const Hf__PeerHello *h)
     return 0;
 }
 
-/* It told it on its own connection; what we know of it is kept with ours. */
-static void level_heard(struct peers *p, uint64_t id, const Hf__Level *m)
+/* Store a peer's feature level. It arrives on the incoming connection but is kept in the outgoing
+ * link. */
+static void store_peer_level(struct peers *p, uint64_t id, const Hf__Level *m)
 {
     struct outlink *l = peers_link(p, id);
     if (l == NULL)
@@ -464,7 +469,8 @@ static void level_heard(struct peers *p, uint64_t id, const Hf__Level *m)
     l->level_held = m->level_held;
 }
 
-/* Entries are for members: it knows by now that this node is one. */
+/* Clear the peer's report that this node is not a member. A leader sends entries only to members.
+ */
 static void member_again(struct peers *p, uint64_t id)
 {
     struct outlink *l = peers_link(p, id);
@@ -487,13 +493,13 @@ static int inlink_message(struct inlink *in, const Hf__PeerFrame *f)
     if (in->id == 0)
         return -EPROTO;
     if (f->body_case == HF__PEER_FRAME__BODY_IMAGE_CHUNK)
-        return in->image_stream ? peers_image_chunk(in, f->image_chunk) : -EPROTO;
+        return in->image_stream ? peers_snapshot_chunk(in, f->image_chunk) : -EPROTO;
     if (in->image_stream)
         return -EPROTO;
     if (f->body_case == HF__PEER_FRAME__BODY_APPEND_ENTRIES)
         member_again(p, in->id);
     if (f->body_case == HF__PEER_FRAME__BODY_LEVEL) {
-        level_heard(p, in->id, f->level);
+        store_peer_level(p, in->id, f->level);
         return 0;
     }
     p->config.frame(p->config.arg, in->id, f);
@@ -505,7 +511,7 @@ static int inlink_frame(void *arg, struct bytes body)
     struct inlink *in = arg;
     struct peers *p = in->peers;
     const Hf__PeerFrame *f = frame_read(p, in->id, body);
-    int rv = f == NULL ? -EPROTO : inlink_message(in, f); /* `in` may be gone now. */
+    int rv = f == NULL ? -EPROTO : inlink_message(in, f); /* May free `in`. */
     arena_reset(&p->arena);
     return rv;
 }
@@ -527,13 +533,14 @@ static void inlink_ended(void *arg, int status)
 
 static const struct stream_ops inlink_ops = {.frame = inlink_frame, .ended = inlink_ended};
 
-/* Strangers that say nothing must not keep nodes out: the oldest of them goes. */
+/* Evict the oldest connection that has sent no hello, so that idle connections cannot lock out
+ * peers. Return false if there is none older than GRACE_MS. */
 static bool make_room(struct peers *p)
 {
     struct inlink *in, *oldest = NULL;
     LIST_FOREACH(in, &p->inlinks, entry)
     if (in->id == 0)
-        oldest = in; /* New ones are put in front. */
+        oldest = in; /* The list is ordered newest first. */
     if (oldest == NULL || uv_now(p->config.hub->loop) - oldest->begin_ms < GRACE_MS)
         return false;
     inlink_free(oldest);
@@ -571,12 +578,12 @@ static void peers_sweep(uv_timer_t *timer)
         next = LIST_NEXT(in, entry);
         uint64_t now_ms = uv_now(timer->loop);
         if (in->removed || (in->id == 0 && now_ms - in->begin_ms > PEERS_HELLO_MS) ||
-            peers_image_in_stuck(in, now_ms))
+            peers_snapshot_in_stuck(in, now_ms))
             inlink_free(in);
     }
 }
 
-/* The object. ------------------------------------------------------------------------------ */
+/* Creation and shutdown. ------------------------------------------------------------------- */
 
 struct peers *peers_new(const struct peers_config *config)
 {
@@ -587,11 +594,11 @@ struct peers *peers_new(const struct peers_config *config)
     arena_init(&p->arena);
     LIST_INIT(&p->links);
     LIST_INIT(&p->inlinks);
-    LIST_INIT(&p->images_out);
-    (void)uv_timer_init(config->hub->loop, &p->sweep); /* Always 0. */
+    LIST_INIT(&p->snapshots_out);
+    (void)uv_timer_init(config->hub->loop, &p->sweep); /* Cannot fail. */
     p->sweep.data = p;
     (void)uv_timer_start(&p->sweep, peers_sweep, SWEEP_MS, SWEEP_MS);
-    p->n_open = 2; /* sweep, bind */
+    p->n_open = 2; /* The sweep timer and the listening socket. */
     return p;
 }
 
@@ -623,10 +630,10 @@ void peers_close(struct peers *p, void (*closed)(void *arg), void *arg)
     p->closing = true;
     p->closed = closed;
     p->closed_arg = arg;
-    p->n_open++; /* Held while we are in here. */
+    p->n_open++; /* Keep `p` alive until this function returns. */
     while ((in = LIST_FIRST(&p->inlinks)) != NULL)
         inlink_free(in);
-    peers_images_close(p);
+    peers_snapshots_close(p);
     while ((l = LIST_FIRST(&p->links)) != NULL)
         link_free(l);
     uv_close((uv_handle_t *)&p->sweep, sweep_closed);

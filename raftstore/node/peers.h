@@ -1,26 +1,26 @@
 /* Connections between the nodes of a cluster.
  *
- * Each node dials every other one and sends on that connection; what it receives comes on the
- * connections that the others dialled.  So a pair has two connections, each used in one direction
- * (but for the answer to the hello): no race decides which of two survives, and a one-way fault
- * stays one-way.  An image travels on a third connection, made for it, and is answered with a
- * receipt (an ImageChunk with `last` set and no data), so that heartbeats never queue behind it.
+ * Each node dials every peer and sends on that connection. It receives on the connections that the
+ * peers dialed. A pair of nodes thus has two connections, each one-way except for the hello
+ * response: no race decides which survives, and a one-way fault stays one-way. A snapshot uses a
+ * third, temporary connection, so that heartbeats never queue behind it. The receiver acknowledges
+ * it with an ImageChunk that has `last` set and no data.
  *
- * Connections: TCP_NODELAY; keepalive; TCP_USER_TIMEOUT 5 s (heartbeats are always under way, so
- * only five seconds without a single acknowledged byte end a connection: a slow link lives);
- * connecting takes at most 500 ms per address, and is tried again after 50 to 200 ms.
+ * Sockets use TCP_NODELAY, keepalive and a TCP_USER_TIMEOUT of 5 s. Heartbeats are always in
+ * flight, so a connection closes only after five seconds without an acknowledged byte, and a slow
+ * link survives. Connecting times out after 500 ms per address and is retried after 50 to 200 ms.
  *
- * Who may connect: the same cluster, the right node, a version that both speak, and a node whose
- * incarnation (drawn when its data directory was made) is the one that was seen first under its
- * id.  A node whose disk was wiped has forgotten its votes: letting it back under its old id could
- * elect two leaders, so it is refused, and told so.  A node that is not a member may connect: it
- * may be one of which this node has not heard yet.  Replies to such a node go to the address that
- * it told in its hello.
+ * A peer must have the same cluster id, the expected node id, a common protocol version, and the
+ * incarnation (the random id of its data directory) that was first seen for its node id. A wiped
+ * node has forgotten its votes and could help to elect two leaders, so it is rejected with that
+ * reason. A non-member may connect, because this node's configuration may be out of date. Responses
+ * to it go to the address in its hello.
  *
- * A cluster can take over from one that is out of reach (node_restore.h).  When that one's nodes are back
- * and dial their former members, these refuse them, and tell their later era.
+ * A cluster can take over from an unreachable one (node_restore.h). When the old nodes dial their
+ * former members, those reject them and report the later era.
  *
- * Malformed or oversized input ends its connection with a log line.  All on the loop's thread. */
+ * Malformed or oversized input is logged and closes the connection. All functions run on the loop
+ * thread. */
 #ifndef HOLDFAST_NODE_PEERS_H
 #define HOLDFAST_NODE_PEERS_H
 
@@ -30,13 +30,14 @@
 
 #include "holdfast.pb-c.h"
 
-#define PEERS_MAX             32                  /* Nodes that may be known at once. */
-#define PEERS_QUEUE_BYTES_MAX (16u * 1024 * 1024) /* Waiting for one peer; beyond: dropped. */
+#define PEERS_MAX 32 /* Maximum number of known peers. */
+/* Send queue limit per peer; further frames are dropped. */
+#define PEERS_QUEUE_BYTES_MAX (16u * 1024 * 1024)
 #define PEERS_REFUSED_VERSION 1u
 #define PEERS_REFUSED_CLUSTER 2u
 #define PEERS_REFUSED_NODE    3u
 #define PEERS_REFUSED_WIPED   4u
-#define PEERS_REFUSED_CERT    5u /* Its certificate is not that node's. */
+#define PEERS_REFUSED_CERT    5u /* The certificate does not match the node id. */
 
 struct peers;
 
@@ -44,103 +45,106 @@ struct peers_config {
     struct stream_hub *hub;
     uint64_t id;
     uint64_t incarnation;
-    uint64_t cluster_id;        /* 0 = not known yet: learnt from the first node that connects. */
-    const char *raft_address;   /* Told to the others. Borrowed. */
-    const char *client_address; /* Likewise. */
+    uint64_t cluster_id;        /* 0 = unknown; adopted from the first peer that connects. */
+    const char *raft_address;   /* Advertised to peers. Borrowed. */
+    const char *client_address; /* Advertised to peers. Borrowed. */
     void *arg;
 
-    /* The cluster's level: who does not know it is refused. */
+    /* Return the cluster's feature level. Peers that do not support it are rejected. */
     uint32_t (*level)(void *arg);
     /* The cluster's era (replica_era()). */
     uint64_t (*era)(void *arg);
-    /* What was seen first of a node; 0 = never. */
+    /* Return the incarnation first seen for node `id`, or 0 if there is none. */
     uint64_t (*incarnation_known)(void *arg, uint64_t id);
     void (*incarnation_seen)(void *arg, uint64_t id, uint64_t incarnation);
     void (*cluster_learnt)(void *arg, uint64_t cluster_id);
-    /* A frame that is neither hello nor image; lives for the call. */
+    /* Deliver a Raft frame (not a hello or snapshot chunk). `frame` is valid only during the call.
+     */
     void (*frame)(void *arg, uint64_t from, const Hf__PeerFrame *frame);
     void (*link_changed)(void *arg, uint64_t id, bool up);
-    /* A member's process runs no more, as its own host says: the port refuses connections, and none
-     * from that node is left.  Told again at each attempt. */
+    /* A member's process has exited: its port refuses connections and no connection from it
+     * remains. Called again after each failed dial. */
     void (*ended)(void *arg, uint64_t id);
-    /* A node of our cluster refused this one because its data directory is not the one that it
-     * knows under our id.  Whether that node is a member, and right, is the callee's to judge; it
-     * may be told again and again. */
+    /* Node `by` of this cluster rejected this node because its incarnation has changed. The callee
+     * decides whether to trust that report. May be called repeatedly. */
     void (*wiped)(void *arg, uint64_t by);
-    /* A member of our cluster belongs to one of a later era: it has taken over.  It may be told again and
-     * again. */
+    /* Member `by` now belongs to a cluster of a later era, which has taken over. May be called
+     * repeatedly. */
     void (*taken_over)(void *arg, uint64_t by);
 
-    /* Is an image welcome?  If so, the path of a file to receive it into. */
+    /* Return true to accept a snapshot, and set `ret_path` to the file that receives it. */
     bool (*image_wanted)(void *arg, uint64_t from, uint64_t index, char *ret_path, size_t size);
-    /* Verify a received file; called in the worker pool. Return: 0, or a negative errno with a
-     * malloc()ed sentence. NULL = no check beyond the checksum. */
+    /* Verify a received snapshot on the worker pool. Return 0, or a negative errno with a
+     * malloc()ed message. If NULL, only the checksum is verified. */
     int (*image_check)(const char *path, const struct replica_image *image, char **ret_message);
-    /* A whole image is on disk and verified; the file is the callee's. */
+    /* A complete snapshot is on disk and verified. The callee takes ownership of the file. */
     void (*image_received)(void *arg,
                            uint64_t from,
                            uint64_t term,
                            const struct replica_image *image,
                            const char *path);
-    /* The outcome of peers_send_image(). */
+    /* Report the result of peers_send_snapshot(). */
     void (*image_sent)(void *arg, uint64_t to, uint64_t index, bool delivered);
 };
 
 struct peers *peers_new(const struct peers_config *config);
 
-/* Listen. Return: as bind_listen(). */
+/* Listen for peer connections. Return: as bind_listen(). */
 int peers_listen(struct peers *p, const struct address *address, bool insecure, char **ret_message);
 uint16_t peers_port(const struct peers *p);
 
-/* The members as of now (this node may be among them); links to others are made and dropped. */
+/* A cluster member, for peers_set(), which opens and closes links to match the given list. The list
+ * may include this node. */
 struct peers_member {
     uint64_t id;
     struct address address;
 };
 void peers_set(struct peers *p, const struct peers_member *members, unsigned n);
 
-/* Queue a frame; written at the hub's next flush.  Dropped when there is no connection or too much
- * waits already: Raft repeats. */
+/* Queue a frame until the hub's next flush. The frame is dropped if the link is down or its queue
+ * is full; Raft retransmits. */
 void peers_send(struct peers *p, uint64_t to, const Hf__PeerFrame *frame);
 
-/* Stream the image file to a node; image_sent follows from the loop.
+/* Stream a snapshot file to a peer. The snapshot_sent callback runs later from the loop.
  *
  * @path: opened before the call returns.
- * Return: 0; -EBUSY one is under way to it; -ENOENT unknown node; other negative errno. */
+ * Return: 0; -EBUSY a transfer to that peer is in progress; -ENOENT unknown peer; another negative
+ * errno. */
 int peers_send_image(struct peers *p,
                      uint64_t to,
                      uint64_t term,
                      const struct replica_image *image,
                      const char *path);
 
-/* What a node told of its program. */
+/* The version and feature level that a peer advertises. */
 struct peers_level {
-    uint32_t newest;     /* Level that it knows (wire/level.h). */
-    bool held;           /* An operator told it to keep the cluster's level. */
-    const char *version; /* For people; lives until its connection ends. */
+    uint32_t newest;     /* Highest feature level that the peer supports (wire/level.h). */
+    bool held;           /* An operator has put the feature level on hold at the peer. */
+    const char *version; /* For display; valid until the peer's connection closes. */
 };
 
-/* Return: false: it is not connected, so nothing is known. */
+/* Get a peer's version and feature level. Return false if the peer is not connected. */
 bool peers_level(const struct peers *p, uint64_t id, struct peers_level *ret);
 
-/* What this node tells of itself, from now on; at the beginning LEVEL_NEWEST, not held. */
+/* Set the feature level and hold flag that this node advertises. The default is LEVEL_NEWEST, not
+ * held. */
 void peers_set_level(struct peers *p, uint32_t newest, bool held);
 
-/* Is our connection to this node up? */
+/* Return true if the outgoing connection to node `id` is established. */
 bool peers_is_up(const struct peers *p, uint64_t id);
 
-/* What is wrong between this node and another one. */
-struct peers_trouble {
-    const char *why;   /* Why our connection to it is not up; "" = it is, or is just being made. */
-    bool stranger;     /* It says that this node is no member. */
-    bool refused;      /* `why` is a refusal, by one of the two. */
-    bool silent;       /* It has no connection to this node, so nothing is heard of it. */
-    uint64_t heard_ms; /* uv_now() of its last message, as far as it is connected to this node. */
-    int64_t ahead_ms;  /* Its wall clock is so far ahead of ours (< 0: behind), as far as known. */
+/* Diagnostics for the connections between this node and one peer. */
+struct peers_diagnosis {
+    const char *why;   /* Why the outgoing link is down; "" if it is up or has not failed yet. */
+    bool stranger;     /* The peer reports that this node is not a member. */
+    bool refused;      /* `why` describes a rejected handshake, by either side. */
+    bool silent;       /* There is no incoming connection from the peer. */
+    uint64_t heard_ms; /* uv_now() of the peer's last message; 0 if `silent`. */
+    int64_t ahead_ms;  /* Peer's wall clock minus the local one; 0 if unknown. */
 };
-struct peers_trouble peers_trouble(const struct peers *p, uint64_t id);
+struct peers_diagnosis peers_diagnosis(const struct peers *p, uint64_t id);
 
-/* Close everything; `closed` is called from the loop (or at once), then the object is gone. */
+/* Close all connections and free `p`. `closed` is called immediately or later from the loop. */
 void peers_close(struct peers *p, void (*closed)(void *arg), void *arg);
 
 #endif

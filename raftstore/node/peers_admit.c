@@ -1,4 +1,4 @@
-/* Who may connect as a node: hellos, and why one is refused (see peers.h). */
+/* The hello handshake between nodes, and the rules for accepting a peer (see peers.h). */
 #include "raftstore/node/peers_internal.h"
 
 #include "raftstore/base/clock.h"
@@ -26,7 +26,8 @@ void peers_hello_send(const struct peers *p,
     hello.to_id = to;
     hello.incarnation = p->config.incarnation;
     hello.image_stream = image_stream;
-    hello.raft_address = (char *)(uintptr_t)p->config.raft_address; /* Only read by the packer. */
+    /* The encoder only reads the string. */
+    hello.raft_address = (char *)(uintptr_t)p->config.raft_address;
     hello.client_address = (char *)(uintptr_t)p->config.client_address;
     hello.level = p->level;
     hello.level_held = p->level_held;
@@ -36,7 +37,8 @@ void peers_hello_send(const struct peers *p,
     hello.refused_code = refused_code;
     hello.refused = (char *)(uintptr_t)refused;
     hello.stranger =
-        peers_n_strangers_linked(p) < p->n_links && !peers_is_member(p, to); /* Has it members? */
+        /* A node that knows no members yet cannot call its peer a non-member. */
+        peers_n_nonmembers_linked(p) < p->n_links && !peers_is_member(p, to);
     frame.body_case = HF__PEER_FRAME__BODY_HELLO;
     frame.hello = &hello;
     pack_add_frame(stream_out(s), &frame.base);
@@ -47,9 +49,7 @@ void peers_hello(const struct peers *p, struct stream *s, uint64_t to, bool imag
     peers_hello_send(p, s, to, image_stream, 0, "");
 }
 
-/* May we talk to the node at the other end of `s` that says this of itself?
- * Return: 0, or PEERS_REFUSED_... with the sentence for it in `out`. */
-uint32_t peers_hello_judge(
+uint32_t peers_hello_validate(
     const struct peers *p, const struct stream *s, const Hf__PeerHello *h, char *out, size_t size)
 {
     uint64_t known;
@@ -88,7 +88,7 @@ uint32_t peers_hello_judge(
                        (unsigned long long)h->node_id, (unsigned long long)p->config.id);
         return PEERS_REFUSED_WIPED;
     }
-    if (known == 0 && !peers_is_member(p, h->node_id) && p->n_strangers >= PEERS_STRANGERS_MAX) {
+    if (known == 0 && !peers_is_member(p, h->node_id) && p->n_strangers >= PEERS_NONMEMBERS_MAX) {
         (void)snprintf(out, size, "node %llu has seen too many nodes that are no members",
                        (unsigned long long)p->config.id);
         return PEERS_REFUSED_NODE;
@@ -104,7 +104,6 @@ uint32_t peers_hello_judge(
     return 0;
 }
 
-/* Remember what a welcome node told of itself. */
 void peers_hello_accept(struct peers *p, const Hf__PeerHello *h)
 {
     if (p->config.incarnation_known(p->config.arg, h->node_id) == 0) {
@@ -117,32 +116,31 @@ void peers_hello_accept(struct peers *p, const Hf__PeerHello *h)
     }
 }
 
-/* Was this refusal logged a moment ago?  If not, it counts as logged now. */
-bool peers_told_lately(struct peers *p, uint64_t id, uint32_t code)
+bool peers_logged_recently(struct peers *p, uint64_t id, uint32_t code)
 {
     uint64_t now_ms = uv_now(p->config.hub->loop);
-    for (unsigned i = 0; i < PEERS_TOLD; i++) {
-        const struct peers_told *t = &p->told[i];
-        if (t->id == id && t->code == code && now_ms - t->at_ms < PEERS_TOLD_MS)
+    for (unsigned i = 0; i < PEERS_LOGGED; i++) {
+        const struct peers_logged *t = &p->logged[i];
+        if (t->id == id && t->code == code && now_ms - t->at_ms < PEERS_LOGGED_MS)
             return true;
     }
-    p->told[p->next_told++ % PEERS_TOLD] = (struct peers_told){id, code, now_ms};
+    p->logged[p->next_logged++ % PEERS_LOGGED] = (struct peers_logged){id, code, now_ms};
     return false;
 }
 
-/* Another node does not want us.  Only one of our own cluster can know that we were wiped. */
+/* Only a node of the same cluster can know that this node was wiped. */
 void peers_refused_by(struct peers *p, const struct stream *s, uint64_t id, const Hf__PeerHello *h)
 {
     const struct identity *identity = stream_identity(s);
     struct outlink *l = peers_link(p, id);
     if (l != NULL) {
         (void)snprintf(l->why, sizeof l->why, "it refuses this node: %s", h->refused);
-        l->judged = true;
+        l->has_rejection = true;
     }
     bool certain =
         identity == NULL || (identity->kind == IDENTITY_NODE && identity->node_id == h->node_id);
     bool ours = certain && (p->config.cluster_id == 0 || h->cluster_id == p->config.cluster_id);
-    if (!peers_told_lately(p, id, h->refused_code << 1))
+    if (!peers_logged_recently(p, id, h->refused_code << 1))
         LOG_ERROR("refused by a node", "peer=%llu answered=%llu code=%u why=%s",
                   (unsigned long long)id, (unsigned long long)h->node_id, h->refused_code,
                   log_quote(bytes_str(h->refused)));
@@ -153,14 +151,17 @@ void peers_refused_by(struct peers *p, const struct stream *s, uint64_t id, cons
         p->config.taken_over(p->config.arg, id);
 }
 
-int peers_judge_answer(struct peers *p, uint64_t id, struct stream *s, const Hf__PeerHello *hello)
+int peers_validate_response(struct peers *p,
+                            uint64_t id,
+                            struct stream *s,
+                            const Hf__PeerHello *hello)
 {
     char why[256];
     if (hello->refused_code != 0) {
         peers_refused_by(p, s, id, hello);
         return -EACCES;
     }
-    uint32_t code = peers_hello_judge(p, s, hello, why, sizeof why);
+    uint32_t code = peers_hello_validate(p, s, hello, why, sizeof why);
     if (code == 0 && hello->node_id != id) {
         code = PEERS_REFUSED_NODE;
         (void)snprintf(why, sizeof why, "node %llu answered at the address of node %llu",
@@ -173,11 +174,11 @@ int peers_judge_answer(struct peers *p, uint64_t id, struct stream *s, const Hf_
     struct outlink *l = peers_link(p, id);
     if (l != NULL) {
         (void)snprintf(l->why, sizeof l->why, "%s", why);
-        l->judged = true;
+        l->has_rejection = true;
     }
-    if (!peers_told_lately(p, id, code << 1 | 1))
+    if (!peers_logged_recently(p, id, code << 1 | 1))
         LOG_ERROR("node refused", "peer=%llu code=%u why=%s", (unsigned long long)id, code,
                   log_quote(bytes_str(why)));
-    peers_hello_send(p, s, id, false, code, why); /* The close that follows writes it. */
+    peers_hello_send(p, s, id, false, code, why); /* The caller's close flushes the rejection. */
     return -EACCES;
 }

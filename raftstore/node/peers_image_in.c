@@ -1,7 +1,8 @@
-/* Receiving an image: chunks go to a file in the worker pool, one at a time; while one is being
- * written, nothing more is read from the connection (that is the flow control).  After the last
- * one the checksum is compared, the file is made durable and verified, and only then the receipt
- * leaves and the node hears of it.  One image at a time is received. */
+/* Receive a snapshot from the leader.
+ *
+ * The worker pool writes one chunk at a time, and the connection is paused meanwhile for flow
+ * control. After the last chunk, the checksum is compared and the file is synced and verified. Only
+ * then is the acknowledgement sent and the node notified. One snapshot is received at a time. */
 #include "raftstore/node/peers_internal.h"
 
 #include "raftstore/base/log.h"
@@ -17,40 +18,40 @@
 #define IMAGE_BYTES_MAX (UINT64_C(1) << 40)
 #define CONF_BYTES_MAX  (64u * 1024u)
 
-struct image_in {
+struct snapshot_in {
     struct peers *peers;
-    struct inlink *inlink; /* NULL: the connection is gone. */
+    struct inlink *inlink; /* NULL after the connection has closed. */
     uint64_t from;
     uint64_t term;
-    struct replica_image image; /* conf is owned. */
+    struct replica_image image; /* Owns image.conf. */
     char path[PATH_MAX];
     int fd; /* -1 until the first chunk is written. */
     uint64_t size;
     uint64_t received;
     uint64_t checksum;
-    uint64_t checksum_told;
-    uint8_t *chunk; /* The job's. */
+    uint64_t checksum_expected;
+    uint8_t *chunk; /* Used by the worker job while it runs. */
     size_t chunk_size;
     bool last;
     int status;
-    char *sentence; /* From the check. */
+    char *message; /* Error message from image_check. */
     uv_work_t job;
     bool job_busy;
 };
 
-static void in_free(struct image_in *i, bool keep_file)
+static void in_free(struct snapshot_in *i, bool keep_file)
 {
     struct peers *p = i->peers;
     if (i->fd >= 0)
-        (void)close(i->fd); /* Its data was fsynced, or is thrown away. */
+        (void)close(i->fd); /* The data is already synced or is being discarded. */
     if (!keep_file)
-        (void)unlink(i->path); /* May not exist yet; leftovers are removed at the next start. */
+        (void)unlink(i->path); /* The file may not exist yet; startup removes leftovers. */
     free((void *)(uintptr_t)i->image.conf.data);
     free(i->chunk);
-    free(i->sentence);
+    free(i->message);
     if (i->inlink != NULL)
         i->inlink->in = NULL;
-    p->image_in = NULL;
+    p->snapshot_in = NULL;
     free(i);
     peers_unref(p);
 }
@@ -70,9 +71,9 @@ static int write_all(int fd, const uint8_t *data, size_t size, uint64_t offset)
     return 0;
 }
 
-static int file_finish(struct image_in *i)
+static int file_finish(struct snapshot_in *i)
 {
-    if (i->checksum != i->checksum_told)
+    if (i->checksum != i->checksum_expected)
         return -EBADMSG;
     if (fsync(i->fd) < 0)
         return -errno;
@@ -82,12 +83,12 @@ static int file_finish(struct image_in *i)
         return -errno;
     if (i->peers->config.image_check == NULL)
         return 0;
-    return i->peers->config.image_check(i->path, &i->image, &i->sentence);
+    return i->peers->config.image_check(i->path, &i->image, &i->message);
 }
 
 static void job_write(uv_work_t *job)
 {
-    struct image_in *i = job->data;
+    struct snapshot_in *i = job->data;
     if (i->fd < 0)
         i->fd = open(i->path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (i->fd < 0) {
@@ -101,17 +102,17 @@ static void job_write(uv_work_t *job)
         i->status = file_finish(i);
 }
 
-static void in_log_failure(const struct image_in *i)
+static void in_log_failure(const struct snapshot_in *i)
 {
     LOG_ERROR("receiving an image failed", "peer=%llu index=%llu file=%s why=%s",
               (unsigned long long)i->from, (unsigned long long)i->image.index,
               log_quote(bytes_str(i->path)),
-              log_quote(bytes_str(i->sentence != NULL     ? i->sentence
+              log_quote(bytes_str(i->message != NULL      ? i->message
                                   : i->status == -EBADMSG ? "the checksum is wrong"
                                                           : uv_strerror(i->status))));
 }
 
-static void in_receipt(struct inlink *in, const struct image_in *i)
+static void in_receipt(struct inlink *in, const struct snapshot_in *i)
 {
     Hf__ImageChunk chunk = HF__IMAGE_CHUNK__INIT;
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
@@ -125,16 +126,16 @@ static void in_receipt(struct inlink *in, const struct image_in *i)
 
 static void job_write_done(uv_work_t *job, int status)
 {
-    struct image_in *i = job->data;
+    struct snapshot_in *i = job->data;
     struct peers *p = i->peers;
     struct inlink *in = i->inlink;
-    (void)status; /* Never cancelled. */
+    (void)status; /* The job is never cancelled. */
     i->job_busy = false;
     if (i->status < 0) {
         in_log_failure(i);
         in_free(i, false);
         if (in != NULL)
-            peers_inlink_close(in); /* The sender sees it, and Raft asks again later. */
+            peers_inlink_close(in); /* The sender sees the close, and Raft retries later. */
         return;
     }
     if (p->closing || (in == NULL && !i->last)) {
@@ -149,9 +150,9 @@ static void job_write_done(uv_work_t *job, int status)
     }
     if (in != NULL) {
         in_receipt(in, i);
-        in->in = NULL; /* What comes behind the image must not reach it. */
+        in->in = NULL; /* Later frames must not reach the finished transfer. */
         i->inlink = NULL;
-        stream_resume(in->stream); /* The sender closes it; or it is closed in here. */
+        stream_resume(in->stream); /* May close `in`; otherwise the sender closes it. */
     }
     LOG_INFO("image received", "peer=%llu index=%llu bytes=%llu", (unsigned long long)i->from,
              (unsigned long long)i->image.index, (unsigned long long)i->size);
@@ -159,16 +160,16 @@ static void job_write_done(uv_work_t *job, int status)
     in_free(i, true);
 }
 
-/* The first chunk: is the image welcome?  Return: 0, or a negative errno. */
+/* Validate the first chunk and start the transfer. Return: 0, or a negative errno. */
 static int in_begin(struct inlink *in, const Hf__ImageChunk *c)
 {
     struct peers *p = in->peers;
     if (c->offset != 0 || c->size == 0 || c->size > IMAGE_BYTES_MAX || c->conf.len == 0 ||
         c->conf.len > CONF_BYTES_MAX || c->last_index == 0)
         return -EPROTO;
-    if (p->image_in != NULL)
+    if (p->snapshot_in != NULL)
         return -EBUSY;
-    struct image_in *i = xcalloc(1, sizeof *i);
+    struct snapshot_in *i = xcalloc(1, sizeof *i);
     if (!p->config.image_wanted(p->config.arg, in->id, c->last_index, i->path, sizeof i->path)) {
         free(i);
         return -EALREADY;
@@ -184,17 +185,17 @@ static int in_begin(struct inlink *in, const Hf__ImageChunk *c)
     i->size = c->size;
     i->fd = -1;
     i->chunk = xmalloc(IMAGE_CHUNK_BYTES);
-    in->in = p->image_in = i;
+    in->in = p->snapshot_in = i;
     p->n_open++;
     return 0;
 }
 
-int peers_image_chunk(struct inlink *in, const Hf__ImageChunk *c)
+int peers_snapshot_chunk(struct inlink *in, const Hf__ImageChunk *c)
 {
     int rv = in->in == NULL ? in_begin(in, c) : 0;
     if (rv < 0)
         return rv;
-    struct image_in *i = in->in;
+    struct snapshot_in *i = in->in;
     bool last = c->offset + c->data.len == i->size;
     if (i->job_busy || c->offset != i->received || c->size != i->size ||
         c->last_index != i->image.index || c->last_term != i->image.term ||
@@ -204,7 +205,7 @@ int peers_image_chunk(struct inlink *in, const Hf__ImageChunk *c)
     memcpy(i->chunk, c->data.data, c->data.len);
     i->chunk_size = c->data.len;
     i->last = last;
-    i->checksum_told = c->checksum;
+    i->checksum_expected = c->checksum;
     i->job.data = i;
     i->job_busy = true;
     stream_pause(in->stream);
@@ -215,9 +216,9 @@ int peers_image_chunk(struct inlink *in, const Hf__ImageChunk *c)
     return rv;
 }
 
-void peers_image_in_ended(struct inlink *in)
+void peers_snapshot_in_ended(struct inlink *in)
 {
-    struct image_in *i = in->in;
+    struct snapshot_in *i = in->in;
     if (i == NULL)
         return;
     in->in = NULL;
@@ -226,7 +227,7 @@ void peers_image_in_ended(struct inlink *in)
         in_free(i, false);
 }
 
-bool peers_image_in_stuck(const struct inlink *in, uint64_t now_ms)
+bool peers_snapshot_in_stuck(const struct inlink *in, uint64_t now_ms)
 {
     return in->image_stream && (in->in == NULL || !in->in->job_busy) &&
            now_ms - in->begin_ms > 10000;

@@ -1,10 +1,10 @@
-/* Sending an image: a connection of its own; the worker pool reads the file chunk by chunk, the
- * next one when the kernel has taken the last.
+/* Send a snapshot to a peer on a dedicated connection.
  *
- *     dialling -> hello sent -> chunk read (worker) -> chunk written -> ... -> receipt awaited
+ * The worker pool reads each chunk after the kernel has accepted the previous one.
  *
- * Every step has a deadline without progress; whatever goes wrong ends the transfer, and Raft asks
- * for it again. */
+ *     dial -> send hello -> read chunk (worker) -> write chunk -> ... -> await acknowledgement
+ *
+ * Every step has a timeout. Any error aborts the transfer, and Raft retries it. */
 #include "raftstore/node/peers_internal.h"
 
 #include "raftstore/base/log.h"
@@ -18,21 +18,21 @@
 #include <unistd.h>
 
 #define PROGRESS_MS UINT64_C(10000)
-/* The receiver verifies a whole image before its receipt: seconds, for a large one. */
+/* The receiver verifies the whole snapshot before it acknowledges, which can take seconds. */
 #define RECEIPT_MS UINT64_C(120000)
 
-struct image_out {
-    LIST_ENTRY(image_out) entry;
+struct snapshot_out {
+    LIST_ENTRY(snapshot_out) entry;
     struct peers *peers;
     uint64_t to;
     uint64_t term;
-    struct replica_image image; /* conf is owned. */
+    struct replica_image image; /* Owns image.conf. */
     int fd;
     uint64_t size;
-    uint64_t offset; /* Read so far. */
+    uint64_t offset; /* Bytes read so far. */
     uint64_t checksum;
-    uint8_t *chunk;     /* Owned; the job's while it runs. */
-    ssize_t chunk_size; /* Or a negative errno. */
+    uint8_t *chunk;     /* Owned; used by the worker job while it runs. */
+    ssize_t chunk_size; /* Size of `chunk`, or a negative errno. */
     struct dial *dial;
     struct stream *stream;
     uv_timer_t timer;
@@ -43,12 +43,12 @@ struct image_out {
     bool timer_closed;
 };
 
-static void out_free(struct image_out *o)
+static void out_free(struct snapshot_out *o)
 {
     struct peers *p = o->peers;
     if (o->job_busy || !o->timer_closed)
         return;
-    (void)close(o->fd); /* Only read from. */
+    (void)close(o->fd); /* Read-only descriptor. */
     free((void *)(uintptr_t)o->image.conf.data);
     free(o->chunk);
     free(o);
@@ -57,13 +57,13 @@ static void out_free(struct image_out *o)
 
 static void out_timer_closed(uv_handle_t *handle)
 {
-    struct image_out *o = handle->data;
+    struct snapshot_out *o = handle->data;
     o->timer_closed = true;
     out_free(o);
 }
 
-/* The end of a transfer; `why` NULL = delivered. */
-static void out_end(struct image_out *o, const char *why)
+/* Finish a transfer. `why` is the error message, or NULL on success. */
+static void out_end(struct snapshot_out *o, const char *why)
 {
     struct peers *p = o->peers;
     if (o->over)
@@ -87,31 +87,31 @@ static void out_end(struct image_out *o, const char *why)
         p->config.image_sent(p->config.arg, o->to, o->image.index, why == NULL);
 }
 
-static void out_patience_over(uv_timer_t *timer)
+static void out_timeout(uv_timer_t *timer)
 {
     out_end(timer->data, "no progress in time");
 }
 
-static void out_progress(struct image_out *o, uint64_t patience_ms)
+static void out_progress(struct snapshot_out *o, uint64_t timeout_ms)
 {
-    (void)uv_timer_start(&o->timer, out_patience_over, patience_ms, 0);
+    (void)uv_timer_start(&o->timer, out_timeout, timeout_ms, 0);
 }
 
 static void job_read(uv_work_t *job)
 {
-    struct image_out *o = job->data;
+    struct snapshot_out *o = job->data;
     uint64_t left = o->size - o->offset;
     size_t want = left < IMAGE_CHUNK_BYTES ? (size_t)left : IMAGE_CHUNK_BYTES;
     o->chunk_size = pread(o->fd, o->chunk, want, (off_t)o->offset);
     if (o->chunk_size < 0)
         o->chunk_size = -errno;
     else if ((size_t)o->chunk_size != want)
-        o->chunk_size = -EIO; /* The file became shorter. */
+        o->chunk_size = -EIO; /* The file was truncated. */
     else
         o->checksum = checksum_add(o->checksum, o->chunk, want);
 }
 
-static void chunk_put(struct image_out *o)
+static void chunk_put(struct snapshot_out *o)
 {
     Hf__ImageChunk chunk = HF__IMAGE_CHUNK__INIT;
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
@@ -134,8 +134,8 @@ static void chunk_put(struct image_out *o)
 
 static void job_read_done(uv_work_t *job, int status)
 {
-    struct image_out *o = job->data;
-    (void)status; /* Never cancelled. */
+    struct snapshot_out *o = job->data;
+    (void)status; /* The job is never cancelled. */
     o->job_busy = false;
     if (o->over) {
         out_free(o);
@@ -149,7 +149,7 @@ static void job_read_done(uv_work_t *job, int status)
     out_progress(o, o->offset == o->size ? RECEIPT_MS : PROGRESS_MS);
 }
 
-static void read_next(struct image_out *o)
+static void read_next(struct snapshot_out *o)
 {
     if (!o->welcome || o->job_busy || o->over || o->offset == o->size)
         return;
@@ -169,13 +169,13 @@ static void out_drained(void *arg)
 
 static int out_frame(void *arg, struct bytes body)
 {
-    struct image_out *o = arg;
+    struct snapshot_out *o = arg;
     struct peers *p = o->peers;
     const Hf__PeerFrame *f =
         (const Hf__PeerFrame *)pack_parse(&p->arena, &hf__peer_frame__descriptor, body);
     int rv = -EPROTO;
     if (f != NULL && f->body_case == HF__PEER_FRAME__BODY_HELLO && !o->welcome) {
-        rv = peers_judge_answer(p, o->to, o->stream, f->hello);
+        rv = peers_validate_response(p, o->to, o->stream, f->hello);
         if (rv == 0 && !o->over) {
             o->welcome = true;
             out_progress(o, PROGRESS_MS);
@@ -193,7 +193,7 @@ static int out_frame(void *arg, struct bytes body)
 
 static void out_ended(void *arg, int status)
 {
-    struct image_out *o = arg;
+    struct snapshot_out *o = arg;
     o->stream = NULL;
     out_end(o, status == UV_EOF ? "the receiver closed the connection" : uv_strerror(status));
 }
@@ -203,7 +203,7 @@ static const struct stream_ops out_ops = {
 
 static void out_dialled(void *arg, int status, struct stream *s)
 {
-    struct image_out *o = arg;
+    struct snapshot_out *o = arg;
     o->dial = NULL;
     if (status < 0) {
         out_end(o, uv_strerror(status));
@@ -243,11 +243,11 @@ int peers_send_image(struct peers *p,
 {
     int fd = -1;
     uint64_t size = 0;
-    struct image_out *o;
+    struct snapshot_out *o;
     const struct outlink *l = peers_link(p, to);
     if (l == NULL || p->closing)
         return -ENOENT;
-    LIST_FOREACH(o, &p->images_out, entry)
+    LIST_FOREACH(o, &p->snapshots_out, entry)
     if (o->to == to)
         return -EBUSY;
     int rv = file_open(path, &fd, &size);
@@ -262,18 +262,18 @@ int peers_send_image(struct peers *p,
     o->fd = fd;
     o->size = size;
     o->chunk = xmalloc(IMAGE_CHUNK_BYTES);
-    (void)uv_timer_init(p->config.hub->loop, &o->timer); /* Always 0. */
+    (void)uv_timer_init(p->config.hub->loop, &o->timer); /* Cannot fail. */
     o->timer.data = o;
     p->n_open++;
-    LIST_INSERT_HEAD(&p->images_out, o, entry);
+    LIST_INSERT_HEAD(&p->snapshots_out, o, entry);
     o->dial = dial_start(p->config.hub, &l->address, PEERS_CONNECT_MS, out_dialled, o);
     return 0;
 }
 
-void peers_image_out_cancel(struct peers *p, uint64_t id)
+void peers_snapshot_out_cancel(struct peers *p, uint64_t id)
 {
-    struct image_out *o;
-    LIST_FOREACH(o, &p->images_out, entry)
+    struct snapshot_out *o;
+    LIST_FOREACH(o, &p->snapshots_out, entry)
     {
         if (o->to == id) {
             out_end(o, "the node is no member any more");
@@ -282,9 +282,9 @@ void peers_image_out_cancel(struct peers *p, uint64_t id)
     }
 }
 
-void peers_images_close(struct peers *p)
+void peers_snapshots_close(struct peers *p)
 {
-    struct image_out *o;
-    while ((o = LIST_FIRST(&p->images_out)) != NULL)
+    struct snapshot_out *o;
+    while ((o = LIST_FIRST(&p->snapshots_out)) != NULL)
         out_end(o, "this node is stopping");
 }

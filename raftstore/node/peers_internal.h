@@ -1,4 +1,4 @@
-/* What peers.c (connections), peers_admit.c (hellos), peers_image_in.c and peers_image_out.c share. */
+/* State shared by the files that implement connections between nodes (peers.h). */
 #ifndef HOLDFAST_NODE_PEERS_INTERNAL_H
 #define HOLDFAST_NODE_PEERS_INTERNAL_H
 
@@ -12,56 +12,60 @@
 #define PEERS_HELLO_MS        2000u
 #define PEERS_USER_TIMEOUT_MS 5000u
 #define PEERS_HELLO_BYTES_MAX 4096u
-#define PEERS_STRANGERS_MAX   256u /* First seen as no members; each is remembered for good. */
-#define PEERS_STRANGERS_LINKS 8u   /* Of them linked to at once: room is left for members. */
-#define PEERS_TOLD            16u
-#define PEERS_TOLD_MS         10000u /* A refusal is logged again only then: dialling goes on. */
+/* Limit on non-members, whose incarnations are stored permanently. */
+#define PEERS_NONMEMBERS_MAX  256u
+#define PEERS_NONMEMBER_LINKS 8u /* Limit on links to non-members, to leave room for members. */
+#define PEERS_LOGGED          16u
+/* Minimum interval between log lines for the same rejection. */
+#define PEERS_LOGGED_MS 10000u
 
-struct image_in;
-struct image_out;
+struct snapshot_in;
+struct snapshot_out;
 
-/* Our connection to another node: we send on it. */
+/* An outgoing connection to a peer, on which this node sends. */
 struct outlink {
     LIST_ENTRY(outlink) entry;
     struct peers *peers;
     uint64_t id;
     struct address address;
-    bool member;     /* In the present configuration; else learnt from a hello. */
-    bool up;         /* Welcome was said. */
+    bool member;     /* In the current configuration; otherwise learned from a hello. */
+    bool up;         /* The handshake has completed. */
     bool closing;    /* The timer is being closed. */
-    bool told;       /* That it is unreachable was logged. */
-    bool full;       /* That its queue is full was logged. */
-    bool level_held; /* As it told; of an `up` one. */
+    bool logged;     /* The current outage has been logged. */
+    bool full;       /* The full send queue has been logged. */
+    bool level_held; /* The peer's hold on the feature level; valid while `up`. */
     uint32_t level;
-    uint64_t up_ms;   /* uv_now() when it came up. */
-    uint64_t lost_ms; /* When a link that stood was lost last; 0 = never. */
-    int64_t wall_ms;  /* Its wall clock less our steady one; 0 = it did not tell. */
+    uint64_t up_ms;   /* uv_now() when the handshake completed. */
+    uint64_t lost_ms; /* uv_now() when a stable link was last lost; 0 = never. */
+    int64_t wall_ms;  /* Peer's wall clock minus the local boot clock; 0 = unknown. */
     char version[64];
-    bool stranger; /* It told that we are no member. */
-    bool judged;   /* `why` has the sentence of a hello, theirs or ours. */
-    bool refused;  /* One of the two did not want the other, when it failed last. */
-    char why[256]; /* Why it is not up; "" = nothing has failed. */
+    bool stranger;      /* The peer reports that this node is not a member. */
+    bool has_rejection; /* `why` contains a handshake rejection, by either side. */
+    bool refused;       /* The last failure was a rejected handshake. */
+    char why[256];      /* Why the link is down; "" if it has not failed. */
     struct dial *dial;
     struct stream *stream;
-    uv_timer_t timer; /* Next attempt, or the end of patience for the hello. */
+    uv_timer_t timer; /* Redial delay or handshake timeout. */
 };
 
-/* A connection that another node dialled: we receive on it. */
+/* An incoming connection from a peer, on which this node receives. */
 struct inlink {
     LIST_ENTRY(inlink) entry;
     struct peers *peers;
     struct stream *stream;
-    uint64_t id;       /* 0 until its hello. */
-    uint64_t begin_ms; /* uv_now() of its accept. */
-    uint64_t heard_ms; /* uv_now() of its last message. */
+    uint64_t id;       /* Peer's node id; 0 until its hello arrives. */
+    uint64_t begin_ms; /* uv_now() of the accept, or of the last snapshot chunk. */
+    uint64_t heard_ms; /* uv_now() of the last message. */
     bool image_stream;
     bool
-        removed; /* It is no member any more: to be closed, so that it connects anew and is told. */
-    struct image_in *in; /* The image that arrives on it. */
+        /* The peer was removed. The sweep closes the connection, so that the peer learns of its
+         * removal when it reconnects. */
+        removed;
+    struct snapshot_in *in; /* Snapshot being received, or NULL. */
 };
 
-/* A line that was logged lately. */
-struct peers_told {
+/* A recently logged rejection, for rate limiting. */
+struct peers_logged {
     uint64_t id;
     uint32_t code;
     uint64_t at_ms; /* uv_now(). */
@@ -72,18 +76,18 @@ struct peers {
     struct random random;
     struct arena arena;
     struct bind_set bind;
-    uv_timer_t sweep; /* Hellos that do not come. */
+    uv_timer_t sweep; /* Closes stalled connections and those of removed peers. */
     LIST_HEAD(, outlink) links;
     LIST_HEAD(, inlink) inlinks;
-    LIST_HEAD(, image_out) images_out;
-    struct image_in *image_in; /* The only one at a time. */
+    LIST_HEAD(, snapshot_out) snapshots_out;
+    struct snapshot_in *snapshot_in; /* Snapshot being received; at most one. */
     unsigned n_inlinks;
     unsigned n_links;
-    uint32_t level; /* That we tell. */
+    uint32_t level; /* Feature level that this node advertises. */
     bool level_held;
-    unsigned n_strangers;               /* First seen since start, and no members then. */
-    struct peers_told told[PEERS_TOLD]; /* Ring. */
-    unsigned next_told;
+    unsigned n_strangers;                     /* Non-members first seen since startup. */
+    struct peers_logged logged[PEERS_LOGGED]; /* Ring buffer. */
+    unsigned next_logged;
     unsigned n_open; /* Handles and jobs that must end before the object is freed. */
     bool closing;
     void (*closed)(void *arg);
@@ -93,11 +97,11 @@ struct peers {
 struct outlink *peers_link(const struct peers *p, uint64_t id);
 
 bool peers_is_member(const struct peers *p, uint64_t id);
-unsigned peers_n_strangers_linked(const struct peers *p);
+unsigned peers_n_nonmembers_linked(const struct peers *p);
 
-/* Who may connect: peers_admit.c. */
+/* Handshake: peers_admit.c. */
 
-/* Append our hello with a refusal. */
+/* Append this node's hello to `s`. A nonzero `refused_code` makes it a rejection. */
 void peers_hello_send(const struct peers *p,
                       struct stream *s,
                       uint64_t to,
@@ -105,38 +109,41 @@ void peers_hello_send(const struct peers *p,
                       uint32_t refused_code,
                       const char *refused);
 
-/* May we talk to the node at the other end of `s` that says this of itself?
+/* Validate the hello and certificate of the peer on `s`.
  *
- * Return: 0, or PEERS_REFUSED_... with the sentence for it in `out`. */
-uint32_t peers_hello_judge(
+ * Return: 0, or PEERS_REFUSED_* with an error message in `out`. */
+uint32_t peers_hello_validate(
     const struct peers *p, const struct stream *s, const Hf__PeerHello *h, char *out, size_t size);
 
-/* Remember what a welcome node told of itself. */
+/* Record the incarnation of an accepted peer, and adopt its cluster id if this node has none. */
 void peers_hello_accept(struct peers *p, const Hf__PeerHello *h);
 
-/* Was this refusal logged a moment ago?  If not, it counts as logged now. */
-bool peers_told_lately(struct peers *p, uint64_t id, uint32_t code);
+/* Return true if this rejection was logged recently. Otherwise record it as logged now. */
+bool peers_logged_recently(struct peers *p, uint64_t id, uint32_t code);
 
-/* Another node does not want us. */
+/* Handle a hello in which peer `id` rejects this node. */
 void peers_refused_by(struct peers *p, const struct stream *s, uint64_t id, const Hf__PeerHello *h);
 
-/* Append our hello to a stream. */
+/* Append this node's hello to `s`. */
 void peers_hello(const struct peers *p, struct stream *s, uint64_t to, bool image_stream);
 
-/* Judge what the dialled side answered; logs the reason.
- * Return: 0 welcome; -EACCES refused, by them or by us. */
-int peers_judge_answer(struct peers *p, uint64_t id, struct stream *s, const Hf__PeerHello *hello);
+/* Validate the hello response of a dialed peer, and log a rejection.
+ * Return: 0, or -EACCES if either side rejects the other. */
+int peers_validate_response(struct peers *p,
+                            uint64_t id,
+                            struct stream *s,
+                            const Hf__PeerHello *hello);
 
-/* One handle or job less. */
+/* Drop the reference of one handle or job. A closing `p` is freed with the last one. */
 void peers_unref(struct peers *p);
 
-/* Images. */
-int peers_image_chunk(struct inlink *in, const Hf__ImageChunk *chunk);
-void peers_image_in_ended(struct inlink *in); /* Its connection is gone. */
-bool peers_image_in_stuck(const struct inlink *in,
-                          uint64_t now_ms); /* Ten seconds without a chunk. */
+/* Snapshot transfer. */
+int peers_snapshot_chunk(struct inlink *in, const Hf__ImageChunk *chunk);
+void peers_snapshot_in_ended(struct inlink *in); /* The connection has closed. */
+bool peers_snapshot_in_stuck(const struct inlink *in,
+                             uint64_t now_ms); /* True after ten seconds without a chunk. */
 void peers_inlink_close(struct inlink *in);
-void peers_images_close(struct peers *p);
-void peers_image_out_cancel(struct peers *p, uint64_t id);
+void peers_snapshots_close(struct peers *p);
+void peers_snapshot_out_cancel(struct peers *p, uint64_t id);
 
 #endif

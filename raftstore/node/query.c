@@ -1,4 +1,4 @@
-/* Answers to queries, made from the applied state. */
+/* Build responses to client queries from the applied lock table. */
 #include "raftstore/lock/resolve.h"
 
 #include "raftstore/base/clock.h"
@@ -8,25 +8,25 @@
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/pack.h"
 
-#define ENTRIES_MAX 1024u                             /* Nodes, sessions, holds or waiters. */
-#define BYTES_MAX   (FRAME_NODE_BYTES_MAX - 1048576u) /* Stop adding here: one more always fits. */
+#define ENTRIES_MAX 1024u /* Limit on each list in a response. */
+/* Leaves room in the frame for one more entry. */
+#define BYTES_MAX (FRAME_NODE_BYTES_MAX - 1048576u)
 
-/* Gathers one answer. */
+/* State for building one query response. */
 struct gather {
     const struct lock_table *table;
-    const struct access *access; /* Who asks. */
-    bool own_session;            /* Of the asker: it is told paths that it may not read, too. */
+    const struct access *access; /* Permissions of the client. */
+    bool own_session; /* The session is the client's own, so paths are not filtered by policy. */
     struct arena *arena;
     uint64_t now_ns;        /* Cluster time. */
     int64_t wall_offset_ns; /* Wall clock minus cluster time. */
     bool brief;
     bool with_text;
-    const Hf__Query *against; /* Only holds in the way of this; NULL: all. */
-    const Hf__Query *own;     /* Only holds of this one's owner; NULL: all. */
-    const Hf__Query
-        *behind; /* Of a session, only holds behind the one that this names; NULL: all. */
+    const Hf__Query *against; /* List only holds that conflict with this query; NULL = all. */
+    const Hf__Query *own;     /* List only holds of this query's owner; NULL = all. */
+    const Hf__Query *behind;  /* List only session holds after this query's cursor; NULL = all. */
     size_t limit;
-    size_t bytes; /* Of what was gathered, roughly and not less. */
+    size_t bytes; /* Upper estimate of the response size so far. */
     bool more;
     Hf__Node **nodes;
     size_t n_nodes;
@@ -45,7 +45,7 @@ static uint64_t remaining_ms(const struct gather *g, uint64_t deadline_ns)
     return deadline_ns > g->now_ns ? (deadline_ns - g->now_ns) / NS_PER_MS : 0;
 }
 
-/* What was written last into the file of a lock says what a note would. */
+/* Return the last line of a lock file's text, which serves as the note of a hold that has none. */
 static struct bytes last_line(struct bytes text)
 {
     const char *begin = text.data;
@@ -117,10 +117,10 @@ static Hf__Waiter *waiter_make(struct gather *g, const struct lock_waiter_view *
 struct filling {
     struct gather *gather;
     Hf__Node *node;
-    const struct lock_file_view *file; /* That stands there; NULL: none. */
+    const struct lock_file_view *file; /* Small file at the node's path, or NULL. */
 };
 
-static bool is_in_the_way(const struct lock_hold_view *v, const Hf__Query *of)
+static bool conflicts(const struct lock_hold_view *v, const Hf__Query *of)
 {
     return v->start <= UINT64_MAX - of->end_inverted && of->start <= v->end &&
            (v->mode == LOCK_EXCLUSIVE || of->against == LOCK_EXCLUSIVE) &&
@@ -130,7 +130,7 @@ static bool is_in_the_way(const struct lock_hold_view *v, const Hf__Query *of)
 static bool hold_visit(void *arg, const struct lock_hold_view *v)
 {
     struct filling *f = arg;
-    if (f->gather->against != NULL && !is_in_the_way(v, f->gather->against))
+    if (f->gather->against != NULL && !conflicts(v, f->gather->against))
         return true;
     if (f->gather->own != NULL && !bytes_equal(v->owner, pack_bytes(f->gather->own->owner)))
         return true;
@@ -149,7 +149,7 @@ static bool waiter_visit(void *arg, const struct lock_waiter_view *v)
     return true;
 }
 
-/* A path that was given to a visitor lasts only for the visit. */
+/* Copy a path into the arena, because a visitor's path is valid only during the visit. */
 static ProtobufCBinaryData keep_path(struct gather *g, struct bytes path)
 {
     uint8_t *copy = arena_alloc(g->arena, path.size + 1);
@@ -201,12 +201,12 @@ static Hf__Node *node_make(struct gather *g, const struct lock_node_view *v)
     out->changed_wall_ms = v->changed_ns != 0 ? wall_ms(g, v->changed_ns) : 0;
     g->bytes += 96 + v->path.size;
     if (v->type == LOCK_NODE_DIRECTORY && !access_reads(g->access, v->path))
-        return out; /* It is only on the way to what may be seen. */
+        return out; /* The directory is visible only as an ancestor of a readable path. */
     out->n_children = v->n_children;
     out->waiters_total = v->n_waiters;
     out->holds_total = v->n_holds;
     if (v->type != LOCK_NODE_LOCK && v->n_holds == 0)
-        return out; /* A directory may stand for a lock. */
+        return out; /* A directory can also have holds. */
     if (v->file.id != 0)
         out->file = file_make(g, &v->file);
     size_t n_holds = v->n_holds < ENTRIES_MAX ? v->n_holds : ENTRIES_MAX;
@@ -243,7 +243,8 @@ static bool node_visit(void *arg, const struct lock_node_view *v)
     return true;
 }
 
-/* Mounts list directories so.  Older ones could show the name of a tree lock, and nothing else of it. */
+/* Visit a directory entry for a mount. Tree locks are hidden from older mounts, which could show
+ * only their names. */
 static bool entry_visit(void *arg, const struct lock_node_view *v)
 {
     const struct gather *g = arg;
@@ -279,7 +280,7 @@ static bool session_visit(void *arg, const struct lock_session_view *v)
     return true;
 }
 
-/* A lock with this one hold. */
+/* Build a lock entry that contains only hold `h`. */
 static Hf__Node *hold_node_make(struct gather *g, struct bytes path, const struct lock_hold_view *h)
 {
     Hf__Node *out = arena_alloc(g->arena, sizeof *out);
@@ -310,10 +311,10 @@ static bool session_hold_visit(void *arg, struct bytes path, const struct lock_h
 
 struct blocker {
     struct gather *gather;
-    Hf__Node *node; /* NULL: none was found. */
+    Hf__Node *node; /* NULL if no blocking hold was found. */
 };
 
-/* An exclusive hold keeps more from the lock than a shared one. */
+/* Find a readable hold that blocks the lock, preferring an exclusive one. */
 static bool blocker_visit(void *arg, struct bytes path, const struct lock_hold_view *h)
 {
     struct blocker *b = arg;
@@ -325,7 +326,7 @@ static bool blocker_visit(void *arg, struct bytes path, const struct lock_hold_v
     return !exclusive;
 }
 
-/* The current path of what a query names.  Return: as lock_locate(). */
+/* Resolve the target of a query to its current path. Return: as lock_locate(). */
 static enum lock_code locate(struct gather *g, const Hf__Query *q, struct bytes *ret_path)
 {
     struct lock_target target = {pack_bytes(q->path), q->parent_id, q->file_id,
@@ -337,7 +338,8 @@ static enum lock_code locate(struct gather *g, const Hf__Query *q, struct bytes 
     return code;
 }
 
-/* A removed file has no path for the policy to check, so its last one counts. */
+/* Build the entry for a removed file. It has no path, so the policy is checked against its last
+ * path. */
 static Hf__Node *removed_node_make(struct gather *g, const Hf__Query *q, struct bytes lock_path)
 {
     struct lock_node_view view = lock_lookup(g->table, lock_path);
@@ -352,7 +354,7 @@ static Hf__Node *removed_node_make(struct gather *g, const Hf__Query *q, struct 
     return node;
 }
 
-static void answer_show(struct gather *g, const Hf__Query *q, Hf__QueryReply *reply)
+static void respond_show(struct gather *g, const Hf__Query *q, Hf__QueryReply *reply)
 {
     struct blocker blocker = {.gather = g};
     struct bytes path;
@@ -367,14 +369,14 @@ static void answer_show(struct gather *g, const Hf__Query *q, Hf__QueryReply *re
         path = pack_bytes(q->path);
         view = (struct lock_node_view){0};
     }
-    view.path = path; /* Of nothing, too. */
+    view.path = path; /* Set even if nothing exists at the path. */
     g->nodes[g->n_nodes++] = node_make(g, &view);
     if (found && g->nodes[0]->n_holds == 0 && g->own == NULL)
         lock_holds_around(g->table, path, blocker_visit, &blocker);
     reply->blocked_by = blocker.node;
 }
 
-static void answer_session(struct gather *g, const Hf__Query *q, Hf__QueryReply *reply)
+static void respond_session(struct gather *g, const Hf__Query *q, Hf__QueryReply *reply)
 {
     struct lock_session_view v;
     if (!lock_find_session(g->table, q->session_id, &v)) {
@@ -383,17 +385,17 @@ static void answer_session(struct gather *g, const Hf__Query *q, Hf__QueryReply 
     }
     g->sessions[g->n_sessions++] = session_make(g, &v);
     g->own_session = access_is_own(g->access, &v);
-    g->behind = q->token != 0 ? q : NULL; /* They are in that order. */
+    g->behind = q->token != 0 ? q : NULL; /* Holds are visited in token order. */
     lock_session_holds(g->table, q->session_id, session_hold_visit, g);
 }
 
-static void answer_token(struct gather *g, uint64_t token, Hf__QueryReply *reply)
+static void respond_token(struct gather *g, uint64_t token, Hf__QueryReply *reply)
 {
     struct lock_hold_view hold;
     struct bytes path;
-    g->own_session = true; /* access_query() has judged it. */
+    g->own_session = true; /* access_query() has authorized the query. */
     if (lock_find_token(g->table, token, &hold, &path)) {
-        (void)session_hold_visit(g, path, &hold); /* The first one always has room. */
+        (void)session_hold_visit(g, path, &hold); /* The first entry always fits. */
     } else if (lock_find_file(g->table, token, &path)) {
         struct lock_node_view view = lock_lookup(g->table, keep_bytes(g, path));
         g->nodes[g->n_nodes++] = node_make(g, &view);
@@ -410,7 +412,8 @@ static Hf__Member *member_make(struct node *n, struct arena *arena, const struct
     node_raft_address(s->address, raft, NODE_ADDRESS_BYTES);
     m->node_id = s->id;
     m->raft_address = raft;
-    m->client_address = (char *)(uintptr_t)node_client_address(s->address); /* Only packed. */
+    /* The encoder only reads the string. */
+    m->client_address = (char *)(uintptr_t)node_client_address(s->address);
     m->role = s->role == RAFT_VOTER     ? HF__MEMBER__ROLE__VOTER
               : s->role == RAFT_STANDBY ? HF__MEMBER__ROLE__STANDBY
                                         : HF__MEMBER__ROLE__SPARE;
@@ -431,7 +434,8 @@ void query_members(struct node *n, struct arena *arena, Hf__QueryReply *reply)
         reply->members[reply->n_members++] = member_make(n, arena, &c->servers[i]);
 }
 
-static void answer_body(struct node *n, struct gather *g, const Hf__Query *q, Hf__QueryReply *reply)
+static void
+respond_body(struct node *n, struct gather *g, const Hf__Query *q, Hf__QueryReply *reply)
 {
     struct bytes path = pack_bytes(q->path), after = pack_bytes(q->after);
     switch (q->what) {
@@ -445,7 +449,7 @@ static void answer_body(struct node *n, struct gather *g, const Hf__Query *q, Hf
         query_members(n, g->arena, reply);
         break;
     case HF__QUERY__WHAT__SHOW:
-        answer_show(g, q, reply);
+        respond_show(g, q, reply);
         break;
     case HF__QUERY__WHAT__LIST:
         reply->code = locate(g, q, &path) != LOCK_OK
@@ -459,7 +463,7 @@ static void answer_body(struct node *n, struct gather *g, const Hf__Query *q, Hf
         lock_sessions(g->table, q->session_id, session_visit, g);
         break;
     case HF__QUERY__WHAT__SESSION:
-        answer_session(g, q, reply);
+        respond_session(g, q, reply);
         break;
     case HF__QUERY__WHAT__MEMBERS:
         query_members(n, g->arena, reply);
@@ -468,9 +472,9 @@ static void answer_body(struct node *n, struct gather *g, const Hf__Query *q, Hf
         reply->counts = status_counts(n, g->arena);
         break;
     case HF__QUERY__WHAT__TOKEN:
-        answer_token(g, q->token, reply);
+        respond_token(g, q->token, reply);
         break;
-    default: /* Of a newer version. */
+    default: /* A query type from a newer version. */
         reply->code = LOCK_INVALID;
         break;
     }
@@ -501,7 +505,7 @@ void query_answer(void *arg,
     g.sessions = arena_alloc(arena, g.limit * sizeof(Hf__Session *));
     reply.index = replica_view(n->replica).applied_index;
     reply.stamp_ns = g.now_ns;
-    answer_body(n, &g, q, &reply);
+    respond_body(n, &g, q, &reply);
     reply.nodes = g.nodes;
     reply.n_nodes = g.n_nodes;
     reply.sessions = g.sessions;

@@ -1,4 +1,4 @@
-/* The option --quota NAME=N of holdfastd. */
+/* Parse holdfastd's --quota NAME=N option. */
 #ifndef HOLDFAST_NODE_QUOTA_OPTION_H
 #define HOLDFAST_NODE_QUOTA_OPTION_H
 

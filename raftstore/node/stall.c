@@ -1,3 +1,4 @@
+/* Measure how long each event loop iteration of a node takes, and log stalls. */
 #include "raftstore/node/node_internal.h"
 
 #include <time.h>
@@ -5,7 +6,8 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 
-/* CPU time of the loop's thread: a turn that took long without using any was not run, or waited. */
+/* Return the CPU time of the loop thread. A long iteration with little CPU time was blocked or
+ * descheduled. */
 static uint64_t thread_cpu_ns(void)
 {
     struct timespec ts;
@@ -24,8 +26,8 @@ static void note(struct node *n, uint64_t now_ns, uint64_t busy_ns, uint64_t cpu
         s->max_ns = busy_ns;
     if (n->snapshot.active && busy_ns > s->snapshot_max_ns)
         s->snapshot_max_ns = busy_ns;
-    if (busy_ns > NODE_STALL_LOUD_NS && (s->told_ns == 0 || now_ns - s->told_ns > NS_PER_S)) {
-        s->told_ns = now_ns;
+    if (busy_ns > NODE_STALL_LOG_NS && (s->logged_ns == 0 || now_ns - s->logged_ns > NS_PER_S)) {
+        s->logged_ns = now_ns;
         LOG_WARN("the loop was busy for long", "ms=%llu cpu_ms=%llu snapshot=%d",
                  (unsigned long long)(busy_ns / NS_PER_MS),
                  (unsigned long long)(cpu_ns / NS_PER_MS), n->snapshot.active);

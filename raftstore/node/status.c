@@ -1,4 +1,4 @@
-/* What a node knows of itself. */
+/* Build the response to a STATUS query: a node's Raft state, counts and statistics. */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/clock.h"
@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* Resident memory from /proc; 0 if it can't be read. */
+/* Return the resident memory size from /proc, or 0 if it cannot be read. */
 static uint64_t resident_bytes(void)
 {
     char text[128];
@@ -22,7 +22,7 @@ static uint64_t resident_bytes(void)
     if (fd < 0)
         return 0;
     ssize_t n = read(fd, text, sizeof text - 1);
-    (void)close(fd); /* Only read from. */
+    (void)close(fd); /* Read-only descriptor. */
     if (n <= 0)
         return 0;
     text[n] = '\0';
@@ -69,14 +69,15 @@ Hf__Counts *status_counts(struct node *n, struct arena *arena)
     return out;
 }
 
-#define METRICS_MAX      48
-#define JSON_INTEGER_MAX ((UINT64_C(1) << 53) - 1) /* What every reader of JSON has exactly. */
+#define METRICS_MAX 48
+/* Largest integer that all JSON parsers represent exactly. */
+#define JSON_INTEGER_MAX ((UINT64_C(1) << 53) - 1)
 
 static void metric(Hf__Status *s, struct arena *arena, const char *name, uint64_t value)
 {
     Hf__Metric *m = arena_alloc(arena, sizeof *m);
     hf__metric__init(m);
-    m->name = (char *)(uintptr_t)name; /* Only read by the packer. */
+    m->name = (char *)(uintptr_t)name; /* The encoder only reads the string. */
     m->value = value;
     assert(s->n_metrics < METRICS_MAX);
     s->metrics[s->n_metrics++] = m;
@@ -143,7 +144,7 @@ Hf__Status *status_make(struct node *n, struct arena *arena)
     Hf__Status *s = arena_alloc(arena, sizeof *s);
     hf__status__init(s);
     s->node_id = n->config.id;
-    s->state = (char *)(uintptr_t)state_name(v.state); /* Only read by the packer. */
+    s->state = (char *)(uintptr_t)state_name(v.state); /* The encoder only reads the string. */
     s->term = v.term;
     s->leader_id = v.leader_id;
     s->commit_index = v.commit_index;
@@ -174,7 +175,7 @@ Hf__Status *status_make(struct node *n, struct arena *arena)
     s->level_held = n->level_held;
     s->level_rises_ms = replica_level_rises_ms(n->replica, clock_mono_ns(clock_system()));
     s->tables_differ = v.tables_differ;
-    s->reason = (char *)(uintptr_t)node_reason(n);
+    s->reason = (char *)(uintptr_t)node_readiness_reason(n);
     metrics_fill(n, arena, &l, s);
     return s;
 }

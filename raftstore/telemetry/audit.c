@@ -12,29 +12,29 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define GATHER_NS  (5 * NS_PER_MS) /* How long the writer lets lines come together. */
+#define GATHER_NS  (5 * NS_PER_MS) /* How long the writer waits to batch lines. */
 #define CLOSE_NS   (2 * NS_PER_S)
-#define TAIL_BYTES ((size_t)65536) /* Of the file, looked at for the last position. */
+#define TAIL_BYTES ((size_t)65536) /* Size of the file tail searched for the last position. */
 
 struct audit {
     char *file;      /* Owned; NULL = standard error. */
-    struct buf line; /* The caller's, in the making. */
+    struct buf line; /* The line that the caller is building. */
     size_t queue_bytes_max;
     pthread_t thread;
-    pthread_mutex_t mutex; /* Guards all below. */
-    pthread_cond_t cond;   /* The writer has work, or has ended. */
-    struct buf queue;      /* Whole lines. */
-    uint64_t n_queued;     /* Lines in it. */
-    uint64_t n_dropped;    /* Since they were told last. */
+    pthread_mutex_t mutex; /* Protects the fields from here to `ended`. */
+    pthread_cond_t cond;   /* Signalled when there is work, or when the writer exits. */
+    struct buf queue;      /* Complete lines that wait to be written. */
+    uint64_t n_queued;     /* Number of lines in `queue`. */
+    uint64_t n_dropped;    /* Lines dropped since the last "dropped" record. */
     struct audit_counts counts;
     bool asleep; /* The writer waits for `cond`. */
     bool reopen;
     bool ending;
     bool ended;
-    /* The writer's alone. */
+    /* The remaining fields belong to the writer thread. */
     int fd;
     bool torn;      /* The last write stopped within a line. */
-    bool write_bad; /* It has failed, and that was logged. */
+    bool write_bad; /* The last write failed, and the error was logged. */
 };
 
 /* ---- Lines ----------------------------------------------------------------------------- */
@@ -99,15 +99,15 @@ struct audit_counts audit_counts(struct audit *a)
     return counts;
 }
 
-/* ---- The writer ------------------------------------------------------------------------ */
+/* ---- Writer thread --------------------------------------------------------------------- */
 
 static int open_file(const char *file)
 {
-    /* Not to hang on a pipe that nobody reads. */
+    /* O_NONBLOCK avoids blocking on a FIFO that has no reader. */
     int fd = open(file, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOCTTY | O_NONBLOCK, 0640);
     if (fd < 0)
         return -errno;
-    (void)fcntl(fd, F_SETFL, O_APPEND); /* Only the writer waits from here on. */
+    (void)fcntl(fd, F_SETFL, O_APPEND); /* Clear O_NONBLOCK: the writer thread may block. */
     return fd;
 }
 
@@ -122,7 +122,7 @@ static void open_again(struct audit *a)
                   log_quote(bytes_str(strerror(-fd))));
         return;
     }
-    (void)close(a->fd); /* What was written to it is written. */
+    (void)close(a->fd); /* No data is buffered for the old file. */
     a->fd = fd;
     a->torn = false;
 }
@@ -152,7 +152,7 @@ static uint64_t count_lines(const uint8_t *data, size_t size)
     return n;
 }
 
-/* Return: lines that were written whole. */
+/* Write the lines in `b`, and return how many were written completely. */
 static uint64_t write_lines(struct audit *a, const struct buf *b)
 {
     if (a->torn && put(a->fd, (const uint8_t *)"\n", 1) == 1)
@@ -176,7 +176,7 @@ static void add_dropped(struct buf *out, uint64_t n)
     field_end(out);
 }
 
-/* Take all that waits and write it.  Called, and returns, with the mutex held. */
+/* Write all queued lines. The mutex is held on entry and on return, but not during the write. */
 static void write_queue(struct audit *a, struct buf *taken)
 {
     struct buf empty = *taken;
@@ -193,13 +193,13 @@ static void write_queue(struct audit *a, struct buf *taken)
     if (n_dropped > 0)
         add_dropped(taken, n_dropped);
     uint64_t written = write_lines(a, taken);
-    bool told = n_dropped == 0 || written == n + 1;
+    bool reported = n_dropped == 0 || written == n + 1;
     if (written > n)
-        written = n; /* The line that tells of dropped ones does not count. */
+        written = n; /* Do not count the "dropped" record. */
     (void)pthread_mutex_lock(&a->mutex);
     a->counts.lines += written;
     a->counts.dropped += n - written;
-    a->n_dropped += n - written + (told ? 0 : n_dropped);
+    a->n_dropped += n - written + (reported ? 0 : n_dropped);
 }
 
 static void wait_a_little(struct audit *a)
@@ -238,9 +238,9 @@ static void *writer(void *arg)
     return NULL;
 }
 
-/* ---- The last position ----------------------------------------------------------------- */
+/* ---- Finding the last position --------------------------------------------------------- */
 
-/* Take the pair at the beginning of *rest.  Return: false: there is none. */
+/* Consume the first key=value pair of *rest. Return false if there is none. */
 static bool take_pair(struct bytes *rest, struct bytes *ret_key, struct bytes *ret_value)
 {
     const char *p = rest->data, *end = p + rest->size;
@@ -263,7 +263,8 @@ static bool take_pair(struct bytes *rest, struct bytes *ret_key, struct bytes *r
     return true;
 }
 
-/* Quoted values are skipped: what others chose can't be taken for a position. */
+/* Parse the position in an audit line. Quoted values are skipped, so that client-supplied text
+ * cannot forge a position. */
 static bool position_of(struct bytes line, struct audit_position *ret)
 {
     struct audit_position found = {0};
@@ -275,15 +276,15 @@ static bool position_of(struct bytes line, struct audit_position *ret)
         else if (bytes_equal(key, bytes_str("n")))
             n += number_parse(value, &found.n) == 0;
         else if (bytes_equal(key, bytes_str("term")))
-            (void)number_parse(value, &found.term); /* Else 0: unknown. */
+            (void)number_parse(value, &found.term); /* On error, the term stays 0 (unknown). */
     }
     if (n == 2)
         *ret = found;
     return n == 2;
 }
 
-/* The last whole line with a position among the last TAIL_BYTES; a line that was cut off by a crash
- * does not count, and is ended. */
+/* Find the last complete line with a position in the final TAIL_BYTES of the file. A line that a
+ * crash truncated is ignored and reported in *ret_torn. */
 static int find_last(const char *file, struct audit_position *ret_last, bool *ret_torn)
 {
     int fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
@@ -292,8 +293,8 @@ static int find_last(const char *file, struct audit_position *ret_last, bool *re
     off_t end = lseek(fd, 0, SEEK_END);
     off_t from = end > (off_t)TAIL_BYTES ? end - (off_t)TAIL_BYTES : 0;
     char *text = xmalloc(TAIL_BYTES);
-    ssize_t n = end > 0 ? pread(fd, text, TAIL_BYTES, from) : 0; /* A pipe has no end. */
-    (void)close(fd);                                             /* Only read from. */
+    ssize_t n = end > 0 ? pread(fd, text, TAIL_BYTES, from) : 0; /* A pipe is not seekable. */
+    (void)close(fd);                                             /* Read-only descriptor. */
     size_t size = n > 0 ? (size_t)n : 0;
     *ret_torn = size > 0 && text[size - 1] != '\n';
     while (size > 0) {
@@ -310,7 +311,7 @@ static int find_last(const char *file, struct audit_position *ret_last, bool *re
     return 0;
 }
 
-/* ---- Life ------------------------------------------------------------------------------ */
+/* ---- Opening and closing --------------------------------------------------------------- */
 
 static void audit_free(struct audit *a)
 {
@@ -362,7 +363,7 @@ int audit_open(const char *file,
         if (rv == 0)
             rv = a->fd = open_file(file);
     }
-    (void)sigfillset(&all); /* Signals are for the caller's thread. */
+    (void)sigfillset(&all); /* The writer thread must not receive signals. */
     (void)pthread_sigmask(SIG_SETMASK, &all, &old);
     if (rv >= 0)
         rv = -pthread_create(&a->thread, NULL, writer, a);
@@ -394,7 +395,7 @@ void audit_close(struct audit *a)
         ;
     bool ended = a->ended;
     (void)pthread_mutex_unlock(&a->mutex);
-    if (!ended) { /* Who reads our standard error does not: the process ends all the same. */
+    if (!ended) { /* The writer is blocked, for example on a full pipe. Do not delay the exit. */
         (void)pthread_detach(a->thread);
         return;
     }

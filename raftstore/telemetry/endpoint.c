@@ -13,22 +13,22 @@
 #include <unistd.h>
 
 #define SWEEP_MS          1000
-#define CONNECTION_MEMORY ((size_t)16384) /* A request's head, and that of its answer. */
+#define CONNECTION_MEMORY ((size_t)16384) /* Space for request and response headers. */
 
 enum state {
-    FRESH,   /* No head yet. */
-    BEGUN,   /* The end of the request is to come. */
-    WAITING, /* For /metrics: suspended until the process was looked at. */
-    LOOKED,  /* It was. */
+    FRESH,       /* The request headers have not arrived. */
+    BEGUN,       /* Headers received; waiting for the end of the request. */
+    WAITING,     /* /metrics only: suspended while process statistics are read. */
+    STATS_READY, /* The process statistics are available. */
 };
 
-/* One connection, one request. */
+/* An HTTP connection, which serves a single request. */
 struct http_conn {
     TAILQ_ENTRY(http_conn) link; /* Oldest first. */
     struct endpoint *endpoint;
     struct MHD_Connection *mhd;
     int fd;
-    uint64_t since_ms; /* Loop time of its accept. */
+    uint64_t since_ms; /* Loop time of the accept. */
     enum state state;
     bool shut;
 };
@@ -41,12 +41,12 @@ struct endpoint {
     uv_timer_t sweep;
     uv_work_t job;
     bool job_runs;
-    struct process_stats looked;  /* The job's. */
-    struct process_stats process; /* What it found last. */
+    struct process_stats job_stats; /* Written by the worker job. */
+    struct process_stats process;   /* Result of the last completed job. */
     struct conn_list conns;
     unsigned n_conns;
     bool closing;
-    unsigned n_open; /* Handles and jobs that are to end before we are freed. */
+    unsigned n_open; /* Handles and jobs that must finish before the endpoint is freed. */
     char address[300];
     void (*on_closed)(void *arg);
     void *on_closed_arg;
@@ -54,11 +54,12 @@ struct endpoint {
 
 /* ---- Connections ----------------------------------------------------------------------- */
 
-/* MHD closes it when it sees the end; a suspended one when it is resumed. */
+/* Shut down the socket. libmicrohttpd closes the connection when it reads EOF, which for a
+ * suspended connection is after it is resumed. */
 static void shut(struct http_conn *c)
 {
     if (!c->shut)
-        (void)shutdown(c->fd, SHUT_RDWR); /* Fails when the peer was faster. */
+        (void)shutdown(c->fd, SHUT_RDWR); /* Fails if the client has already disconnected. */
     c->shut = true;
 }
 
@@ -80,7 +81,7 @@ static void conn_open(struct endpoint *e, struct MHD_Connection *mhd, void **con
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_CONNECTION_FD);
     if (info == NULL)
-        return; /* on_request() ends it. */
+        return; /* on_request() closes the connection. */
     make_room(e);
     struct http_conn *c = xcalloc(1, sizeof *c);
     c->endpoint = e;
@@ -105,7 +106,7 @@ static void on_connection(void *cls,
         TAILQ_REMOVE(&e->conns, c, link);
         e->n_conns--;
         free(c);
-        http_loop_due(&e->http); /* At its limit it accepts again only when it is run. */
+        http_loop_due(&e->http); /* At its connection limit, MHD resumes accepting only when run. */
     }
 }
 
@@ -120,13 +121,13 @@ static void on_sweep(uv_timer_t *timer)
             break;
         shut(c);
     }
-    http_loop_due(&e->http); /* Out of descriptors it accepts again only when it is run. */
+    http_loop_due(&e->http); /* After running out of descriptors, MHD accepts only when run. */
 }
 
-/* ---- Answers --------------------------------------------------------------------------- */
+/* ---- Responses ------------------------------------------------------------------------- */
 
 static enum MHD_Result
-answer(struct http_conn *c, unsigned status, const char *type, struct buf *text)
+respond(struct http_conn *c, unsigned status, const char *type, struct buf *text)
 {
     struct MHD_Response *r =
         MHD_create_response_from_buffer(text->size, text->data, MHD_RESPMEM_MUST_FREE);
@@ -135,42 +136,42 @@ answer(struct http_conn *c, unsigned status, const char *type, struct buf *text)
         return MHD_NO;
     }
     (void)MHD_add_response_header(r, MHD_HTTP_HEADER_CONNECTION,
-                                  "close"); /* All are well formed. */
+                                  "close"); /* These headers are always valid. */
     (void)MHD_add_response_header(r, MHD_HTTP_HEADER_CONTENT_TYPE, type);
     (void)MHD_add_response_header(r, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
     if (status == MHD_HTTP_METHOD_NOT_ALLOWED)
         (void)MHD_add_response_header(r, MHD_HTTP_HEADER_ALLOW, "GET, HEAD");
     enum MHD_Result rv = MHD_queue_response(c->mhd, status, r);
-    MHD_destroy_response(r); /* Our reference. */
+    MHD_destroy_response(r); /* MHD keeps its own reference. */
     return rv;
 }
 
-static enum MHD_Result answer_line(struct http_conn *c, unsigned status, const char *line)
+static enum MHD_Result respond_line(struct http_conn *c, unsigned status, const char *line)
 {
     struct buf text = BUF_INIT;
     buf_printf(&text, "%s\n", line);
-    return answer(c, status, "text/plain; charset=utf-8", &text);
+    return respond(c, status, "text/plain; charset=utf-8", &text);
 }
 
-static enum MHD_Result answer_ready(struct http_conn *c)
+static enum MHD_Result respond_ready(struct http_conn *c)
 {
     const struct endpoint *e = c->endpoint;
     const char *why = e->config.unready(e->config.arg);
-    return why == NULL ? answer_line(c, MHD_HTTP_OK, "ready")
-                       : answer_line(c, MHD_HTTP_SERVICE_UNAVAILABLE, why);
+    return why == NULL ? respond_line(c, MHD_HTTP_OK, "ready")
+                       : respond_line(c, MHD_HTTP_SERVICE_UNAVAILABLE, why);
 }
 
-static enum MHD_Result answer_metrics(struct http_conn *c)
+static enum MHD_Result respond_metrics(struct http_conn *c)
 {
     const struct endpoint *e = c->endpoint;
     struct buf text = BUF_INIT;
     build_info_write(e->config.component, &text);
     e->config.metrics(e->config.arg, &text);
     process_stats_write(&e->process, &text);
-    return answer(c, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", &text);
+    return respond(c, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", &text);
 }
 
-/* ---- The process: looked at anew for each scrape, beside the loop ------------------------ */
+/* ---- Process statistics, read on the worker pool for each scrape ------------------------- */
 
 static void unref(struct endpoint *e)
 {
@@ -183,10 +184,10 @@ static void unref(struct endpoint *e)
         cb(arg);
 }
 
-static void on_look(uv_work_t *job)
+static void on_stats_job(uv_work_t *job)
 {
     struct endpoint *e = job->data;
-    process_stats_read(&e->looked, e->config.data);
+    process_stats_read(&e->job_stats, e->config.data);
 }
 
 static void resume_all(struct endpoint *e)
@@ -196,17 +197,17 @@ static void resume_all(struct endpoint *e)
     {
         if (c->state != WAITING)
             continue;
-        c->state = LOOKED;
+        c->state = STATS_READY;
         MHD_resume_connection(c->mhd);
     }
 }
 
-static void on_looked(uv_work_t *job, int status)
+static void on_stats_done(uv_work_t *job, int status)
 {
     struct endpoint *e = job->data;
-    (void)status; /* It is never cancelled. */
+    (void)status; /* The job is never cancelled. */
     e->job_runs = false;
-    e->process = e->looked;
+    e->process = e->job_stats;
     if (!e->closing) {
         resume_all(e);
         http_loop_due(&e->http);
@@ -214,12 +215,12 @@ static void on_looked(uv_work_t *job, int status)
     unref(e);
 }
 
-static bool look(struct endpoint *e)
+static bool start_stats_job(struct endpoint *e)
 {
     if (e->job_runs)
-        return true; /* What it finds is of this moment. */
+        return true; /* Share the result of the running job. */
     e->job.data = e;
-    if (uv_queue_work(e->config.loop, &e->job, on_look, on_looked) < 0)
+    if (uv_queue_work(e->config.loop, &e->job, on_stats_job, on_stats_done) < 0)
         return false;
     e->job_runs = true;
     e->n_open++;
@@ -228,8 +229,8 @@ static bool look(struct endpoint *e)
 
 static enum MHD_Result metrics(struct http_conn *c)
 {
-    if (c->state == LOOKED || !look(c->endpoint))
-        return answer_metrics(c);
+    if (c->state == STATS_READY || !start_stats_job(c->endpoint))
+        return respond_metrics(c);
     c->state = WAITING;
     MHD_suspend_connection(c->mhd);
     return MHD_YES;
@@ -246,17 +247,17 @@ static bool has_body(struct MHD_Connection *mhd)
                NULL;
 }
 
-/* The head: refuse what is to be refused before a body comes. */
+/* Validate the request headers, so that an invalid request is rejected before its body arrives. */
 static enum MHD_Result begin(struct http_conn *c, const char *url, const char *method)
 {
     c->state = BEGUN;
     if (strcmp(url, "/metrics") != 0 && strcmp(url, "/healthz") != 0 && strcmp(url, "/readyz") != 0)
-        return answer_line(c, MHD_HTTP_NOT_FOUND,
-                           "not found: there are /metrics, /healthz and /readyz");
+        return respond_line(c, MHD_HTTP_NOT_FOUND,
+                            "not found: there are /metrics, /healthz and /readyz");
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
-        return answer_line(c, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD are allowed");
+        return respond_line(c, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD are allowed");
     if (has_body(c->mhd))
-        return answer_line(c, MHD_HTTP_CONTENT_TOO_LARGE, "a request here has no body");
+        return respond_line(c, MHD_HTTP_CONTENT_TOO_LARGE, "a request here has no body");
     return MHD_YES;
 }
 
@@ -277,12 +278,12 @@ static enum MHD_Result on_request(void *cls,
     (void)data;
     (void)context;
     if (c == NULL || e->closing || *size > 0)
-        return MHD_NO; /* Closed. */
+        return MHD_NO; /* Close the connection. */
     if (c->state == FRESH)
         return begin(c, url, method);
     if (strcmp(url, "/metrics") == 0)
         return metrics(c);
-    return strcmp(url, "/readyz") == 0 ? answer_ready(c) : answer_line(c, MHD_HTTP_OK, "ok");
+    return strcmp(url, "/readyz") == 0 ? respond_ready(c) : respond_line(c, MHD_HTTP_OK, "ok");
 }
 
 static void on_log(void *cls, const char *format, va_list args)
@@ -296,7 +297,7 @@ static void on_log(void *cls, const char *format, va_list args)
     LOG_DEBUG("http", "what=%s", log_quote(bytes_str(line)));
 }
 
-/* ---- Beginning and end ----------------------------------------------------------------- */
+/* ---- Opening and closing --------------------------------------------------------------- */
 
 static int start(struct endpoint *e, int fd)
 {
@@ -308,16 +309,16 @@ static int start(struct endpoint *e, int fd)
         on_connection, e, MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1,
         MHD_OPTION_END);
     if (e->mhd == NULL) {
-        (void)close(fd); /* Nothing was written to it. */
+        (void)close(fd); /* No data was written to the socket. */
         return -EIO;
     }
     int rv = http_loop_start(&e->http, e->config.loop, e->mhd);
     if (rv < 0) {
-        MHD_stop_daemon(e->mhd); /* Closes the socket, too. */
+        MHD_stop_daemon(e->mhd); /* Also closes the listening socket. */
         return rv;
     }
     e->n_open = 2;
-    (void)uv_timer_init(e->config.loop, &e->sweep); /* These can't fail. */
+    (void)uv_timer_init(e->config.loop, &e->sweep); /* The timer calls cannot fail. */
     e->sweep.data = e;
     (void)uv_timer_start(&e->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
     return 0;
@@ -366,8 +367,8 @@ void endpoint_close(struct endpoint *e, void (*cb)(void *arg), void *arg)
     e->closing = true;
     e->on_closed = cb;
     e->on_closed_arg = arg;
-    resume_all(e);         /* Nothing may be suspended when it is stopped. */
-    (void)MHD_run(e->mhd); /* It does what it can; they are closed in either case. */
+    resume_all(e);         /* MHD_stop_daemon() requires that no connection is suspended. */
+    (void)MHD_run(e->mhd); /* Best effort: the connections are closed below in any case. */
     uv_close((uv_handle_t *)&e->sweep, on_sweep_closed);
     http_loop_close(&e->http, on_http_closed, e);
     MHD_stop_daemon(e->mhd);

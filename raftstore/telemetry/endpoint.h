@@ -1,15 +1,15 @@
-/* What a daemon tells of itself over HTTP: /metrics, /healthz and /readyz.
+/* An HTTP endpoint for a daemon's /metrics, /healthz and /readyz.
  *
- * For daemons whose business is not HTTP (holdfastd, mount.holdfast), on their own libuv loop.
- * GET and HEAD only, no tokens, in the clear: it is for loopback, or for a network that is trusted.
+ * holdfastd and mount.holdfast run it on their own libuv loop. It accepts only GET and HEAD, in
+ * plaintext and without authentication, so it is meant for loopback or a trusted network.
  *
- *     /metrics   200, Prometheus' text format 0.0.4
- *     /healthz   200 as long as the loop turns
+ *     /metrics   200, Prometheus text format 0.0.4
+ *     /healthz   200 as long as the event loop runs
  *     /readyz    200, or 503 with the reason as a line of text
  *
- * A connection serves one request and lives for ENDPOINT_LIFE_MS at most; when as many are open as
- * may be, the oldest goes.  What needs files (/proc) is read on the loop's thread pool, so a
- * request costs the loop what config.metrics costs, and some tens of microseconds. */
+ * A connection serves one request and lasts at most ENDPOINT_LIFE_MS. At the connection limit, the
+ * oldest is closed. /proc is read on the worker pool, so a request occupies the loop only for
+ * config.metrics plus some tens of microseconds. */
 #ifndef HOLDFAST_TELEMETRY_ENDPOINT_H
 #define HOLDFAST_TELEMETRY_ENDPOINT_H
 
@@ -27,31 +27,32 @@ struct endpoint;
 
 struct endpoint_config {
     uv_loop_t *loop;
-    struct address address; /* Where to listen; port 0: any that is free. */
-    bool insecure;          /* Beyond loopback, too. */
-    const char *remedy;     /* The option that allows that, for a sentence. */
-    const char *data;       /* Tell of the file system that this directory is on; NULL: of none. */
+    struct address address; /* Listen address; port 0 selects a free port. */
+    bool insecure;          /* Allow non-loopback addresses. */
+    const char *remedy;     /* Name of the option that sets `insecure`, for error messages. */
+    const char *data;       /* Directory whose file system usage is reported; NULL = none. */
     const char *component;  /* "node", "mount": for holdfast_build_info. */
-    /* Append the metrics, but for those of the process. */
+    /* Append the daemon's metrics. The endpoint adds the process metrics. */
     void (*metrics)(void *arg, struct buf *out);
-    /* NULL: ready; else why not, in a few words that live until the next turn. */
+    /* Return NULL if ready, otherwise a short reason that is valid until the next loop iteration.
+     */
     const char *(*unready)(void *arg);
     void *arg;
 };
 
-/* Listen and serve.
+/* Listen and start serving.
  *
- * @ret_message: on failure malloc()ed: what went wrong, and what to do.
- * Return: 0; -EPERM not loopback and not insecure; other negative errno. */
+ * @ret_message: malloc()ed error message on failure.
+ * Return: 0; -EPERM for a non-loopback address without `insecure`; another negative errno. */
 int endpoint_open(const struct endpoint_config *config,
                   struct endpoint **ret_endpoint,
                   char **ret_message);
 
-/* "127.0.0.1:9100": where it listens. */
+/* Return the bound address, such as "127.0.0.1:9100". */
 const char *endpoint_address(const struct endpoint *e);
 
-/* Close whatever is open; the config's functions are not called any more.  `cb` (NULL: none) comes
- * from the loop. */
+/* Close the endpoint. The config callbacks are not called again. `cb` may be NULL, and is called
+ * later from the loop. */
 void endpoint_close(struct endpoint *e, void (*cb)(void *arg), void *arg);
 
 #endif

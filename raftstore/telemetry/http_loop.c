@@ -12,10 +12,11 @@
 #include <unistd.h>
 
 #define BACKLOG  1024
-#define RUNS_MAX 3u  /* In a turn: others on the loop have work, too. */
-#define VAIN_MAX 64u /* A long head takes half as many. */
-#define REST_MS  50
-#define HANDLES  4u
+#define RUNS_MAX 3u /* MHD_run() calls per loop iteration, so that other work is not starved. */
+/* Iterations without progress before a pause; long headers need half as many. */
+#define SPINS_MAX 64u
+#define REST_MS   50
+#define HANDLES   4u
 
 /* ---- Listening ------------------------------------------------------------------------- */
 
@@ -36,13 +37,14 @@ static int listen_at(const struct addrinfo *ai)
     (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
     if (bind(fd, ai->ai_addr, ai->ai_addrlen) < 0 || listen(fd, BACKLOG) < 0) {
         int rv = -errno;
-        (void)close(fd); /* Nothing was written to it. */
+        (void)close(fd); /* No data was written to the socket. */
         return rv;
     }
     return fd;
 }
 
-/* The first address of the list that can be listened at; all of them must be allowed. */
+/* Listen on the first usable address in `list`. Unless `insecure`, all addresses must be loopback.
+ */
 static int listen_list(const struct addrinfo *list, bool insecure)
 {
     int rv = -EADDRNOTAVAIL;
@@ -98,20 +100,21 @@ int http_listen(const struct address *address,
     return fd;
 }
 
-/* ---- The loop -------------------------------------------------------------------------- */
+/* ---- Event loop integration ------------------------------------------------------------ */
 
 static void on_idle(uv_idle_t *idle)
 {
-    (void)idle; /* Being active is all it is for. */
+    (void)idle; /* An active idle handle keeps the poll from blocking. */
 }
 
 static void on_rest(uv_timer_t *rest)
 {
     struct http_loop *hl = rest->data;
-    hl->due = true; /* It is run by on_check(). */
+    hl->due = true; /* on_check() runs MHD. */
 }
 
-/* An answer takes it several runs: one makes the head, one sends, one looks for the next request. */
+/* Run MHD up to RUNS_MAX times. A response takes several runs: to build the headers, to send, and
+ * to look for the next request. */
 static void run_some(struct http_loop *hl)
 {
     MHD_UNSIGNED_LONG_LONG ms;
@@ -131,7 +134,7 @@ void http_loop_run(struct http_loop *hl)
 {
     run_some(hl);
     if (hl->due && hl->n_busy != NULL && *hl->n_busy == 0 &&
-        ++hl->n_vain > VAIN_MAX) { /* What comes wakes it. */
+        ++hl->n_spins > SPINS_MAX) { /* Stop spinning; new input still wakes MHD. */
         hl->due = false;
         (void)uv_timer_start(&hl->rest, on_rest, REST_MS, 0);
     }
@@ -153,15 +156,15 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     struct http_loop *hl = poll->data;
     (void)status;
     (void)events;
-    hl->n_vain = 0;
-    hl->due = true; /* It is run by on_check(). */
+    hl->n_spins = 0;
+    hl->due = true; /* on_check() runs MHD. */
 }
 
 void http_loop_due(struct http_loop *hl)
 {
     if (hl->closed)
         return;
-    hl->n_vain = 0;
+    hl->n_spins = 0;
     hl->due = true;
     (void)uv_idle_start(&hl->idle, on_idle); /* Fails only without a callback. */
 }
@@ -173,7 +176,7 @@ int http_loop_start(struct http_loop *hl, uv_loop_t *loop, struct MHD_Daemon *mh
     if (rv < 0)
         return rv;
     hl->mhd = mhd;
-    (void)uv_check_init(loop, &hl->check); /* These can't fail. */
+    (void)uv_check_init(loop, &hl->check); /* These calls cannot fail. */
     (void)uv_idle_init(loop, &hl->idle);
     (void)uv_timer_init(loop, &hl->rest);
     hl->poll.data = hl->check.data = hl->idle.data = hl->rest.data = hl;

@@ -1,14 +1,14 @@
-/* libmicrohttpd on a libuv loop, without a thread.
+/* Run libmicrohttpd (MHD) on a libuv loop, without a thread.
  *
- * A daemon in external epoll mode has one epoll descriptor of its own; the loop watches it, and
- * MHD_run() is called behind each turn in which it had events.  It never blocks.
+ * In external epoll mode, an MHD daemon has one epoll descriptor. The loop watches it and calls
+ * MHD_run(), which never blocks, after each iteration in which it had events.
  *
  *     http_listen()  ->  MHD_start_daemon(... MHD_USE_EPOLL, MHD_OPTION_LISTEN_SOCKET ...)
  *     http_loop_start()
  *     http_loop_due() whenever a connection was resumed
  *     http_loop_close()
  *
- * All on the loop's thread. */
+ * Loop thread only. */
 #ifndef HOLDFAST_TELEMETRY_HTTP_LOOP_H
 #define HOLDFAST_TELEMETRY_HTTP_LOOP_H
 
@@ -19,17 +19,17 @@
 
 struct http_loop {
     struct MHD_Daemon *mhd;
-    uv_poll_t poll;   /* On MHD's epoll descriptor. */
-    uv_check_t check; /* MHD_run() behind each turn with work for it. */
+    uv_poll_t poll;   /* Watches MHD's epoll descriptor. */
+    uv_check_t check; /* Calls MHD_run() after each iteration in which MHD has work. */
     uv_idle_t idle;   /* Keeps the loop from sleeping while MHD has more to do. */
-    uv_timer_t rest;  /* MHD has more to do, and gets nowhere. */
+    uv_timer_t rest;  /* Pauses MHD when it reports work but makes no progress. */
     bool due;         /* MHD has work. */
-    unsigned n_vain;  /* Turns since something happened. */
-    /* With TLS, for the caller to set: how many connections have a request that is read or answered.
-     * libmicrohttpd says that it has work for as long as it waits for the next message of a handshake;
-     * while there are no others, that is not believed for long.  NULL: it always is. */
+    unsigned n_spins; /* Loop iterations since the last event. */
+    /* Optional, for TLS: the caller's count of connections with a request in progress. MHD reports
+     * work while it waits for a handshake message, so the loop pauses when this count is 0. If
+     * NULL, the loop never pauses. */
     const unsigned *n_busy;
-    /* After each run of MHD, for the caller to set as well; NULL: nothing. */
+    /* Optional callback, set by the caller, that runs after each MHD_run(). */
     void (*on_ran)(void *arg);
     void *ran_arg;
     bool closed; /* http_loop_close() was called. */
@@ -38,32 +38,34 @@ struct http_loop {
     void *arg;
 };
 
-/* A listening socket, not blocking; a name is resolved here and now (at start only).
+/* Create a non-blocking listening socket. DNS resolution blocks, so call this only at startup.
  *
- * @insecure: other addresses than loopback are allowed.
- * @remedy: the option that allows them, for the sentence.
- * @ret_address: 300 bytes: where it listens, with the port that was found for port 0.
- * @ret_message: on failure malloc()ed: what went wrong, and what to do.
- * Return: the descriptor, the caller's; -EPERM not loopback; negative errno. */
+ * @insecure: allow non-loopback addresses.
+ * @remedy: name of the option that sets `insecure`, for the error message.
+ * @ret_address: 300 bytes for the bound address, with the actual port if port 0 was requested.
+ * @ret_message: malloc()ed error message on failure.
+ * Return: a descriptor that the caller owns; -EPERM for a forbidden non-loopback address; another
+ * negative errno. */
 int http_listen(const struct address *address,
                 bool insecure,
                 const char *remedy,
                 char *ret_address,
                 char **ret_message);
 
-/* Serve `mhd` on the loop; hl is zeroed.
+/* Start serving `mhd` on the loop. `hl` must be zeroed.
  *
- * Return: 0; negative errno: libmicrohttpd has no epoll descriptor. */
+ * Return: 0, or a negative errno if libmicrohttpd has no usable epoll descriptor. */
 int http_loop_start(struct http_loop *hl, uv_loop_t *loop, struct MHD_Daemon *mhd);
 
-/* MHD has something to do: in this turn or the next.  Nothing once it is closed (MHD tells of
- * connections that it ends while it is stopped). */
+/* Schedule MHD_run() for this or the next loop iteration. Does nothing after http_loop_close(),
+ * because MHD still reports closed connections while it stops. */
 void http_loop_due(struct http_loop *hl);
 
-/* Do now what is to be done. */
+/* Run MHD's pending work now. */
 void http_loop_run(struct http_loop *hl);
 
-/* Stop watching; the daemon may be stopped at once.  `cb` comes from the loop. */
+/* Stop watching MHD, which the caller may then stop immediately. `cb` is called later from the
+ * loop. */
 void http_loop_close(struct http_loop *hl, void (*cb)(void *arg), void *arg);
 
 #endif

@@ -9,7 +9,7 @@ telemetry_dep = declare_dependency(
   dependencies: [base_dep, microhttpd_dep, uv_dep],
 )
 
-# Audit lines and spans: what every part may use.
+# Audit log and span recording, usable from any library.
 telemetry_audit_lib = static_library(
   'telemetry-audit',
   files('audit.c', 'observe.c', 'otel_variables.c', 'span.c'),
@@ -20,7 +20,7 @@ telemetry_audit_dep = declare_dependency(
   dependencies: [base_dep, threads_dep],
 )
 
-# The exporter of spans: for programs.
+# The span exporter, linked only into programs.
 otlp_pb = custom_target(
   'otlp-pb',
   input: 'otlp.proto',
@@ -36,7 +36,7 @@ otlp_pb_lib = static_library(
   'otlp-pb',
   otlp_pb,
   dependencies: protobuf_c_dep,
-  c_args: ['-Wno-error'], # Generated code is not ours to mend.
+  c_args: ['-Wno-error'], # Do not fail on warnings in generated code.
 )
 telemetry_otlp_lib = static_library(
   'telemetry-otlp',

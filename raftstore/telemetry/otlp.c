@@ -14,23 +14,23 @@
 #define BATCH_MAX          512u
 #define BATCH_ENOUGH       256u
 #define INTERVAL_NS        NS_PER_S
-#define TRIES_NS           (60 * NS_PER_S) /* Then a batch is given up. */
+#define TRIES_NS           (60 * NS_PER_S) /* A batch is dropped after retrying for this long. */
 #define BACKOFF_NS         (500 * NS_PER_MS)
 #define BACKOFF_MAX_NS     (10 * NS_PER_S)
-#define RETRY_AFTER_MAX_NS (6 * 3600 * NS_PER_S) /* Longer is taken for a mistake. */
+#define RETRY_AFTER_MAX_NS (6 * 3600 * NS_PER_S) /* Upper bound on a collector's Retry-After. */
 #define STOP_NS            (2 * NS_PER_S)
-#define JOIN_NS            (4 * NS_PER_S) /* libcurl looks at the clock once a second. */
+#define JOIN_NS            (4 * NS_PER_S) /* libcurl checks for an abort only once a second. */
 
 struct otlp {
     struct otlp_settings settings;
     struct spans *spans;
     pthread_t thread;
-    pthread_mutex_t mutex;         /* Guards the next two. */
-    char *instance;                /* To be known by from now on; NULL: as before. */
-    bool ending;                   /* For `cond`. */
-    pthread_cond_t cond;           /* Ends a pause. */
-    _Atomic uint64_t stop_mono_ns; /* 0 = goes on; else it must be over then. */
-    /* The thread's alone. */
+    pthread_mutex_t mutex;         /* Protects `instance` and `ending`. */
+    char *instance;                /* New service.instance.id; NULL = unchanged. */
+    bool ending;                   /* otlp_stop() was called. */
+    pthread_cond_t cond;           /* Interrupts a retry delay. */
+    _Atomic uint64_t stop_mono_ns; /* Shutdown deadline; 0 while running. */
+    /* The remaining fields belong to the exporter thread. */
     struct otlp_http *http;
     struct buf body;
     struct random random;
@@ -41,9 +41,9 @@ static uint64_t now_ns(void)
     return clock_mono_ns(clock_system());
 }
 
-/* ---- The thread ------------------------------------------------------------------------ */
+/* ---- Exporter thread ------------------------------------------------------------------- */
 
-/* Return: false: the end has come. */
+/* Sleep for `ns`. Return false if the exporter is stopping. */
 static bool pause_for(struct otlp *o, uint64_t ns)
 {
     uint64_t end_ns = now_ns() + ns;
@@ -51,9 +51,9 @@ static bool pause_for(struct otlp *o, uint64_t ns)
     (void)pthread_mutex_lock(&o->mutex);
     while (!o->ending && pthread_cond_timedwait(&o->cond, &o->mutex, &end) != ETIMEDOUT)
         ;
-    bool go_on = !o->ending;
+    bool running = !o->ending;
     (void)pthread_mutex_unlock(&o->mutex);
-    return go_on;
+    return running;
 }
 
 static uint64_t backoff_ns(struct otlp *o, unsigned tries)
@@ -76,9 +76,9 @@ static void encode(struct otlp *o, const struct span_list *batch)
     free(text);
 }
 
-/* What the collector asks for is waited for, and does not count as trying: what ends meanwhile
- * waits in the queue, as long as that has room. */
-static bool post_with_patience(struct otlp *o, const struct span_list *batch)
+/* Post a batch, retrying transient errors. Return true if the collector accepted it. Retry-After
+ * delays do not count toward TRIES_NS; new spans queue meanwhile. */
+static bool post_with_retry(struct otlp *o, const struct span_list *batch)
 {
     uint64_t give_up_ns = now_ns() + TRIES_NS;
     encode(o, batch);
@@ -92,11 +92,11 @@ static bool post_with_patience(struct otlp *o, const struct span_list *batch)
             return outcome == OTLP_TAKEN;
         if (now_ns() >= give_up_ns)
             return false;
-        uint64_t told_ns = otlp_http_retry_after_ns(o->http);
-        if (told_ns > RETRY_AFTER_MAX_NS)
-            told_ns = RETRY_AFTER_MAX_NS;
-        give_up_ns += told_ns;
-        if (!pause_for(o, told_ns + backoff_ns(o, told_ns > 0 ? 0 : tries)))
+        uint64_t retry_after_ns = otlp_http_retry_after_ns(o->http);
+        if (retry_after_ns > RETRY_AFTER_MAX_NS)
+            retry_after_ns = RETRY_AFTER_MAX_NS;
+        give_up_ns += retry_after_ns;
+        if (!pause_for(o, retry_after_ns + backoff_ns(o, retry_after_ns > 0 ? 0 : tries)))
             return false;
     }
 }
@@ -115,7 +115,7 @@ static void take_instance(struct otlp *o)
 static void send_batch(struct otlp *o, struct span_list *batch, unsigned n)
 {
     take_instance(o);
-    bool taken = post_with_patience(o, batch);
+    bool taken = post_with_retry(o, batch);
     uint64_t rejected = taken ? otlp_http_rejected(o->http) : n;
     if (rejected > n)
         rejected = n;
@@ -139,7 +139,7 @@ static void *run(void *arg)
     o->http = otlp_http_new(&o->settings, &o->stop_mono_ns);
     for (;;) {
         struct span_list batch;
-        /* Read before the queue is looked at: what ended before the stop is sent. */
+        /* Read before the queue, so that spans that ended before the stop are sent. */
         bool last = atomic_load(&o->stop_mono_ns) != 0;
         unsigned n = spans_take(o->spans, &batch, BATCH_MAX, last ? 1 : BATCH_ENOUGH,
                                 last ? 0 : now_ns() + INTERVAL_NS);
@@ -152,7 +152,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* ---- Life ------------------------------------------------------------------------------ */
+/* ---- Starting and stopping ------------------------------------------------------------- */
 
 static void otlp_free(struct otlp *o)
 {
@@ -199,7 +199,7 @@ int otlp_start(const struct otlp_config *config,
     if (!o->settings.heeds_parent)
         spans_ignore_parents(o->spans);
     o->random.state = random_system();
-    (void)sigfillset(&all); /* Signals are for the caller's thread. */
+    (void)sigfillset(&all); /* The exporter thread must not receive signals. */
     (void)pthread_sigmask(SIG_SETMASK, &all, &old);
     rv = -pthread_create(&o->thread, NULL, run, o);
     (void)pthread_sigmask(SIG_SETMASK, &old, NULL);
@@ -237,7 +237,7 @@ void otlp_stop(struct otlp *o)
     uint64_t end_ns = clock_wall_ns(clock_system()) + JOIN_NS;
     struct timespec end = {(time_t)(end_ns / NS_PER_S), (long)(end_ns % NS_PER_S)};
     if (pthread_timedjoin_np(o->thread, NULL, &end) != 0) {
-        (void)pthread_detach(o->thread); /* A name server does not answer: the process ends. */
+        (void)pthread_detach(o->thread); /* Probably blocked on DNS. Do not delay the exit. */
         return;
     }
     otlp_free(o);

@@ -1,64 +1,64 @@
-/* Sends spans (span.h) to a collector: OTLP/HTTP (OpenTelemetry Protocol 1.x) with JSON, or with
- * protobuf for those that want that.
+/* Export spans (span.h) to a collector with OTLP/HTTP (OpenTelemetry Protocol 1.x), as JSON or
+ * protobuf.
  *
- * A thread takes what has ended, a batch a second or as soon as one is full, and posts it.  It
- * never holds anybody up: while the collector is slow, away or answers "not now" (429, 502, 503,
- * 504; with Retry-After), the batch is kept and tried again, less and less often, for a minute;
- * meanwhile the queue may run full and spans are dropped and counted.  What the collector refuses
- * otherwise is dropped at once. */
+ * A background thread posts a batch of ended spans every second, or sooner if enough are queued.
+ * Callers never block. If the collector is slow, unreachable or responds with 429, 502, 503 or 504,
+ * the batch is retried with exponential backoff for a minute, honoring Retry-After. If the queue
+ * fills meanwhile, spans are dropped and counted. Any other error drops the batch immediately. */
 #ifndef HOLDFAST_TELEMETRY_OTLP_H
 #define HOLDFAST_TELEMETRY_OTLP_H
 
 #include "raftstore/base/buf.h"
 #include "raftstore/telemetry/span.h"
 
-#define OTLP_RATIO_NONE (-1.0) /* No option says which share to record. */
+#define OTLP_RATIO_NONE (-1.0) /* No sampling ratio was given. */
 
 struct otlp;
 
-/* What the command line says; the environment has the rest (otlp_settings.h). */
+/* Exporter settings from the command line. The rest comes from the environment (otlp_settings.h).
+ */
 struct otlp_config {
-    const char *url;          /* "http://localhost:4318"; NULL: what the environment names. */
+    const char *url;          /* Such as "http://localhost:4318"; NULL = use the environment. */
     const char *ca_file;      /* PEM certificates to trust for https; NULL = the system's. */
-    const char *headers_file; /* Headers to send along; NULL = none. */
-    bool insecure;            /* http beyond this machine is allowed. */
-    double ratio;             /* Of the traces that begin here; or OTLP_RATIO_NONE. */
-    double ratio_of_url;      /* With `url`, if nobody says anything else. */
-    const char *service;      /* "holdfastd", ...: service.name. */
-    const char *instance;     /* Which one of them on this host; NULL = this process. */
-};                            /* The texts are copied. */
+    const char *headers_file; /* File of extra HTTP headers; NULL = none. */
+    bool insecure;            /* Allow plaintext HTTP to non-loopback hosts. */
+    double ratio;             /* Fraction of new traces to sample, or OTLP_RATIO_NONE. */
+    double ratio_of_url;      /* Default sampling ratio when `url` is set. */
+    const char *service;      /* service.name, such as "holdfastd". */
+    const char *instance;     /* Identifies the instance on this host; NULL = use the pid. */
+};                            /* otlp_start() copies the strings. */
 
-/* Is it a URL that spans may be sent to?
+/* Validate a collector URL.
  *
- * Return: 0; -EINVAL: *ret_message (valid for ever) says what is wrong with it. */
+ * Return: 0, or -EINVAL with a static error message in *ret_message. */
 int otlp_check_url(const char *url, bool insecure, const char **ret_message);
 
-/* For the --check of a program: judge all of it but its files.
+/* Validate the exporter settings for --check, except for the files that they name.
  *
- * @name: of the option with the URL; NULL = that has been judged. */
+ * @name: the URL option's name; NULL if the URL has already been validated. */
 void otlp_check(const char *name, const struct otlp_config *config);
 
-/* The same of a file of headers.
+/* Validate a file of HTTP headers for --check.
  *
- * @name: of the option that names it.
- * @path: NULL = there is none. */
+ * @name: the option that names the file.
+ * @path: NULL if no file is configured. */
 void otlp_check_headers(const char *name, const char *path);
 
-/* Start the thread, if anybody wants spans.  (After any fork().)
+/* Start the exporter thread if tracing is enabled. Call after any fork().
  *
- * @ret, @ret_spans: NULL where nobody does; the spans are freed by otlp_stop().
- * Return: 0; negative errno, and *ret_message (owned by the caller) says why. */
+ * Both *ret and *ret_spans are NULL if tracing is disabled. otlp_stop() frees both.
+ * Return: 0, or a negative errno with an error message in *ret_message, which the caller frees. */
 int otlp_start(const struct otlp_config *config,
                struct otlp **ret,
                struct spans **ret_spans,
                char **ret_message);
 
-/* Name the instance by something that is known only now, and by nothing else: service.instance.id
- * must differ from that of all others.  NULL is accepted. */
+/* Replace service.instance.id with a globally unique value that was not known at startup. `o` may
+ * be NULL. */
 void otlp_set_instance(struct otlp *o, const char *instance);
 
-/* Send what waits, for two seconds or so at most, end the thread and free the spans, which nobody
- * may use any more.  NULL is accepted. */
+/* Flush queued spans for about two seconds at most, stop the thread, and free the exporter and its
+ * span queue. Accepts NULL. */
 void otlp_stop(struct otlp *o);
 
 #endif

@@ -1,4 +1,4 @@
-/* The --check of a program (raftstore/base/option_check.h): what it would send spans with. */
+/* Validate the span exporter's configuration for a program's --check (base/option_check.h). */
 #include "raftstore/base/option_check.h"
 #include "raftstore/telemetry/otlp.h"
 #include "raftstore/telemetry/otlp_headers.h"
@@ -9,21 +9,21 @@
 void otlp_check(const char *name, const struct otlp_config *config)
 {
     struct otlp_settings settings;
-    char *sentence = NULL;
-    int rv = otlp_settings_read(config, &settings, &sentence);
+    char *message = NULL;
+    int rv = otlp_settings_read(config, &settings, &message);
     if (name != NULL)
-        option_check_result(name, rv, &sentence);
+        option_check_result(name, rv, &message);
     for (unsigned i = 0; i < settings.n_warnings; i++)
         option_doubt("%s", settings.warnings[i]);
-    free(sentence);
+    free(message);
     otlp_settings_deinit(&settings);
 }
 
 void otlp_check_headers(const char *name, const char *path)
 {
     struct pairs headers = {0};
-    char *sentence = NULL;
+    char *message = NULL;
     if (path != NULL)
-        option_check_result(name, otlp_headers_read(path, &headers, &sentence), &sentence);
+        option_check_result(name, otlp_headers_read(path, &headers, &message), &message);
     pairs_deinit(&headers);
 }

@@ -1,6 +1,6 @@
-/* Spans as an ExportTraceServiceRequest in JSON: the protobuf JSON mapping with lowerCamelCase
- * names, but for trace and span ids, which are in hexadecimal, and enums, which are numbers
- * (OTLP specification, "JSON Protobuf Encoding"). */
+/* Encode spans as an OTLP ExportTraceServiceRequest in JSON. This is the protobuf JSON mapping with
+ * lowerCamelCase names, except that trace and span ids are hexadecimal and enums are numbers (OTLP
+ * specification, "JSON Protobuf Encoding"). */
 #include "raftstore/telemetry/otlp_encode.h"
 
 #include "raftstore/base/buf.h"
@@ -16,7 +16,7 @@
 #define FLAG_HAS_IS_REMOTE 0x100u
 #define FLAG_IS_REMOTE     0x200u
 
-/* What is no UTF-8 becomes \xNN: a lock's name may have any bytes. */
+/* Make a JSON string, escaping invalid UTF-8 as \xNN, because lock names may contain any bytes. */
 static json_t *text_json(const char *text)
 {
     json_t *value = json_string(text);
@@ -128,18 +128,19 @@ char *otlp_encode(const struct pairs *resource, const struct span_list *spans)
     char *text = json_dumps(root, JSON_COMPACT);
     json_decref(root);
     if (text == NULL)
-        abort(); /* Out of memory: every string in it is UTF-8. */
+        abort(); /* Out of memory, since all strings are valid UTF-8. */
     return text;
 }
 
-uint64_t otlp_answer(struct bytes answer, char **ret_text)
+uint64_t otlp_parse_response(struct bytes response, char **ret_text)
 {
-    json_t *root = json_loadb(answer.data, answer.size, 0, NULL);
+    json_t *root = json_loadb(response.data, response.size, 0, NULL);
     const json_t *partial = json_object_get(root, "partialSuccess");
     const json_t *rejected = json_object_get(partial, "rejectedSpans");
     const char *text = json_string_value(json_object_get(partial, "errorMessage"));
     long long n = json_is_string(rejected) ? strtoll(json_string_value(rejected), NULL, 10)
-                                           : json_integer_value(rejected); /* 0 for all else. */
+                                           /* 0 if not an integer. */
+                                           : json_integer_value(rejected);
     *ret_text = xstrdup(text != NULL ? text : "");
     json_decref(root);
     return n > 0 ? (uint64_t)n : 0;

@@ -1,4 +1,4 @@
-/* Spans as the body of a request to a collector: an ExportTraceServiceRequest. */
+/* Encode spans as OTLP export requests, and parse the collector's responses. */
 #ifndef HOLDFAST_TELEMETRY_OTLP_ENCODE_H
 #define HOLDFAST_TELEMETRY_OTLP_ENCODE_H
 
@@ -6,22 +6,22 @@
 #include "raftstore/telemetry/pairs.h"
 #include "raftstore/telemetry/span.h"
 
-/* In JSON, for "http/json".  @resource: who sends them.  Return: owned. */
+/* Encode spans for "http/json". `resource` describes the sender. The caller frees the result. */
 char *otlp_encode(const struct pairs *resource, const struct span_list *spans);
 
-/* In protobuf's own encoding, for "http/protobuf".  @ret: replaced. */
+/* Encode spans for "http/protobuf", replacing the contents of `ret`. */
 void otlp_encode_binary(const struct pairs *resource,
                         const struct span_list *spans,
                         struct buf *ret);
 
-/* What the collector says of spans that it took, in its answers to either.
+/* Parse the partial success field of a collector's JSON or protobuf response.
  *
- * @ret_text: its remark; "" = none; to be freed.
- * Return: how many of them it refuses all the same. */
-uint64_t otlp_answer(struct bytes answer, char **ret_text);
-uint64_t otlp_answer_binary(struct bytes answer, char **ret_text);
+ * @ret_text: the collector's message, or ""; the caller frees it.
+ * Return: the number of rejected spans. */
+uint64_t otlp_parse_response(struct bytes response, char **ret_text);
+uint64_t otlp_parse_response_binary(struct bytes response, char **ret_text);
 
-/* Of a span, as both encodings have them. */
+/* Return the OTLP `flags` field of a span. */
 uint32_t otlp_span_flags(const struct span *s);
 
 #endif

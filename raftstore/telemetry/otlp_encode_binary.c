@@ -1,6 +1,7 @@
-/* Spans as an ExportTraceServiceRequest in protobuf's own encoding.
+/* Encode spans as an OTLP ExportTraceServiceRequest in binary protobuf.
  *
- * All of the message is malloc()ed, so that protobuf-c can free it as if it had been read. */
+ * Every part of the message is malloc()ed, so that protobuf-c can free it like an unpacked message.
+ */
 #include "raftstore/telemetry/otlp_encode.h"
 
 #include "raftstore/base/utf8.h"
@@ -11,7 +12,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* A new message of a type, e.g. NEW(span) for an Otlp__Span. */
+/* Allocate and initialize a message, as in NEW(Otlp__Span, otlp__span__init). */
 #define NEW(Type, init) ((Type *)message_new(sizeof(Type), (ProtobufCMessageInit)(init)))
 
 static void *message_new(size_t size, ProtobufCMessageInit init)
@@ -21,7 +22,7 @@ static void *message_new(size_t size, ProtobufCMessageInit init)
     return m;
 }
 
-/* What is no UTF-8 becomes \xNN, as in JSON: protobuf's strings must be UTF-8. */
+/* Copy a string, escaping invalid UTF-8 as \xNN, because protobuf strings must be UTF-8. */
 static char *text_copy(const char *text)
 {
     struct buf out = BUF_INIT;
@@ -129,9 +130,9 @@ void otlp_encode_binary(const struct pairs *resource,
     otlp__request__free_unpacked(request, NULL);
 }
 
-uint64_t otlp_answer_binary(struct bytes answer, char **ret_text)
+uint64_t otlp_parse_response_binary(struct bytes response, char **ret_text)
 {
-    Otlp__Response *r = otlp__response__unpack(NULL, answer.size, answer.data);
+    Otlp__Response *r = otlp__response__unpack(NULL, response.size, response.data);
     const Otlp__PartialSuccess *partial = r != NULL ? r->partial_success : NULL;
     int64_t n = partial != NULL ? partial->rejected_spans : 0;
     *ret_text = xstrdup(partial != NULL ? partial->error_message : "");

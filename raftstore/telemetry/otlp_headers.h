@@ -1,9 +1,8 @@
-/* Headers that a collector wants to see, most of them secrets: from a variable, or from a file that
- * only its owner can read.
+/* Validate and read the extra HTTP headers for an OTLP collector. They usually contain secrets, and
+ * come from an environment variable or a private file:
  *
- *     # One header a line; empty lines and those with a '#' in front don't count.
- *     Authorization: Basic MTIzNDU2Omdsa...
- */
+ *     # One header per line. Empty lines and lines that start with '#' are ignored.
+ *     Authorization: Basic MTIzNDU2Omdsa... */
 #ifndef HOLDFAST_TELEMETRY_OTLP_HEADERS_H
 #define HOLDFAST_TELEMETRY_OTLP_HEADERS_H
 
@@ -11,13 +10,13 @@
 
 #include <stdbool.h>
 
-/* May each go into a request as it is? */
+/* Return true if all names and values are valid in HTTP headers. */
 bool otlp_headers_valid(const struct pairs *headers);
 
-/* Read a file of them into an empty list.
+/* Read a header file into the empty list `ret`.
  *
- * Return: 0; negative errno, and *ret_message (owned by the caller) says why, but for what stands
- * in the file. */
+ * Return: 0, or a negative errno with an error message in *ret_message, which the caller frees. The
+ * message never quotes the file's contents. */
 int otlp_headers_read(const char *file, struct pairs *ret, char **ret_message);
 
 #endif

@@ -13,49 +13,49 @@
 #include <sys/stat.h>
 #include <zlib.h>
 
-#define CONNECT_MS       3000L
-#define ANSWER_BYTES_MAX ((size_t)65536)
+#define CONNECT_MS         3000L
+#define RESPONSE_BYTES_MAX ((size_t)65536)
 
 struct otlp_http {
     const struct otlp_settings *settings;
     const _Atomic uint64_t *stop_mono_ns;
     CURL *curl;
     struct curl_slist *headers;
-    struct pairs more;        /* Headers of the file. */
-    struct stat headers_file; /* As it was when it was read last. */
-    struct buf answer;
-    struct buf packed; /* The body, with gzip. */
-    unsigned at;       /* Which URL. */
-    bool binary;       /* Bodies are in protobuf's own encoding. */
-    bool found;        /* That one has taken spans: no other is tried any more. */
-    bool bad;          /* It failed last, and that was logged. */
-    char *told;        /* What the collector said last of spans that it took. */
+    struct pairs more;        /* Headers from the header file. */
+    struct stat headers_file; /* Status of the header file when it was last read. */
+    struct buf response;
+    struct buf packed;  /* The gzip-compressed request body. */
+    unsigned at;        /* Index of the current URL in settings->urls. */
+    bool binary;        /* Send binary protobuf instead of JSON. */
+    bool found;         /* The current URL has accepted spans, so the other is no longer tried. */
+    bool bad;           /* The last request failed, and the error was logged. */
+    char *last_warning; /* The collector's last logged partial success message. */
     uint64_t retry_after_ns;
     uint64_t n_rejected;
 };
 
-/* ---- Setting up ------------------------------------------------------------------------ */
+/* ---- Setup ----------------------------------------------------------------------------- */
 
 static size_t on_data(char *data, size_t size, size_t count, void *arg)
 {
     struct otlp_http *h = arg;
-    if (size * count > ANSWER_BYTES_MAX - h->answer.size)
+    if (size * count > RESPONSE_BYTES_MAX - h->response.size)
         return 0;
-    buf_add(&h->answer, data, size * count);
+    buf_add(&h->response, data, size * count);
     return size * count;
 }
 
 static int on_progress(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
 {
     const struct otlp_http *h = arg;
-    (void)a, (void)b, (void)c, (void)d; /* Nobody watches it. */
+    (void)a, (void)b, (void)c, (void)d; /* The progress counters are unused. */
     uint64_t stop_ns = atomic_load(h->stop_mono_ns);
     return stop_ns != 0 && clock_mono_ns(clock_system()) >= stop_ns;
 }
 
 static void add_header(struct curl_slist **list, const char *name, const char *value)
 {
-    /* "Name;" is how libcurl wants a header without a value. */
+    /* libcurl's syntax for a header with an empty value is "Name;". */
     char *line = value[0] != '\0' ? xasprintf("%s: %s", name, value) : xasprintf("%s;", name);
     struct curl_slist *longer = curl_slist_append(*list, line);
     if (longer == NULL)
@@ -64,7 +64,7 @@ static void add_header(struct curl_slist **list, const char *name, const char *v
     free(line);
 }
 
-/* Those of the file win over those of the environment. */
+/* Rebuild the request headers. The header file overrides the environment. */
 static void set_headers(struct otlp_http *h)
 {
     struct curl_slist *list = NULL;
@@ -76,7 +76,7 @@ static void set_headers(struct otlp_http *h)
     add_header(&list, "Content-Type", h->binary ? "application/x-protobuf" : "application/json");
     if (h->settings->gzip)
         add_header(&list, "Content-Encoding", "gzip");
-    list = curl_slist_append(list, "Expect:"); /* No round trip before the body. */
+    list = curl_slist_append(list, "Expect:"); /* Avoid a round trip before the body. */
     for (unsigned i = 0; i < all.n; i++)
         add_header(&list, all.list[i].key, all.list[i].value);
     curl_easy_setopt(h->curl, CURLOPT_HTTPHEADER, list);
@@ -112,10 +112,11 @@ struct otlp_http *otlp_http_new(const struct otlp_settings *settings,
     h->binary = settings->binary;
     curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
     curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 0L);
-    curl_easy_setopt(curl, CURLOPT_HTTPAUTH, (long)CURLAUTH_BASIC); /* Of a URL with a password. */
+    /* For credentials in the URL. */
+    curl_easy_setopt(curl, CURLOPT_HTTPAUTH, (long)CURLAUTH_BASIC);
     set_up_tls(curl, settings);
     if (strncmp(settings->urls[0], "https:", 6) != 0)
-        curl_easy_setopt(curl, CURLOPT_PROXY, ""); /* What is near needs none. */
+        curl_easy_setopt(curl, CURLOPT_PROXY, ""); /* Plaintext collectors are local: no proxy. */
     curl_easy_setopt(curl, CURLOPT_USERAGENT, version_agent("holdfast", agent));
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)settings->timeout_ms);
@@ -135,13 +136,13 @@ void otlp_http_free(struct otlp_http *h)
     curl_easy_cleanup(h->curl);
     curl_slist_free_all(h->headers);
     pairs_deinit(&h->more);
-    buf_deinit(&h->answer);
+    buf_deinit(&h->response);
     buf_deinit(&h->packed);
-    free(h->told);
+    free(h->last_warning);
     free(h);
 }
 
-/* ---- What is logged -------------------------------------------------------------------- */
+/* ---- Logging --------------------------------------------------------------------------- */
 
 static const char *shown_url(const struct otlp_http *h, char **ret_owned)
 {
@@ -149,7 +150,7 @@ static const char *shown_url(const struct otlp_http *h, char **ret_owned)
     return log_quote(bytes_str(*ret_owned));
 }
 
-static void tell(struct otlp_http *h, const char *why)
+static void log_failure(struct otlp_http *h, const char *why)
 {
     char *url;
     if (h->bad)
@@ -160,7 +161,8 @@ static void tell(struct otlp_http *h, const char *why)
     free(url);
 }
 
-/* A collector may repeat what it was sent: then nothing of it is told. */
+/* Return true if `text` contains a header value. A collector may echo secrets, which must not be
+ * logged. */
 static bool has_secret(const struct otlp_http *h, const char *text)
 {
     for (const struct curl_slist *l = h->headers; l != NULL; l = l->next) {
@@ -174,16 +176,17 @@ static bool has_secret(const struct otlp_http *h, const char *text)
     return false;
 }
 
-/* What it says of spans that it took, or took in part. */
-static void hear(struct otlp_http *h)
+/* Parse a successful response, and log any rejected spans or warning unless it is a repeat. */
+static void parse_response(struct otlp_http *h)
 {
     char *url, *text;
-    struct bytes answer = bytes_of(h->answer.data, h->answer.size);
-    h->n_rejected = h->binary ? otlp_answer_binary(answer, &text) : otlp_answer(answer, &text);
+    struct bytes response = bytes_of(h->response.data, h->response.size);
+    h->n_rejected = h->binary ? otlp_parse_response_binary(response, &text)
+                              : otlp_parse_response(response, &text);
     if (has_secret(h, text))
         text[0] = '\0';
     if ((h->n_rejected == 0 && text[0] == '\0') ||
-        (h->told != NULL && strcmp(h->told, text) == 0)) {
+        (h->last_warning != NULL && strcmp(h->last_warning, text) == 0)) {
         free(text);
         return;
     }
@@ -191,19 +194,20 @@ static void hear(struct otlp_http *h)
              "url=%s why=%s rejected=%llu", shown_url(h, &url), log_quote(bytes_str(text)),
              (unsigned long long)h->n_rejected);
     free(url);
-    free(h->told);
-    h->told = text;
+    free(h->last_warning);
+    h->last_warning = text;
 }
 
-/* ---- One request ----------------------------------------------------------------------- */
+/* ---- Requests -------------------------------------------------------------------------- */
 
-/* Read the file of headers if it is another one than last time: tokens are renewed. */
+/* Reread the header file if it has changed, because tokens are rotated. Return false if no headers
+ * have ever been loaded. */
 static bool refresh_headers(struct otlp_http *h)
 {
     const char *file = h->settings->headers_file;
     struct pairs more = {0};
     struct stat now;
-    char *sentence = NULL;
+    char *message = NULL;
     if (file == NULL)
         return true;
     bool known = stat(file, &now) == 0;
@@ -213,11 +217,11 @@ static bool refresh_headers(struct otlp_http *h)
                                    now.st_mtim.tv_sec == old->st_mtim.tv_sec &&
                                    now.st_mtim.tv_nsec == old->st_mtim.tv_nsec)))
         return true;
-    if (otlp_headers_read(file, &more, &sentence) < 0) {
-        tell(h, sentence);
-        free(sentence);
+    if (otlp_headers_read(file, &more, &message) < 0) {
+        log_failure(h, message);
+        free(message);
         pairs_deinit(&more);
-        return h->headers != NULL; /* With those of before. */
+        return h->headers != NULL; /* Keep using the previous headers. */
     }
     if (known)
         h->headers_file = now;
@@ -232,7 +236,7 @@ static struct bytes pack(struct otlp_http *h, struct bytes body)
     z_stream z = {0};
     if (!h->settings->gzip)
         return body;
-    /* 16: with gzip's head. */
+    /* Adding 16 to the window bits selects the gzip format. */
     if (deflateInit2(&z, Z_DEFAULT_COMPRESSION, Z_DEFLATED, MAX_WBITS + 16, 8,
                      Z_DEFAULT_STRATEGY) != Z_OK)
         abort(); /* Out of memory. */
@@ -243,18 +247,18 @@ static struct bytes pack(struct otlp_http *h, struct bytes body)
     z.next_in = (Bytef *)(uintptr_t)body.data;
     z.avail_in = (uInt)body.size;
     if (deflate(&z, Z_FINISH) != Z_STREAM_END)
-        abort(); /* There was room for all. */
+        abort(); /* deflateBound() guarantees enough space. */
     h->packed.size = z.total_out;
     (void)deflateEnd(&z);
     return bytes_of(h->packed.data, h->packed.size);
 }
 
-/* Return: the status, or 0 with *ret_code. */
+/* Post `body`. Return the HTTP status, or 0 with the libcurl error in *ret_code. */
 static long request(struct otlp_http *h, struct bytes body, CURLcode *ret_code)
 {
     long status = 0;
     curl_off_t after_s = 0;
-    h->answer.size = 0;
+    h->response.size = 0;
     h->n_rejected = 0;
     curl_easy_setopt(h->curl, CURLOPT_URL, h->settings->urls[h->at]);
     curl_easy_setopt(h->curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)body.size);
@@ -276,7 +280,7 @@ bool otlp_http_wants_binary(const struct otlp_http *h)
     return h->binary;
 }
 
-/* It takes no JSON. */
+/* Switch to protobuf, because the collector does not accept JSON. */
 static enum otlp_outcome turn_binary(struct otlp_http *h)
 {
     h->binary = true;
@@ -303,13 +307,13 @@ enum otlp_outcome otlp_http_post(struct otlp_http *h, struct bytes body)
         if (h->bad)
             LOG_INFO("spans are exported again", "url=%s", shown_url(h, &url)), free(url);
         h->bad = false;
-        hear(h);
+        parse_response(h);
         return OTLP_TAKEN;
     }
     if (status == 415 && !h->binary)
         return turn_binary(h);
     (void)snprintf(why, sizeof why, "the collector answered with status %ld", status);
-    tell(h, status != 0 ? why : curl_easy_strerror(code));
+    log_failure(h, status != 0 ? why : curl_easy_strerror(code));
     return is_transient(status) ? OTLP_LATER : OTLP_REFUSED;
 }
 

@@ -16,10 +16,10 @@
 
 /* ---- Variables ------------------------------------------------------------------------- */
 
-/* The value is not told: it may be a secret that stands in the wrong place. */
+/* Record a warning about a variable. The value is omitted, because it may be a misplaced secret. */
 static void warn(struct otlp_settings *s, const char *name, const char *why)
 {
-    assert(s->n_warnings < OTLP_WARNINGS_MAX); /* One a variable. */
+    assert(s->n_warnings < OTLP_WARNINGS_MAX); /* At most one warning per variable. */
     s->warnings[s->n_warnings++] = xasprintf("%s: %s", name, why);
 }
 
@@ -33,7 +33,7 @@ static bool flag(struct otlp_settings *s, const char *name, const char *value)
     return false;
 }
 
-static bool may_go_in_the_clear(struct otlp_settings *s)
+static bool allows_plaintext(struct otlp_settings *s)
 {
     char name[OTEL_NAME_BYTES_MAX];
     const char *value = otel_exporter_variable("INSECURE", name);
@@ -44,7 +44,7 @@ int otlp_check_url(const char *url, bool insecure, const char **ret_message)
 {
     struct otlp_settings ignored = {0};
     char *urls[OTLP_URLS_MAX] = {NULL};
-    bool allowed = may_go_in_the_clear(&ignored) || insecure;
+    bool allowed = allows_plaintext(&ignored) || insecure;
     int rv = otlp_url_parse(url, OTLP_URL_ANY, allowed, urls, ret_message);
     for (unsigned i = 0; i < OTLP_URLS_MAX; i++)
         free(urls[i]);
@@ -52,32 +52,33 @@ int otlp_check_url(const char *url, bool insecure, const char **ret_message)
     return rv;
 }
 
-/* ---- Where to -------------------------------------------------------------------------- */
+/* ---- Destination ----------------------------------------------------------------------- */
 
-enum exporter { EXPORTER_UNSAID, EXPORTER_NONE, EXPORTER_OTLP };
+enum exporter { EXPORTER_UNSET, EXPORTER_NONE, EXPORTER_OTLP };
 
 static enum exporter exporter(struct otlp_settings *s)
 {
     static const char name[] = "OTEL_TRACES_EXPORTER";
-    enum exporter found = EXPORTER_UNSAID;
+    enum exporter found = EXPORTER_UNSET;
     const char *rest = otel_variable(name);
     if (rest == NULL)
-        return EXPORTER_UNSAID;
-    while (*rest != '\0') { /* A list: whoever is in it gets the spans. */
+        return EXPORTER_UNSET;
+    while (*rest != '\0') { /* The value is a list of exporters. */
         rest += strspn(rest, ", \t");
         size_t n = strcspn(rest, ", \t");
         if (n == 4 && strncasecmp(rest, "otlp", n) == 0)
             found = EXPORTER_OTLP;
-        else if (n == 4 && strncasecmp(rest, "none", n) == 0 && found == EXPORTER_UNSAID)
+        else if (n == 4 && strncasecmp(rest, "none", n) == 0 && found == EXPORTER_UNSET)
             found = EXPORTER_NONE;
         rest += n;
     }
-    if (found == EXPORTER_UNSAID)
+    if (found == EXPORTER_UNSET)
         warn(s, name, "spans go by otlp, or with none nowhere; it is ignored");
     return found;
 }
 
-/* Return: false: nobody wants spans. */
+/* Set the collector URLs from the environment. Return false if tracing is disabled or the URL is
+ * invalid. */
 static bool find_in_environment(struct otlp_settings *s, bool insecure)
 {
     char name[OTEL_NAME_BYTES_MAX];
@@ -97,7 +98,7 @@ static bool find_in_environment(struct otlp_settings *s, bool insecure)
     return false;
 }
 
-/* ---- How ------------------------------------------------------------------------------- */
+/* ---- Transport ------------------------------------------------------------------------- */
 
 static char *copy(const char *text)
 {
@@ -150,12 +151,12 @@ static void read_transport(struct otlp_settings *s)
     s->key_file = copy(otel_exporter_variable("CLIENT_KEY", name));
 }
 
-/* ---- Which ----------------------------------------------------------------------------- */
+/* ---- Sampling -------------------------------------------------------------------------- */
 
 static const struct {
     const char *name;
     bool heeds_parent;
-    bool has_ratio; /* It is the sampler's argument. */
+    bool has_ratio; /* OTEL_TRACES_SAMPLER_ARG overrides `ratio`. */
     double ratio;
 } samplers[] = {
     {"always_on", false, false, 1},
@@ -192,7 +193,7 @@ static void read_sampler(struct otlp_settings *s, const struct otlp_config *conf
          "them; it is ignored");
 }
 
-/* ---- Who ------------------------------------------------------------------------------- */
+/* ---- Resource attributes --------------------------------------------------------------- */
 
 static void read_resource(struct otlp_settings *s, const struct otlp_config *config)
 {
@@ -226,7 +227,7 @@ static void read_resource(struct otlp_settings *s, const struct otlp_config *con
         pairs_set(&s->resource, "service.name", service);
 }
 
-/* ---- All ------------------------------------------------------------------------------- */
+/* ---- Combined settings ----------------------------------------------------------------- */
 
 int otlp_settings_read(const struct otlp_config *config,
                        struct otlp_settings *ret,
@@ -235,7 +236,7 @@ int otlp_settings_read(const struct otlp_config *config,
     char name[OTEL_NAME_BYTES_MAX];
     const char *wrong = NULL;
     *ret = (struct otlp_settings){0};
-    bool insecure = may_go_in_the_clear(ret) || config->insecure;
+    bool insecure = allows_plaintext(ret) || config->insecure;
     if (config->url == NULL && !find_in_environment(ret, insecure)) {
         ret->off = true;
         return 0;

@@ -1,14 +1,14 @@
-/* How spans are exported: what the command line says, and else the variables that OpenTelemetry
- * defines ("Environment Variable Specification" and "OpenTelemetry Protocol Exporter").
+/* Combine command-line options and OpenTelemetry environment variables into the span exporter's
+ * settings. See "Environment Variable Specification" and "OpenTelemetry Protocol Exporter".
  *
- *     which spans     OTEL_SDK_DISABLED, OTEL_TRACES_EXPORTER, OTEL_TRACES_SAMPLER, ..._SAMPLER_ARG
- *     who sends them  OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES
- *     where to, how   OTEL_EXPORTER_OTLP_ENDPOINT, _HEADERS, _CERTIFICATE, _CLIENT_CERTIFICATE,
- *                     _CLIENT_KEY, _COMPRESSION, _TIMEOUT, _PROTOCOL, _INSECURE; each also with
- *                     _TRACES_ in the middle, which then counts alone
+ *     sampling   OTEL_SDK_DISABLED, OTEL_TRACES_EXPORTER, OTEL_TRACES_SAMPLER, ..._SAMPLER_ARG
+ *     resource   OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES
+ *     transport  OTEL_EXPORTER_OTLP_ENDPOINT, _HEADERS, _CERTIFICATE, _CLIENT_CERTIFICATE,
+ *                _CLIENT_KEY, _COMPRESSION, _TIMEOUT, _PROTOCOL, _INSECURE; the _TRACES_ form of
+ *                each takes precedence
  *
- * An option that is given wins.  A variable without a value counts as none.  One whose value makes
- * no sense is left out, with a warning: no program fails to start for want of telemetry. */
+ * Options override variables. An empty variable counts as unset. An invalid variable is ignored
+ * with a warning, so that telemetry never prevents a program from starting. */
 #ifndef HOLDFAST_TELEMETRY_OTLP_SETTINGS_H
 #define HOLDFAST_TELEMETRY_OTLP_SETTINGS_H
 
@@ -19,28 +19,29 @@
 #define OTLP_WARNINGS_MAX 16u
 
 struct otlp_settings {
-    bool off; /* Nobody wants spans: all below but the warnings is empty. */
+    bool off; /* Tracing is disabled; only the warnings are set. */
     char *urls[OTLP_URLS_MAX];
-    char *ca_file;          /* NULL: the system's. */
-    char *certificate_file; /* Of this client; NULL: none. */
+    char *ca_file;          /* NULL = system CAs. */
+    char *certificate_file; /* Client certificate; NULL = none. */
     char *key_file;
     char *headers_file; /* See otlp_headers.h; NULL: none. */
     struct pairs headers;
-    uint64_t timeout_ms; /* Of one request; 0 = without end. */
+    uint64_t timeout_ms; /* Timeout of one request; 0 = unlimited. */
     bool gzip;
     bool binary;       /* http/protobuf, not http/json. */
-    bool heeds_parent; /* Who is in a trace does as its caller decided. */
-    double ratio;      /* The share of the others that is recorded. */
+    bool heeds_parent; /* Follow the sampling decision of a span's parent. */
+    double ratio;      /* Fraction of traces to sample when no parent decides. */
     struct pairs resource;
-    bool has_own_instance; /* service.instance.id is the environment's. */
+    bool has_own_instance; /* The environment sets service.instance.id. */
     char *warnings[OTLP_WARNINGS_MAX];
     unsigned n_warnings;
 };
 
-/* Put together what is to be done.
+/* Build the exporter settings from `config` and the environment.
  *
- * @ret: to be freed in any case.
- * Return: 0; -EINVAL: an option is wrong, and *ret_message (owned by the caller) says how. */
+ * @ret: the caller must call otlp_settings_deinit(), even on failure.
+ * Return: 0, or -EINVAL for an invalid option, with an error message in *ret_message, which the
+ * caller frees. */
 int otlp_settings_read(const struct otlp_config *config,
                        struct otlp_settings *ret,
                        char **ret_message);

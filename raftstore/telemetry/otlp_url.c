@@ -46,7 +46,7 @@ static char *whole(CURLU *url)
     return copy;
 }
 
-/* With "/v1/traces" behind the path. */
+/* Return the URL with "/v1/traces" appended to its path. */
 static char *below(CURLU *url, const char *path)
 {
     size_t n = strlen(path);
@@ -54,7 +54,7 @@ static char *below(CURLU *url, const char *path)
         n--;
     char *longer = xasprintf("%.*s%s", (int)n, path, TRACES);
     if (curl_url_set(url, CURLUPART_PATH, longer, 0) != CURLUE_OK)
-        abort(); /* Out of memory: the rest of it was a path. */
+        abort(); /* Out of memory, since the path is valid. */
     free(longer);
     return whole(url);
 }
@@ -81,7 +81,7 @@ int otlp_url_parse(const char *text,
     const char *wrong = wrong_with(url, text, insecure);
     if (wrong == NULL) {
         if (curl_url_get(url, CURLUPART_PATH, &path, 0) != CURLUE_OK)
-            abort(); /* Out of memory: a URL without one has "/". */
+            abort(); /* Out of memory, since the path defaults to "/". */
         ret[0] = ret[1] = NULL;
         bool bare = strcmp(path, "/") == 0;
         if (kind == OTLP_URL_EXACT || (kind == OTLP_URL_ANY && !bare))

@@ -1,4 +1,4 @@
-/* Where spans are posted to: URLs of collectors. */
+/* Validate an OTLP collector URL and derive the URLs to which spans are posted. */
 #ifndef HOLDFAST_TELEMETRY_OTLP_URL_H
 #define HOLDFAST_TELEMETRY_OTLP_URL_H
 
@@ -7,17 +7,19 @@
 #define OTLP_URLS_MAX 2
 
 enum otlp_url_kind {
-    /* An option's, which may be either of the other two.  Without a path it is a base.  Any other
-     * path is tried as it stands, and then, unless it ends in /v1/traces, as a base: hosted
-     * collectors name their base (".../otlp"), which takes no spans itself. */
+    /* A URL from an option, which may be a base or exact. Without a path, it is a base. Otherwise
+     * it is tried unchanged and then, unless it ends in /v1/traces, as a base, because hosted
+     * collectors publish base URLs such as ".../otlp". */
     OTLP_URL_ANY,
-    OTLP_URL_BASE,  /* "/v1/traces" goes behind its path. */
-    OTLP_URL_EXACT, /* It is taken as it stands. */
+    OTLP_URL_BASE,  /* "/v1/traces" is appended to the path. */
+    OTLP_URL_EXACT, /* The URL is used unchanged. */
 };
 
-/* @insecure: http beyond this machine is allowed.
- * @ret: the URLs to try, in this order; owned; the last ones may be NULL.
- * Return: 0; -EINVAL: *ret_message (valid for ever) says what is wrong, without the URL. */
+/* Parse a collector URL.
+ *
+ * @insecure: allow plaintext HTTP to non-loopback hosts.
+ * @ret: the URLs to try, in order. The caller frees them. Unused entries are NULL.
+ * Return: 0, or -EINVAL with a static error message, which omits the URL, in *ret_message. */
 int otlp_url_parse(const char *text,
                    enum otlp_url_kind kind,
                    bool insecure,

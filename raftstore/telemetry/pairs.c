@@ -43,7 +43,7 @@ void pairs_deinit(struct pairs *p)
     *p = (struct pairs){0};
 }
 
-/* ---- Reading --------------------------------------------------------------------------- */
+/* ---- Parsing --------------------------------------------------------------------------- */
 
 static int digit(char c)
 {
@@ -53,8 +53,8 @@ static int digit(char c)
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-/* Without the white space around it, and decoded.  Return: owned; NULL: a '%' without two digits
- * behind it, or a NUL. */
+/* Trim whitespace and percent-decode. Return a malloc()ed string, or NULL for an incomplete escape
+ * or %00. */
 static char *decode(const char *text, size_t size)
 {
     while (size > 0 && (*text == ' ' || *text == '\t'))

@@ -1,5 +1,5 @@
-/* Pairs as OpenTelemetry's variables have them: "key=value,key2=value%20two", the form of W3C
- * Baggage without properties.  Bytes that can't stand for themselves are percent-encoded. */
+/* Key-value lists in the format of OpenTelemetry variables: "key=value,key2=value%20two". This is
+ * W3C Baggage without properties, with special bytes percent-encoded. */
 #ifndef HOLDFAST_TELEMETRY_PAIRS_H
 #define HOLDFAST_TELEMETRY_PAIRS_H
 
@@ -9,22 +9,22 @@ struct text_pair {
 };
 
 struct pairs {
-    struct text_pair *list; /* Owned, in the order in which the keys came first. */
+    struct text_pair *list; /* Owned; in order of first insertion. */
     unsigned n;
 };
 
-/* Add what stands in `text`; a key that is there already gets the new value.
+/* Add the pairs in `text`, overwriting the values of existing keys.
  *
- * Return: 0; -EINVAL: it is no such list, and nothing was added. */
+ * Return: 0, or -EINVAL if `text` is malformed, in which case `p` is unchanged. */
 int pairs_parse(struct pairs *p, const char *text);
 
-/* Both are copied. */
+/* Add or replace a pair. The key and value are copied. */
 void pairs_set(struct pairs *p, const char *key, const char *value);
 
-/* Return: NULL: there is no such key. */
+/* Return the value for `key`, or NULL if there is none. */
 const char *pairs_find(const struct pairs *p, const char *key);
 
-/* Free all and make it empty; safe on {0}. */
+/* Free all pairs and leave the list empty. Safe on a zeroed list. */
 void pairs_deinit(struct pairs *p);
 
 #endif

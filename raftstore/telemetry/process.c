@@ -13,17 +13,17 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-/* A small file of /proc as a string; "" if it can't be read. */
+/* Read a small /proc file into `out`, which is "" on error. */
 static void read_text(const char *path, char *out, size_t size)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t n = fd >= 0 ? read(fd, out, size - 1) : -1;
     out[n > 0 ? n : 0] = '\0';
     if (fd >= 0)
-        (void)close(fd); /* Only read from. */
+        (void)close(fd); /* Read-only descriptor. */
 }
 
-/* Linux 6.2 and later tell their number as the directory's size. */
+/* Count the open descriptors. Since Linux 6.2, the size of /proc/self/fd is that count. */
 static uint64_t count_fds(void)
 {
     struct stat st;
@@ -36,7 +36,7 @@ static uint64_t count_fds(void)
     for (struct dirent *e; (e = readdir(dir)) != NULL;)
         n += e->d_name[0] != '.';
     (void)closedir(dir);
-    return n > 0 ? n - 1 : 0; /* Without the one that was used to look. */
+    return n > 0 ? n - 1 : 0; /* Exclude the descriptor of opendir(). */
 }
 
 /* Field 22 of /proc/self/stat (proc(5)): ticks from boot to the start of the process. */
@@ -44,7 +44,7 @@ static uint64_t start_ticks(void)
 {
     char text[1024];
     read_text("/proc/self/stat", text, sizeof text);
-    char *at = strrchr(text, ')'); /* The name may have anything in it. */
+    char *at = strrchr(text, ')'); /* The command name may contain any character. */
     for (unsigned field = 2; at != NULL && field < 22; field++)
         at = strchr(at + 1, ' ');
     return at != NULL ? strtoull(at, NULL, 10) : 0;

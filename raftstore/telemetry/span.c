@@ -12,14 +12,15 @@ struct spans {
     double ratio;
     bool ignores_parents;
     unsigned max;
-    struct random random;   /* The caller's thread's, like the next two. */
+    /* This and the next two fields belong to the thread that creates spans. */
+    struct random random;
     int64_t wall_offset_ns; /* Wall clock minus monotonic clock. */
-    uint64_t measured_ns;   /* When it was; monotonic; 0 = never. */
-    pthread_mutex_t mutex;  /* Guards all below. */
-    pthread_cond_t cond;    /* There are enough, or spans_wake(). */
+    uint64_t measured_ns;   /* Monotonic time when the offset was measured; 0 = never. */
+    pthread_mutex_t mutex;  /* Protects the remaining fields. */
+    pthread_cond_t cond;    /* Signalled when `wanted` is reached, or by spans_wake(). */
     struct span_list queue;
     unsigned n;
-    unsigned wanted; /* The exporter sleeps until so many are there; 0: it does not. */
+    unsigned wanted; /* Queue length that the exporter waits for; 0 if it is not waiting. */
     bool woken;
     struct spans_counts counts;
 };
@@ -69,14 +70,16 @@ void spans_free(struct spans *s)
 /* ---- Time ------------------------------------------------------------------------------ */
 
 #define MEASURE_NS NS_PER_S
-#define SET_NS     (NS_PER_MS) /* A difference above that: the wall clock was set, or has drifted. */
+/* A larger change means that the wall clock was set or has drifted. */
+#define SET_NS (NS_PER_MS)
 
 static uint64_t mono_now_ns(void)
 {
     return clock_mono_ns(clock_system());
 }
 
-/* The two clocks can't be read at one instant: take the pair that was read closest together. */
+/* Measure wall clock minus monotonic clock. The two cannot be read atomically, so use the tightest
+ * of three samples. */
 static int64_t measure_offset(void)
 {
     uint64_t best_ns = UINT64_MAX;
@@ -92,8 +95,8 @@ static int64_t measure_offset(void)
     return offset;
 }
 
-/* So long as nobody sets the wall clock the offset stays exactly the same, so that a child never
- * seems to begin before its parent. */
+/* Convert monotonic time to wall time. The offset stays constant unless the wall clock is set, so
+ * that a child span never appears to start before its parent. */
 static uint64_t wall_of(struct spans *s, uint64_t mono_ns)
 {
     if (s->measured_ns == 0 || mono_ns - s->measured_ns > MEASURE_NS) {
@@ -105,9 +108,9 @@ static uint64_t wall_of(struct spans *s, uint64_t mono_ns)
     return mono_ns + (uint64_t)s->wall_offset_ns;
 }
 
-/* ---- One ------------------------------------------------------------------------------- */
+/* ---- Recording spans ------------------------------------------------------------------- */
 
-/* A root is recorded by chance; its ids decide. */
+/* Start a new trace, and return true if its random id is sampled. */
 static bool begin_root(struct spans *s, struct trace_context *ret)
 {
     if (s->ratio <= 0)
@@ -116,8 +119,8 @@ static bool begin_root(struct spans *s, struct trace_context *ret)
     return trace_is_chosen(ret, s->ratio);
 }
 
-/* Of a parent in this process it is known that the share was asked; what is below one that is not
- * recorded is not recorded either. */
+/* Return true if a child of `parent` is sampled. A local parent has already passed the ratio test,
+ * and the children of an unsampled local parent are never sampled. */
 static bool begin_child(const struct spans *s, const struct trace_context *parent, bool is_remote)
 {
     if (s->ignores_parents)
@@ -196,7 +199,8 @@ void span_number(struct span *span, const char *key, int64_t value)
         a->number = value;
 }
 
-/* The wall clock may be set while the span lasts: only its beginning is read from it. */
+/* Return the current wall time, measured from the span's start so that clock changes do not affect
+ * its duration. */
 static uint64_t wall_now_ns(const struct span *span)
 {
     return span->begin_wall_ns + (mono_now_ns() - span->begin_mono_ns);
@@ -242,7 +246,7 @@ void span_end(struct span *span)
         span_free(span);
 }
 
-/* ---- The exporter's side --------------------------------------------------------------- */
+/* ---- Exporter interface ---------------------------------------------------------------- */
 
 unsigned spans_take(
     struct spans *s, struct span_list *ret, unsigned max, unsigned enough, uint64_t until_mono_ns)

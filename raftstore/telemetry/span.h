@@ -1,12 +1,12 @@
-/* Spans: what took how long in a trace, on their way to a collector (otlp.h).
+/* Record trace spans and queue them for the exporter (otlp.h).
  *
- * A span is made when something begins and handed over when it ends.  It is recorded if its parent
- * was sampled; without a parent it begins a trace, and a share of those is recorded.  Whoever is
- * not recorded gets NULL, which every function takes and does nothing with: so the caller has no
- * cases, and where no exporter is set up all of it costs a test of a pointer.
+ * A span is recorded if its parent was sampled. A span without a parent starts a trace, and a
+ * fraction of those is sampled. An unsampled span is NULL, which all recording functions accept and
+ * ignore. Callers therefore need no special cases, and disabled tracing costs only a pointer test.
  *
- * Ended spans wait in a bounded queue; when it is full they are dropped and counted.  Begin and end
- * on one thread (the random numbers' state); the exporter takes from another. */
+ * Ended spans wait in a bounded queue, and are dropped and counted when it is full. All spans must
+ * begin and end on one thread, because they share a random number generator. The exporter takes
+ * them from another thread. */
 #ifndef HOLDFAST_TELEMETRY_SPAN_H
 #define HOLDFAST_TELEMETRY_SPAN_H
 
@@ -16,20 +16,20 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#define SPANS_MAX            4096u /* Waiting. */
+#define SPANS_MAX            4096u /* Default queue capacity. */
 #define SPAN_ATTRIBUTES_MAX  20u
 #define SPAN_EVENTS_MAX      4u
-#define SPAN_TEXT_BYTES_MAX  256u /* Of one value; longer ones are cut. */
+#define SPAN_TEXT_BYTES_MAX  256u /* Longer attribute values are truncated. */
 #define SPAN_STATUS_TEXT_MAX 120u
 #define SPAN_NAME_BYTES_MAX  64u
 
-/* As OTLP numbers them. */
+/* The values of these enums match OTLP. */
 enum span_kind { SPAN_INTERNAL = 1, SPAN_SERVER = 2, SPAN_CLIENT = 3 };
 enum span_status { SPAN_UNSET = 0, SPAN_OK = 1, SPAN_ERROR = 2 };
 
 struct span_attribute {
     const char *key; /* Static. */
-    char *text;      /* Owned; NULL: a number. */
+    char *text;      /* Owned; NULL if the value is `number`. */
     int64_t number;
 };
 
@@ -43,15 +43,15 @@ struct span_event {
 struct span {
     TAILQ_ENTRY(span) link; /* In the queue. */
     struct spans *spans;
-    struct trace_context context; /* Its own ids. */
+    struct trace_context context; /* The trace id and this span's id. */
     uint8_t parent_id[TRACE_SPAN_ID_BYTES];
     bool has_parent;
-    bool parent_is_remote; /* Another process'. */
+    bool parent_is_remote; /* The parent belongs to another process. */
     enum span_kind kind;
     const char *name; /* Static, or name_text. */
     char name_text[SPAN_NAME_BYTES_MAX];
     uint64_t begin_wall_ns;
-    uint64_t begin_mono_ns; /* All times are taken on this clock, and then turned into wall time. */
+    uint64_t begin_mono_ns; /* Durations use the monotonic clock and are converted to wall time. */
     uint64_t end_wall_ns;
     enum span_status status;
     char status_text[SPAN_STATUS_TEXT_MAX];
@@ -65,63 +65,64 @@ TAILQ_HEAD(span_list, span);
 
 struct spans;
 
-/* @ratio: the share of traces that begin here which is recorded: 0 to 1.
- * @max: of those that wait; 0 = SPANS_MAX. */
+/* Create a span queue.
+ *
+ * @ratio: fraction of new traces to sample, from 0 to 1.
+ * @max: queue capacity; 0 = SPANS_MAX. */
 struct spans *spans_new(double ratio, unsigned max);
-/* Of what others began, too, the share decides, and not whether they record it.  Call it before the
+/* Sample traces from other processes by the ratio too, ignoring their sampled flag. Call before the
  * first span begins. */
 void spans_ignore_parents(struct spans *s);
-/* Those that were begun must have ended.  NULL is accepted. */
+/* Free the queue. All spans must have ended. Accepts NULL. */
 void spans_free(struct spans *s);
 
-/* Begin one.
+/* Start a span.
  *
- * @spans: NULL = nothing is recorded.
- * @parent: NULL: it begins a trace.
+ * @spans: NULL disables recording.
+ * @parent: NULL starts a new trace.
  * @is_remote: the parent is a span of another process.
- * Return: NULL: not recorded. */
+ * Return: the span, or NULL if it is not sampled. */
 struct span *span_begin(struct spans *spans,
                         const char *name,
                         enum span_kind kind,
                         const struct trace_context *parent,
                         bool is_remote);
 
-/* What a child's parent is: the span, or what was its own parent if it is not recorded (may be NULL
- * then).  Valid until the span ends. */
+/* Return the parent context for child spans: that of `span`, or `parent` (which may be NULL) if
+ * `span` is NULL. Valid until the span ends. */
 const struct trace_context *span_context(const struct span *span,
                                          const struct trace_context *parent);
 
-/* It turns out what it is; the name is copied. */
+/* Change the name of a span. The name is copied. */
 void span_rename(struct span *span, const char *name);
-void span_text(struct span *span, const char *key, struct bytes value); /* Empty: left out. */
+void span_text(struct span *span, const char *key, struct bytes value); /* Omits an empty value. */
 void span_number(struct span *span, const char *key, int64_t value);
-/* Something happened now.  @key: of a number that goes with it; NULL = none. */
+/* Add an event at the current time. `key` names the attribute `number`; NULL omits it. */
 void span_event(struct span *span, const char *name, const char *key, int64_t number);
-/* @text: for SPAN_ERROR, what went wrong; may be NULL. */
+/* Set the status of a span. `text` is the error message for SPAN_ERROR, and may be NULL. */
 void span_set_status(struct span *span, enum span_status status, const char *text);
 
-/* It ends now, and is given away. */
+/* End a span and pass its ownership to the queue. */
 void span_end(struct span *span);
 
-/* ---- For the exporter ------------------------------------------------------------------ */
+/* ---- Exporter interface ---------------------------------------------------------------- */
 
-/* Take up to `max` of those that wait, oldest first; waits for some up to an instant of the
- * monotonic clock, or until spans_wake().
+/* Take up to `max` queued spans, oldest first. Blocks until `enough` spans are queued, the
+ * monotonic deadline passes, or spans_wake() is called.
  *
- * @enough: return as soon as so many are there.
- * Return: how many. */
+ * Return: the number of spans taken. */
 unsigned spans_take(
     struct spans *s, struct span_list *ret, unsigned max, unsigned enough, uint64_t until_mono_ns);
 void spans_wake(struct spans *s);
 void span_free(struct span *span);
 
 struct spans_counts {
-    uint64_t ended;    /* Recorded. */
-    uint64_t exported; /* Taken by the collector. */
-    uint64_t dropped;  /* The queue was full, or the collector did not take them. */
+    uint64_t ended;    /* Spans recorded. */
+    uint64_t exported; /* Spans that the collector accepted. */
+    uint64_t dropped;  /* Spans lost to a full queue or a failed export. */
     uint64_t waiting;
 };
-struct spans_counts spans_counts(struct spans *s); /* NULL: zeros. */
+struct spans_counts spans_counts(struct spans *s); /* Returns zeros for NULL. */
 void spans_count(struct spans *s, uint64_t exported, uint64_t dropped);
 
 #endif
