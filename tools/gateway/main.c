@@ -1,4 +1,5 @@
-/* holdfast-gateway: the HTTP API as a process. */
+/* Entry point of holdfast-gateway, the HTTP API server: option parsing, signals and the event loop.
+ */
 #include "raftstore/base/log.h"
 #include "raftstore/base/memory.h"
 #include "raftstore/base/notify.h"
@@ -48,13 +49,13 @@ static void start_signals(struct process *p)
 {
     static const int numbers[3] = {SIGTERM, SIGINT, SIGHUP};
     for (unsigned i = 0; i < 3; i++) {
-        (void)uv_signal_init(&p->loop, &p->signals[i]); /* Fails only without descriptors. */
+        (void)uv_signal_init(&p->loop, &p->signals[i]); /* Fails only on descriptor exhaustion. */
         p->signals[i].data = p;
         (void)uv_signal_start(&p->signals[i], on_signal, numbers[i]);
     }
 }
 
-/* A connection is a descriptor: allow as many as we may. */
+/* Raise the soft descriptor limit to the hard limit, because each connection uses a descriptor. */
 static void raise_descriptor_limit(void)
 {
     struct rlimit limit;
@@ -104,7 +105,7 @@ int main(int argc, char **argv)
         notify_systemd("READY=1");
         code = OPTIONS_EXIT_OK;
     }
-    (void)uv_run(&p.loop, UV_RUN_DEFAULT); /* Ends when everything is closed. */
+    (void)uv_run(&p.loop, UV_RUN_DEFAULT); /* Returns when all handles are closed. */
     rv = uv_loop_close(&p.loop);
     if (rv < 0)
         LOG_WARN("handles were left open", "why=%s", log_quote(bytes_str(uv_strerror(rv))));

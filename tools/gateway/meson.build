@@ -31,7 +31,7 @@ gateway_core_files = files(
   'codec/query_string.c',
 )
 
-# Requests, without sockets and streams.
+# Request handling, without sockets and event streams.
 gateway_call_files = files(
   'http/auth.c',
   'api/acquire.c',

@@ -1,23 +1,21 @@
-/* POST /locks/acquire: one command, waiting in the cluster's queue if asked to.
+/* POST /locks/acquire sends one command, which waits in the cluster's queue if `wait` is set.
  *
- *     ASKED --granted--> 200, or if the answer came when the lease could be over: undone, 503
+ *     SENT --granted--> 200; if the lease may already have expired: undo, 503
  *       |  --conflict--> 409 (conflict.c)
- *       |  --wait ran out, and so on--> EXPLAINING (a read: who holds it?) --> 409
- *       |  --session lost--> ASKED anew, with what is left of the wait
- *       |  --own, by another limit--> ASKED to renew it (acquire_begin() only)
- *       |  --no answer in time--> 503
+ *       |  --wait timed out--> QUERYING the holder --> 409
+ *       |  --session lost--> SENT again with the remaining wait
+ *       |  --already held with another limit--> SENT as a renewal (acquire_begin() only)
+ *       |  --no response in time--> 503
  *       v
- *     ABANDONED (the client hung up, or was answered with 503): the request is taken out of the
- *     queue; if it was granted before, the grant is undone
+ *     ABANDONED (the client disconnected or got 503): the request leaves the queue, and
+ *     a grant that has already happened is undone
  *
- * To undo is delicate: the client may have asked again meanwhile, here or at another gateway, and
- * was told that it holds the lock.  So the undoing release names the grant's token and the
- * condition that nobody acquired again or renewed since (WIRE_F_UNTOUCHED), and every acquire of
- * the same owner renews what it holds.
+ * Undoing a grant is unsafe if the client has retried, through any gateway, and received a success
+ * response.  The release therefore names the fencing token and requires that the hold was not
+ * reacquired or renewed (WIRE_F_UNTOUCHED), and every acquire by the same owner renews the hold.
  *
- * The other way round, a request that its client has given up may be late on its way and come
- * behind one that was answered.  So none takes anything away that an answer has promised
- * (WIRE_F_NO_LESS). */
+ * Conversely, an abandoned request can be delayed and arrive after a successful one.
+ * WIRE_F_NO_LESS prevents it from weakening what the earlier response promised. */
 #include "tools/gateway/api/acquire.h"
 
 #include "raftstore/base/lock_name.h"
@@ -44,18 +42,18 @@
 
 struct acquire {
     struct gateway *gw;
-    struct call *call; /* NULL: abandoned. */
+    struct call *call; /* NULL once abandoned. */
     TAILQ_ENTRY(acquire) link;
-    struct boot_timer give_up; /* When an answer that should have come has not. */
-    uint64_t handle;           /* Of the command. */
-    uint64_t wait_end_ns;      /* 0 = does not wait. */
+    struct boot_timer give_up; /* Fires if the cluster's response is overdue. */
+    uint64_t handle;           /* Identifies the command for client_cancel(). */
+    uint64_t wait_end_ns;      /* 0 if the request does not wait. */
     struct buf owner, note;
-    struct acquire_terms terms; /* Its note is the one above. */
-    acquire_refuse refuse;      /* NULL: as the API does. */
-    bool renews;                /* The owner has it, by another limit. */
+    struct acquire_terms terms; /* terms.note points into `note`. */
+    acquire_refuse refuse;      /* NULL for the standard API error response. */
+    bool renews;                /* Renew instead: the owner holds the lock with another limit. */
     unsigned n_asked;
     bool is_pool;    /* The request is acquire-any, and its response names the lock. */
-    unsigned chosen; /* The path that the last result was about. */
+    unsigned chosen; /* Index of the path that the last result refers to. */
     unsigned n_paths;
     struct buf paths[];
 };
@@ -79,7 +77,7 @@ static void acquire_free(struct acquire *a)
     free(a);
 }
 
-/* The call is or will be answered: what is still under way goes on without it. */
+/* Detach and return the HTTP request.  Any command in flight continues without it. */
 static struct call *take_call(struct acquire *a)
 {
     struct call *call = a->call;
@@ -122,7 +120,7 @@ void acquire_stop_all(struct gateway *gw)
     }
 }
 
-/* ---- Undoing --------------------------------------------------------------------------- */
+/* ---- Undoing grants ---------------------------------------------------------------------- */
 
 static void on_undone(void *arg, const struct client_result *r)
 {
@@ -135,7 +133,7 @@ void acquire_undo(struct gateway *gw, struct bytes path, uint64_t token)
 {
     Hf__Command c = HF__COMMAND__INIT;
     ProtobufCBinaryData packed = pack_binary(path);
-    if (token == 0) /* A node that lies: without a token the release would name nothing. */
+    if (token == 0) /* Invalid result from a node: a release without a token identifies no hold. */
         return;
     c.op = WIRE_OP_RELEASE;
     c.flags = WIRE_F_UNTOUCHED;
@@ -143,7 +141,7 @@ void acquire_undo(struct gateway *gw, struct bytes path, uint64_t token)
     c.n_paths = 1;
     c.token = token;
     if (client_command(gw->client, &c, UNDO_MS, on_undone, gw, NULL) == 0)
-        gw->n_commands++; /* Else the gateway is at its end, and the lease ends by itself. */
+        gw->n_commands++; /* Sending fails only at shutdown; the lease then expires. */
 }
 
 static void undo(const struct acquire *a, uint64_t token)
@@ -151,7 +149,7 @@ static void undo(const struct acquire *a, uint64_t token)
     acquire_undo(a->gw, path_of(a), token);
 }
 
-/* ---- Asking ---------------------------------------------------------------------------- */
+/* ---- Sending commands -------------------------------------------------------------------- */
 
 int acquire_send(const struct call *call,
                  const struct buf *paths,
@@ -208,7 +206,7 @@ static int send_renewal(struct acquire *a)
                                  on_result, a, &a->handle);
 }
 
-/* Return: as client_command(). */
+/* Send the acquire or renew command.  Returns the result of client_command(). */
 static int ask(struct acquire *a)
 {
     struct gateway *gw = a->gw;
@@ -218,7 +216,7 @@ static int ask(struct acquire *a)
         return send_renewal(a);
     int rv = acquire_send(a->call, a->paths, a->n_paths, buf_bytes(&a->owner), &a->terms, wait_ms,
                           on_result, a, &a->handle);
-    /* While it waits no answer may come for long; but not for longer than this. */
+    /* A queued command gets no response until the wait ends, so allow the wait plus the timeout. */
     if (rv == 0 && a->wait_end_ns != 0)
         boot_timer_set(&gw->timers, &a->give_up,
                        clock_boot_ns(clock_system()) +
@@ -264,8 +262,10 @@ static void fail(struct acquire *a, int status)
         call_problem_status(call, status);
 }
 
-/* @lock_ids: one lock, or with `is_pool` the locks of which any one will do.
- * @wait_ms: 0 = does not wait. */
+/* Start an acquire operation.
+ *
+ * @lock_ids: one lock or, with `is_pool`, the locks to choose from.
+ * @wait_ms: 0 to fail immediately on a conflict. */
 static void begin(struct call *call,
                   const struct bytes *lock_ids,
                   unsigned n_lock_ids,
@@ -331,7 +331,7 @@ void handle_acquire(struct call *call)
     fields_deinit(&f);
 }
 
-/* ---- Answers --------------------------------------------------------------------------- */
+/* ---- Responses --------------------------------------------------------------------------- */
 
 static void answer_granted(struct acquire *a, const struct client_result *r)
 {
@@ -346,11 +346,12 @@ static void answer_granted(struct acquire *a, const struct client_result *r)
         return;
     }
     buf_deinit(&o);
-    undo(a, r->result->token); /* At the cluster it may last longer than by our own deadline. */
+    /* The lease may last longer in the cluster than the local deadline. */
+    undo(a, r->result->token);
     answer_too_late(take_call(a));
 }
 
-/* Who was in the way until the end? */
+/* Send the conflict response, naming the holder that the query found. */
 static void answer_holder(struct acquire *a, const Hf__QueryReply *q, const Hf__Node *n)
 {
     const Hf__Node *blocker = blocker_of(q, buf_bytes(&a->owner), a->terms.mode);
@@ -388,7 +389,8 @@ static void on_explained(void *arg, const struct client_reply *reply)
     acquire_free(a);
 }
 
-/* Why it can't be had though nobody is in the way; NULL: that is not the reason. */
+/* Return the error message for a refusal that is not a conflict with a holder, or NULL for any
+ * other result code. */
 static const char *why_not(uint32_t code)
 {
     switch (code) {
@@ -412,7 +414,7 @@ static const char *why_not(uint32_t code)
     }
 }
 
-/* It can't be had for a reason that is no holder. */
+/* Send the 409 response for a refusal that is not a conflict with a holder. */
 static void answer_not(struct call *call, uint32_t code, struct bytes lock_id, bool names_lock)
 {
     const struct problem *p = code == WIRE_CODE_DEADLOCK ? &PROBLEM_DEADLOCK : &PROBLEM_HELD;
@@ -425,7 +427,8 @@ static void answer_not(struct call *call, uint32_t code, struct bytes lock_id, b
     call_problem_json(call, p, &o);
 }
 
-/* All else that is malformed was found before. */
+/* Return the error message for WIRE_CODE_INVALID.  The gateway validates requests, so the only
+ * expected cause is a tree lock at too low a feature level. */
 static const char *why_invalid(struct bytes lock_id)
 {
     return lock_name_is_tree(lock_id) ? "the locks of whole directories need level 3 of the "
@@ -464,8 +467,9 @@ void acquire_answer_code(struct call *call,
     }
 }
 
-/* Is it to be asked in another way?  What an owner has by another limit is renewed.  If that ended meanwhile, or a
- * shared hold that waited to become exclusive, the lock is taken like any other. */
+/* Switch between acquiring and renewing, and return true if the command must be resent.  A lock
+ * that the owner holds with another limit is renewed.  If that hold has ended, or a shared hold
+ * ended while waiting to become exclusive, the lock is acquired normally. */
 static bool turns(struct acquire *a, uint32_t code)
 {
     bool exists = !a->renews && code == WIRE_CODE_EXISTS && a->refuse != NULL;
@@ -475,7 +479,7 @@ static bool turns(struct acquire *a, uint32_t code)
     return exists || ended;
 }
 
-/* Nobody wants it any more. */
+/* Handle the result of an abandoned request: undo any grant. */
 static void on_abandoned(struct acquire *a, const struct client_result *r)
 {
     a->gw->n_commands--;

@@ -7,8 +7,8 @@
 #include "tools/gateway/api/request_body.h"
 #include "tools/gateway/http/auth.h"
 
-/* The caller does not choose the lock, so it must be allowed all of them.
- * Return: false if the call has been answered. */
+/* Authorize the request for every lock in the pool, because the client does not choose which one it
+ * gets.  Returns false after sending an error response. */
 static bool may_have_all(struct call *call, const struct fields *f)
 {
     if (!access_may_change(call, f->lock_ids[0], f->owner_id))

@@ -1,28 +1,29 @@
 /* POST /locks/acquire-any for clusters below feature level 5, whose lock table has no pools.
  *
- *     LOOKING --all reads are answered--> TRYING --granted--> CHECKING --it is the only one--> 200
- *       (does this owner have one?         |  (one after      | (does this owner have an older one?)
- *        which may be free?)               |   the other)     +--> that is asked for, and this one given back
- *         ^                                |--none can be had, no wait--> 409
- *         |                                v
- *         |                              WAITING --the first grant--> LEAVING --no line any more--> CHECKING
- *         +---------the wait ran out-------|  (in all lines at once)     it is the only one--> RENEWING --> 200
- *                                          v
- *                                        ABANDONED (as in acquire.c)
+ *     QUERYING  Read every lock: does the owner hold one, and which may be free?  Then TRYING.
+ *     TRYING    Try one lock at a time.  On a grant, CHECKING.  If all fail, WAITING or 409.
+ *     WAITING   Queue for all locks.  On the first grant, LEAVING.  On timeout, QUERYING.
+ *     LEAVING   Cancel the other queued commands.  Then CHECKING.
+ *     CHECKING  If the owner has an older hold in the pool, acquire that and release the new
+ *               one.  Otherwise 200, after RENEWING if the lease is short.
+ *     RENEWING  Extend the short lease to the requested ttl.  Then 200.
  *
- * While none is waited for, one is asked for at a time: several could all be granted, and others who look for
- * one at that moment would find none.  Of those that are waited for, more than one may be granted at
- * the same moment: all but the first are given back, under the conditions of acquire.c.
+ * A request can be abandoned in any phase, as in acquire.c.
  *
- * An owner that has one of them gets that one.  So a request can be repeated when its answer was lost; and as it may
- * be repeated while the first is still at work, perhaps at another gateway, each looks again behind its grant.  Tokens
- * tell which hold is the oldest, and all of its owner's requests agree on that: whoever got a later one began to look
- * when the older one was there.
+ * Locks are tried one at a time, because concurrent attempts could all succeed and make the pool
+ * appear full to other clients.  Several queued commands can still be granted together.  All but
+ * one grant are then undone under the conditions described in acquire.c.
  *
- * What was granted to two of them can't be given back, as neither knows what the other has answered.  Where two wait
- * and several locks become free at once, that is all but one of these.  So who waits asks for a brief lease, and for
- * the whole one when it knows which lock it keeps.  With three requests at once that don't wait it may happen, too; it
- * is too rare to ask twice each time, and ends with the lease. */
+ * An owner that already holds a lock of the pool gets that lock, so a request is safe to retry.  A
+ * retry can overlap the original request, possibly on another gateway, so each request checks the
+ * pool again after its grant.  Fencing tokens identify the oldest hold, and all of the owner's
+ * requests agree on it: a request with a later grant starts its check after the older hold exists.
+ *
+ * A hold granted to two requests cannot be undone, because neither knows what the other has
+ * reported.  If two requests wait and several locks become free together, all but one of those
+ * locks would leak.  Waiting requests therefore ask for a short lease and extend it after choosing
+ * a lock.  Three concurrent requests that do not wait can also leak a lock until its lease expires,
+ * but that is too rare to justify a second command on every request. */
 #include "raftstore/client/session_retry.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
@@ -35,45 +36,45 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define CHECKED_MAX 3u              /* Times; anew when an older hold ended meanwhile. */
-#define BRIEF_MS    UINT64_C(10000) /* Lease of what is waited for: enough to choose one. */
+/* Maximum checks for an older hold.  The check repeats if that hold ends meanwhile. */
+#define CHECKED_MAX 3u
+#define BRIEF_MS    UINT64_C(10000) /* Lease for queued commands: long enough to choose a lock. */
 
 enum any_phase { LOOKING, TRYING, WAITING, LEAVING, CHECKING, RENEWING };
 
-/* One of the locks. */
+/* One lock of the pool. */
 struct candidate {
     struct acquire_any *of;
     struct buf path;
-    uint64_t handle; /* Of its command. */
+    uint64_t handle; /* Identifies the command for client_cancel(). */
     bool under_way;
-    uint64_t own_token;          /* This owner's hold at the last look; 0: none. */
-    bool is_taken;               /* Somebody else had it then. */
-    struct buf holder;           /* Who was in the way; empty: nobody that is known. */
-    uint64_t holder_deadline_ns; /* 0: it has no end of its own, or is not known. */
-    struct buf blocker;          /* What he holds, if it is another lock. */
+    uint64_t own_token;          /* Token of the owner's hold at the last query, or 0. */
+    bool is_taken;               /* Another owner had a conflicting hold at the last query. */
+    struct buf holder;           /* Conflicting owner; empty if unknown. */
+    uint64_t holder_deadline_ns; /* 0 if the conflicting hold has no known deadline. */
+    struct buf blocker;          /* Path of the conflicting lock, if it is a different one. */
 };
 
 struct acquire_any {
     struct gateway *gw;
-    struct call *call; /* NULL: abandoned, or answered. */
+    struct call *call; /* NULL once abandoned or responded to. */
     TAILQ_ENTRY(acquire_any) link;
-    struct boot_timer give_up; /* When an answer that should have come has not. */
-    uint64_t wait_end_ns;      /* 0 = does not wait. */
+    struct boot_timer give_up; /* Fires if the cluster's response is overdue. */
+    uint64_t wait_end_ns;      /* 0 if the request does not wait. */
     struct buf owner;
     struct acquire_terms terms;
-    struct buf note; /* terms.note is here. */
+    struct buf note; /* Storage for terms.note. */
     enum any_phase phase;
-    bool has_waited;      /* The next look is for the answer. */
-    unsigned n_asked;     /* Times that it began. */
-    unsigned n_checked;   /* Times that it looked for older holds. */
-    unsigned n_under_way; /* Reads or commands. */
-    unsigned next;        /* To be tried. */
-    /* What was granted and nobody was told of yet. */
-    struct candidate *granted; /* NULL: nothing. */
+    bool has_waited;      /* The wait is over; do not queue again. */
+    unsigned n_asked;     /* Number of times the operation has started. */
+    unsigned n_checked;   /* Number of checks for older holds. */
+    unsigned n_under_way; /* Queries or commands in flight. */
+    unsigned next;        /* Index of the next candidate to try. */
+    /* The grant that has not yet been reported to the client. */
+    struct candidate *granted; /* NULL if there is no grant. */
     uint64_t token, deadline_boot_ns;
-    bool is_brief; /* Its lease: to be renewed before anybody is told. */
-    unsigned
-        n_open; /* Of the candidates: 1 if the owner has one, which is the first then; else all. */
+    bool is_brief;   /* The grant has a short lease, to be extended before responding. */
+    unsigned n_open; /* Eligible candidates: only the first if the owner holds it, otherwise all. */
     unsigned n;
     struct candidate candidates[];
 };
@@ -82,7 +83,7 @@ static void look(struct acquire_any *a);
 static void begin(struct acquire_any *a);
 static void check(struct acquire_any *a);
 
-/* ---- The call --------------------------------------------------------------------------- */
+/* ---- Request lifetime -------------------------------------------------------------------- */
 
 static struct call *take_call(struct acquire_any *a)
 {
@@ -108,7 +109,7 @@ static void free_if_over(struct acquire_any *a)
     free(a);
 }
 
-/* Leave all lines. */
+/* Cancel all queued commands. */
 static void cancel_all(struct acquire_any *a)
 {
     for (unsigned i = 0; i < a->n; i++)
@@ -116,8 +117,8 @@ static void cancel_all(struct acquire_any *a)
             client_cancel(a->gw->client, a->candidates[i].handle);
 }
 
-/* What is still under way goes on without the call, and what it gets is given back.  Frees `a`, now or
- * with the last of that. */
+/* Undo any unreported grant and let commands in flight finish without the HTTP request; their
+ * grants are undone too.  Frees `a` now or when the last command completes. */
 static void abandon(struct acquire_any *a)
 {
     a->gw->n_commands += a->n_under_way;
@@ -155,7 +156,7 @@ void acquire_any_stop_all(struct gateway *gw)
     }
 }
 
-/* ---- Answers ---------------------------------------------------------------------------- */
+/* ---- Responses --------------------------------------------------------------------------- */
 
 static void answer_granted(struct acquire_any *a)
 {
@@ -166,7 +167,7 @@ static void answer_granted(struct acquire_any *a)
     json_add_u64(&o, "token", a->token);
     if (add_validity(&o, a->call, a->deadline_boot_ns)) {
         grants_add(&a->gw->grants, lock_id, buf_bytes(&a->owner), a->token);
-        a->granted = NULL; /* From now on it is the client's. */
+        a->granted = NULL; /* The client now owns the hold, so abandon() must not undo it. */
         call_answer_json(take_call(a), 200, &o);
     } else {
         buf_deinit(&o);
@@ -175,7 +176,8 @@ static void answer_granted(struct acquire_any *a)
     abandon(a);
 }
 
-/* Whether the owner has an older one can't be told. */
+/* Finish when the check for an older hold cannot be completed: report a grant with a full lease,
+ * otherwise fail. */
 static void end_unchecked(struct acquire_any *a, int status)
 {
     if (a->granted != NULL && !a->is_brief)
@@ -189,7 +191,8 @@ static void on_give_up(struct boot_timer *t)
     end_unchecked(t->arg, -ETIMEDOUT);
 }
 
-/* Whoever has to come again wants to know when: what has an end goes before what has none. */
+/* Return the candidate whose conflicting hold expires first, so that the client knows when to
+ * retry.  Holds with no deadline rank last. */
 static const struct candidate *soonest(const struct acquire_any *a)
 {
     const struct candidate *best = &a->candidates[0];
@@ -218,7 +221,8 @@ static void answer_taken(struct acquire_any *a)
     abandon(a);
 }
 
-/* @blocker: what he holds, if it is another lock; else empty. */
+/* Record a candidate's conflicting holder.  `blocker` is the conflicting lock if it is a different
+ * one, otherwise empty. */
 static void
 note_holder(struct candidate *c, struct bytes owner, uint64_t deadline_ns, struct bytes blocker)
 {
@@ -227,7 +231,7 @@ note_holder(struct candidate *c, struct bytes owner, uint64_t deadline_ns, struc
     c->holder_deadline_ns = deadline_ns;
 }
 
-/* ---- Asking ----------------------------------------------------------------------------- */
+/* ---- Sending commands -------------------------------------------------------------------- */
 
 static void give_up_after(struct acquire_any *a, uint64_t ms)
 {
@@ -236,13 +240,13 @@ static void give_up_after(struct acquire_any *a, uint64_t ms)
 
 static void on_result(void *arg, const struct client_result *r);
 
-/* Are the leases that are waited for shorter than what was asked for? */
+/* Return true if queued commands use a shorter lease than the client requested. */
 static bool waits_for_brief(const struct acquire_any *a)
 {
     return a->n_open > 1 && a->terms.ttl_ms > BRIEF_MS;
 }
 
-/* Return: as client_command(). */
+/* Send the acquire command for one candidate.  Returns the result of client_command(). */
 static int ask(struct candidate *c, uint64_t wait_ms)
 {
     struct acquire_any *a = c->of;
@@ -270,7 +274,8 @@ static void wait_for_all(struct acquire_any *a, uint64_t wait_ms)
     }
 }
 
-/* The next one that may be free; there is none: wait, or say so. */
+/* Try the next lock that may be free.  If none is left, wait for all of them or respond with 409.
+ */
 static void try_next(struct acquire_any *a)
 {
     a->phase = TRYING;
@@ -289,9 +294,9 @@ static void try_next(struct acquire_any *a)
         answer_taken(a);
 }
 
-/* ---- What was granted --------------------------------------------------------------------- */
+/* ---- Grants ------------------------------------------------------------------------------ */
 
-/* Of two holds the older one is kept, and the other one given back. */
+/* Record a grant.  If there are now two, keep the older one and undo the other. */
 static void keep(struct candidate *c, const struct client_result *r)
 {
     struct acquire_any *a = c->of;
@@ -307,7 +312,7 @@ static void keep(struct candidate *c, const struct client_result *r)
     a->is_brief = a->phase != TRYING && waits_for_brief(a);
 }
 
-/* It is the only one. */
+/* Finish with the chosen grant, first extending its lease if it is short. */
 static void settle(struct acquire_any *a)
 {
     if (!a->is_brief) {
@@ -326,7 +331,8 @@ static void on_renewed(struct acquire_any *a, const struct client_result *r)
     const uint64_t token = a->token;
     if (r->status < 0) {
         fail(a, r->status);
-    } else if (r->result->code != WIRE_CODE_OK) { /* It has ended, and somebody else has it. */
+        /* The short lease expired and another owner has the lock. */
+    } else if (r->result->code != WIRE_CODE_OK) {
         boot_timer_stop(&a->gw->timers, &a->give_up);
         a->granted = NULL;
         if (a->n_asked < CLIENT_ATTEMPTS_MAX)
@@ -341,11 +347,11 @@ static void on_renewed(struct acquire_any *a, const struct client_result *r)
         if (a->token == token)
             answer_granted(a);
         else
-            check(a); /* It had ended, and is a new one now. */
+            check(a); /* The short lease expired, so this is a new hold. */
     }
 }
 
-/* The first grant, or what came of another request behind it. */
+/* Handle the first grant, or the result of another command that completes after it. */
 static void on_granted(struct candidate *c, const struct client_result *r)
 {
     struct acquire_any *a = c->of;
@@ -358,12 +364,13 @@ static void on_granted(struct candidate *c, const struct client_result *r)
         cancel_all(a);
     }
     if (a->phase == TRYING && before != NULL && a->granted != before)
-        answer_granted(a); /* It has the older one. */
+        answer_granted(a); /* The owner's older hold was reacquired. */
     else if (a->n_under_way == 0)
         check(a);
 }
 
-/* A read has come to its end.  Return: false: nobody wants to know any more, and `c` may be gone. */
+/* Account for a completed query.  Returns false if the request was abandoned, in which case `c` may
+ * have been freed. */
 static bool read_done(struct candidate *c)
 {
     struct acquire_any *a = c->of;
@@ -398,7 +405,7 @@ static void on_checked(void *arg, const struct client_reply *reply)
         settle(a);
 }
 
-/* Does the owner have an older one, too? */
+/* Query the other locks of the pool for an older hold by the same owner. */
 static void check(struct acquire_any *a)
 {
     a->phase = CHECKING;
@@ -424,7 +431,7 @@ static void check(struct acquire_any *a)
 
 /* ---- Results ------------------------------------------------------------------------------ */
 
-/* Nobody wants it any more. */
+/* Handle a result for an abandoned request: undo any grant. */
 static void on_abandoned(struct candidate *c, const struct client_result *r)
 {
     struct acquire_any *a = c->of;
@@ -441,7 +448,7 @@ static void on_taken(struct candidate *c, const struct client_result *r)
         note_holder(c, pack_bytes(r->result->holder), r->result->holder_deadline_ns,
                     pack_bytes(r->result->holder_path));
         if (c->own_token != 0 && a->n_asked < CLIENT_ATTEMPTS_MAX)
-            begin(a); /* The owner's hold has ended meanwhile: all are open again. */
+            begin(a); /* The owner's hold has ended, so all locks are eligible again. */
         else
             try_next(a);
     } else if (a->n_under_way == 0) {
@@ -470,7 +477,7 @@ static void on_result(void *arg, const struct client_result *r)
         on_taken(c, r);
     } else if ((client_is_session_loss(code) || code == WIRE_CODE_NOT_HELD) &&
                a->n_asked < CLIENT_ATTEMPTS_MAX) {
-        if (a->n_under_way == 0) /* The others hear the same. */
+        if (a->n_under_way == 0) /* Wait for the other commands, which fail in the same way. */
             begin(a);
     } else {
         acquire_answer_code(take_call(a), r->result, buf_bytes(&c->path), true);
@@ -478,7 +485,7 @@ static void on_result(void *arg, const struct client_result *r)
     }
 }
 
-/* ---- Looking ---------------------------------------------------------------------------- */
+/* ---- Querying the pool ------------------------------------------------------------------- */
 
 static void look_at(struct candidate *c, const Hf__Node *n)
 {
@@ -494,7 +501,7 @@ static void look_at(struct candidate *c, const Hf__Node *n)
     }
 }
 
-/* What the owner has already is the only one that it can get; of several, the oldest. */
+/* If the owner already holds locks of the pool, make the oldest the only eligible candidate. */
 static void choose(struct acquire_any *a)
 {
     struct candidate *first = &a->candidates[0], *own = NULL;
@@ -554,7 +561,7 @@ static void begin(struct acquire_any *a)
     look(a);
 }
 
-/* ---- The request ------------------------------------------------------------------------ */
+/* ---- Entry point ------------------------------------------------------------------------- */
 
 void acquire_any_compat(struct call *call,
                         const struct buf *pool,

@@ -9,7 +9,8 @@
 
 #include <stdlib.h>
 
-/* The trees that a lock is in follow from its name. */
+/* Return true if `blocker` is a tree lock that contains `lock_id`.  Its name then follows from
+ * `lock_id` and is no secret. */
 static bool is_above(struct bytes blocker, struct bytes lock_id)
 {
     return !lock_name_is_tree(lock_id) ||

@@ -1,11 +1,11 @@
-/* Take a lock away from those who hold it, as `holdfast break` does.
+/* POST /locks/break forcibly releases a lock, as `holdfast break` does.
  *
- *     with a token:     a read of that hold, to tell of it -> BREAK of the token
- *     without a token:  a read of all holds -> BREAK of each; and so on, until as many have ended as
- *                       there were at first, or nobody holds it
+ *     with a token:     query that hold for the response, then BREAK the token
+ *     without a token:  query all holds and BREAK each; repeat until as many holds have
+ *                       ended as there were at first, or the lock is free
  *
- * Each BREAK carries as its owner whom the gateway asks for, http/SUBJECT/ (tools/gateway/codec/owner_id.h): the lock table
- * does not look at it, and the nodes' audit names the subject. */
+ * Each BREAK carries http/SUBJECT/ as its owner (codec/owner_id.h).  The lock table ignores it, but
+ * the nodes' audit log records the subject. */
 #include "tools/gateway/api/break.h"
 
 #include "raftstore/base/log.h"
@@ -24,38 +24,38 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define TOLD_MAX    1024u /* Holds in one answer, as in that of a GET. */
-#define ORDERED_MAX 64u   /* Under way at once: others have requests as well. */
+#define TOLD_MAX    1024u /* Maximum holds listed in a response, as for GET. */
+#define ORDERED_MAX 64u   /* Maximum commands in flight, to leave room for other requests. */
 
 struct breaking;
 
-/* A hold that shall end. */
+/* A hold to break. */
 struct target {
     struct breaking *breaking;
     uint64_t token;
-    struct buf shown; /* As it was; empty: not known, or not to be told. */
+    struct buf shown; /* The hold as JSON; empty if it is unknown or must not be reported. */
 };
 
 struct breaking {
     struct gateway *gw;
-    struct call *call; /* NULL: the client is gone. */
+    struct call *call; /* NULL after the client disconnects. */
     struct buf path, owner, reason;
-    uint64_t token; /* The only one that is meant; 0 = all who hold the lock. */
+    uint64_t token; /* Fencing token of the hold to break, or 0 for all holds. */
     uint64_t end_ns;
-    struct target *targets; /* Of the last read. */
+    struct target *targets; /* Holds found by the last query. */
     size_t n_targets;
     size_t n_ordered;
     size_t n_answered;
-    uint64_t n_wanted; /* So many held it at first. */
-    uint64_t n_ended;  /* Of them, broken or given up meanwhile. */
+    uint64_t n_wanted; /* Number of holds at the first query. */
+    uint64_t n_ended;  /* Holds broken, or released by their owners meanwhile. */
     uint64_t n_broken;
-    struct buf broken;          /* What is told of them: elements of a list, */
-    unsigned n_told;            /* so many. */
-    int status;                 /* The first failure, which ends it. */
-    uint32_t code;              /* What the lock table said to a BREAK that ended nothing. */
-    bool told;                  /* To the audit. */
-    char why[200];              /* The nodes' sentence for a denial. */
-    struct trace_context trace; /* The call's, which may be gone. */
+    struct buf broken;          /* The broken holds, as JSON array elements. */
+    unsigned n_told;            /* Broken holds eligible for listing in `broken`. */
+    int status;                 /* The first error, which ends the operation. */
+    uint32_t code;              /* Result code of the last BREAK that ended no hold. */
+    bool told;                  /* The audit record has been written. */
+    char why[200];              /* The node's error message for a denial. */
+    struct trace_context trace; /* A copy, because the HTTP request may be freed first. */
 };
 
 static void drop_targets(struct breaking *b)
@@ -84,7 +84,7 @@ static void on_gone(struct call *call)
     b->gw->n_commands++;
 }
 
-/* ---- Answers --------------------------------------------------------------------------- */
+/* ---- Responses --------------------------------------------------------------------------- */
 
 static void answer_broken(struct breaking *b)
 {
@@ -106,7 +106,7 @@ static void refuse(struct breaking *b, const struct problem *p, const char *why)
 static void answer_failure(struct breaking *b)
 {
     if (b->status == -EBUSY && b->n_broken > 0)
-        b->status = -ETIMEDOUT; /* Not nothing was done. */
+        b->status = -ETIMEDOUT; /* -EBUSY would wrongly report that nothing was done. */
     if (b->status == -EPERM)
         call_problem(
             b->call, &PROBLEM_FORBIDDEN,
@@ -157,18 +157,19 @@ static int order(struct target *t)
     c.n_paths = 1;
     c.owner = pack_binary(buf_bytes(&b->owner));
     c.token = t->token;
-    c.note = pack_binary(buf_bytes(&b->reason)); /* For the nodes' audit. */
+    c.note = pack_binary(buf_bytes(&b->reason)); /* Recorded in the nodes' audit log. */
     return client_command_traced(b->gw->client, &c, &b->trace, b->gw->options->timeout_ms,
                                  on_result, t, NULL);
 }
 
-/* All have an answer.  Are there others, or has the gateway's session ended meanwhile? */
+/* Called when all commands of a round have completed.  Starts another round if holds remain or the
+ * gateway's session was lost; otherwise responds. */
 static void finish_round(struct breaking *b)
 {
     bool all = b->token != 0 ? !client_is_session_loss(b->code)
                              : b->n_broken > 0 && b->n_ended >= b->n_wanted;
     if (b->call != NULL && b->status == 0 && !all) {
-        /* Some may be left when the time is over: the same request goes on with them. */
+        /* Holds may remain at the timeout.  A retry of the request breaks the rest. */
         bool late = clock_boot_ns(clock_system()) >= b->end_ns;
         b->status = late ? -ETIMEDOUT : read_holds(b);
         if (b->status == 0)
@@ -183,7 +184,7 @@ static void order_some(struct breaking *b)
            b->n_ordered - b->n_answered < ORDERED_MAX) {
         int rv = order(&b->targets[b->n_ordered]);
         if (rv == -EBUSY && b->n_ordered > b->n_answered)
-            return; /* With the next answer there is room. */
+            return; /* Retry when the next result frees a slot. */
         b->status = rv;
         b->n_ordered += rv == 0;
     }
@@ -219,7 +220,8 @@ static struct buf hold_json(const struct gateway *gw, const Hf__Hold *h)
     return o;
 }
 
-/* What the last read found.  Of a token nothing need be known: the lock table judges it. */
+/* Build the list of holds to break from a query result.  An explicit token is a target even if the
+ * query did not find it, because the lock table validates it. */
 static void take_targets(struct breaking *b, const Hf__Node *n)
 {
     bool here = n != NULL && bytes_equal(pack_bytes(n->path), buf_bytes(&b->path));

@@ -1,14 +1,14 @@
-/* Taking locks away for calls, whatever protocol they speak. */
+/* Forcibly releases locks, for POST /locks/break and for Terraform's force-unlock. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_BREAK_H
 #define HOLDFAST_TOOLS_GATEWAY_API_BREAK_H
 
 #include "tools/gateway/http/request.h"
 
-/* End a hold, or all of a lock, and answer the call as POST /locks/break does.  Whether the caller may has
- * been asked before; the nodes judge the gateway.
+/* Break one hold or all holds of a lock, and respond as POST /locks/break does.  The caller must
+ * have authorized the client; the nodes authorize the gateway.
  *
- * @token:  of the hold that is meant; 0 = of all who hold the lock.
- * @reason: for the audit; may be empty. */
+ * @token: fencing token of the hold, or 0 for all holds.
+ * @reason: text for the audit log; may be empty. */
 void break_begin(struct call *call, struct bytes lock_id, uint64_t token, struct bytes reason);
 
 #endif

@@ -34,7 +34,8 @@ static void ask(struct cluster_watch *w, bool leader)
     ask_again_later(w);
 }
 
-/* Return: the watch that still waits for the answer; NULL: nobody does. */
+/* Free a completed query.  Returns its watch, or NULL if the watch has since been stopped or
+ * restarted with another client. */
 static struct cluster_watch *take_question(struct question *question)
 {
     struct cluster_watch *w = question->watch;
@@ -43,7 +44,7 @@ static struct cluster_watch *take_question(struct question *question)
     return is_open ? w : NULL;
 }
 
-/* ---- What a node says ------------------------------------------------------------------ */
+/* ---- Node status ------------------------------------------------------------------------- */
 
 static const char *role_name(Hf__Member__Role role)
 {
@@ -52,7 +53,8 @@ static const char *role_name(Hf__Member__Role role)
                                                : "spare";
 }
 
-/* Is the one who answers connected to it?  An older node does not tell. */
+/* Return true if the responding node is connected to this member.  Older nodes do not report that,
+ * so their members count as reachable. */
 static bool is_reached(const Hf__Status *s, const Hf__Member *m)
 {
     return m->node_id == s->node_id || s->level_newest == 0 || m->level_known;
@@ -92,9 +94,10 @@ static bool has_majority(const Hf__QueryReply *q)
     return strcmp(q->status->state, "leader") == 0 && 2 * n_reached > n_voters;
 }
 
-/* ---- Telling --------------------------------------------------------------------------- */
+/* ---- Publishing events ------------------------------------------------------------------- */
 
-/* @event: an open object; taken over. */
+/* Add the node list to `event`, publish it if it has changed, and schedule the next poll.  Takes
+ * ownership of `event`, an open JSON object. */
 static void tell(struct cluster_watch *w, struct buf event, const struct buf *nodes)
 {
     json_add_list(&event, "nodes", buf_bytes(nodes));
@@ -107,7 +110,7 @@ static void tell(struct cluster_watch *w, struct buf event, const struct buf *no
     ask_again_later(w);
 }
 
-/* What needs no majority to be known. */
+/* Publish the status that is available without a quorum. */
 static void tell_outage(struct cluster_watch *w, const struct buf *nodes)
 {
     char reason[CLIENT_REASON_BYTES] = "";
@@ -126,7 +129,7 @@ static void on_leader(void *arg, const struct client_reply *reply)
     if (w == NULL)
         return;
     if (reply->status != 0 || q->status == NULL || q->status->counts == NULL || !has_majority(q)) {
-        ask(w, false); /* Who is away, as another node sees it? */
+        ask(w, false); /* Ask any node which members are unreachable. */
         return;
     }
     const Hf__Counts *c = q->status->counts;
@@ -153,7 +156,7 @@ static void on_any(void *arg, const struct client_reply *reply)
     tell_outage(w, reply->status == 0 ? &w->nodes : &w->nodes_away);
 }
 
-/* ---- Beginning and end ----------------------------------------------------------------- */
+/* ---- Start and stop ---------------------------------------------------------------------- */
 
 static void on_time(struct boot_timer *t)
 {

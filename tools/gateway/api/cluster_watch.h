@@ -1,8 +1,8 @@
-/* How the cluster is, for those who watch all of it (GET /events): its nodes, which of them leads,
- * whether a majority answers, and how full its lock table is.
+/* Polls the cluster status for subscribers of GET /events: the nodes, the leader, whether there is
+ * a quorum, and lock table usage.
  *
- * However many watch, a node is asked once in two seconds, and only as long as somebody does.  What
- * has changed since is told as the event "cluster". */
+ * While there is at least one subscriber, one node is queried every two seconds.  A change is
+ * published as a "cluster" event. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_CLUSTER_WATCH_H
 #define HOLDFAST_TOOLS_GATEWAY_API_CLUSTER_WATCH_H
 
@@ -10,21 +10,22 @@
 
 struct cluster_watch {
     struct gateway *gw;
-    struct client *client; /* The one that asks; NULL: nobody watches. */
+    struct client *client; /* Sends the queries; NULL if there are no subscribers. */
     struct boot_timer timer;
-    struct buf nodes;      /* As the last answer had them: elements of a JSON list. */
-    struct buf nodes_away; /* The same, but none can be reached. */
-    struct buf told;       /* The last event's data; empty: none yet. */
-    uint64_t index;        /* In the cluster's log, at that time. */
-    void (*tell)(void *arg, uint64_t index, struct bytes data); /* To all who watch. */
+    struct buf nodes;      /* Nodes in the last response, as JSON array elements. */
+    struct buf nodes_away; /* A copy of `nodes` with every node marked unreachable. */
+    struct buf told;       /* Data of the last event; empty before the first. */
+    uint64_t index;        /* Raft log index of the last leader status. */
+    /* Sends an event to all subscribers. */
+    void (*tell)(void *arg, uint64_t index, struct bytes data);
     void *arg;
 };
 
-/* Somebody watches; `client` lives until cluster_watch_end(). */
+/* Start polling.  `client` must stay valid until cluster_watch_end(). */
 void cluster_watch_begin(struct cluster_watch *w, struct client *client);
 
-/* Nobody does any more.  Answers that are under way are dropped, but w must outlive them: they come
- * before the client is closed. */
+/* Stop polling.  Responses in flight are discarded, but `w` must outlive them; they arrive before
+ * the client finishes closing. */
 void cluster_watch_end(struct cluster_watch *w);
 
 #endif

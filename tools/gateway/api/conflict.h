@@ -1,15 +1,16 @@
-/* Answers that a lock can't be had since somebody holds it, or another one that is in its way. */
+/* Sends the 409 response for an acquire that conflicts with a holder of the lock or of an
+ * overlapping lock. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_CONFLICT_H
 #define HOLDFAST_TOOLS_GATEWAY_API_CONFLICT_H
 
 #include "tools/gateway/http/request.h"
 
 struct taken {
-    struct bytes lock_id; /* That was asked for. */
-    struct bytes holder;  /* Empty: nobody that is known. */
+    struct bytes lock_id; /* The requested lock. */
+    struct bytes holder;  /* Conflicting owner; empty if unknown. */
     uint64_t holder_deadline_ns;
-    struct bytes blocker; /* What he holds, if it is another lock; else empty. */
-    bool names_lock;      /* The answer has `lock_id`. */
+    struct bytes blocker; /* The conflicting lock if it is a different one, otherwise empty. */
+    bool names_lock;      /* Include `lock_id` in the response. */
 };
 
 void taken_answer(struct call *call, const struct taken *t);

@@ -1,4 +1,3 @@
-/* What a client of the streams reads of an event. */
 #include "tools/gateway/api/event_json.h"
 
 #include "raftstore/wire/codes.h"
@@ -31,12 +30,12 @@ const char *event_name(const Hf__Event *e)
         return "written";
     case WIRE_EFFECT_REMOVED:
         return "removed";
-    default: /* Of sessions and directories. */
+    default: /* Session and directory events. */
         return NULL;
     }
 }
 
-/* Of a hold, or of a request for one. */
+/* Add the members that describe the event's hold or waiter. */
 static void add_hold(struct buf *o, const struct gateway *gw, const Hf__Event *e)
 {
     add_owner(o, pack_bytes(e->owner));
@@ -61,7 +60,8 @@ static void add_hold(struct buf *o, const struct gateway *gw, const Hf__Event *e
 struct buf event_json(const struct gateway *gw, const Hf__Event *e, bool old_name, bool new_name)
 {
     struct buf o = json_begin();
-    bool of_file = e->type == WIRE_EFFECT_FILE || e->type == WIRE_EFFECT_REMOVED; /* Nobody's. */
+    /* File events have no owner. */
+    bool of_file = e->type == WIRE_EFFECT_FILE || e->type == WIRE_EFFECT_REMOVED;
     if (old_name)
         json_add_bytes(&o, "lock_id", pack_bytes(e->path));
     if (new_name && e->path2.len > 0 && !of_file)

@@ -1,15 +1,16 @@
-/* Events of the cluster in the words of the API. */
+/* Converts cluster events to the names and JSON of the HTTP event streams. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_EVENT_JSON_H
 #define HOLDFAST_TOOLS_GATEWAY_API_EVENT_JSON_H
 
 #include "tools/gateway/core/gateway.h"
 
-/* "granted"; NULL: it is not for clients of the API. */
+/* Return the API name of an event, such as "granted", or NULL if the API does not expose it. */
 const char *event_name(const Hf__Event *e);
 
-/* Its data, the caller's.  A renaming has two names.
+/* Return the event as JSON in a buffer that the caller owns.
  *
- * @old_name, @new_name: is that one told? */
+ * @old_name: include `lock_id`.
+ * @new_name: include `new_lock_id` for a rename. */
 struct buf event_json(const struct gateway *gw, const Hf__Event *e, bool old_name, bool new_name);
 
 #endif

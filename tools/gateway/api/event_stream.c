@@ -20,52 +20,52 @@
 #include <uthash.h>
 
 #define BEAT_NS        (UINT64_C(15) * NS_PER_S)
-#define OUT_BYTES_MAX  262144u /* Unsent; a client that is slower than that is let go. */
-#define HELD_BACK_MAX  1024u   /* Events behind the read of the state. */
+#define OUT_BYTES_MAX  262144u /* A client with more unsent bytes than this is disconnected. */
+#define HELD_BACK_MAX  1024u   /* Maximum events buffered during a state query. */
 #define STATE_RETRY_NS NS_PER_S
 
 struct stream {
     TAILQ_ENTRY(stream) link; /* In topic.streams. */
     struct topic *topic;
-    struct call *call; /* NULL: ended; the read of the state is still under way. */
-    struct buf out;    /* Not sent yet. */
-    struct buf prefix; /* Only of names that begin so. */
-    uint64_t index;    /* What is up to this log index is known to the client. */
-    bool reading;      /* The state. */
-    bool again;        /* Read it once more: there was a gap meanwhile. */
-    bool ending;       /* Behind what is in `out`. */
-    bool idle;         /* Suspended: nothing to send. */
-    bool unread;       /* libmicrohttpd has let go of it. */
+    struct call *call; /* NULL if the stream has ended but is not yet freed. */
+    struct buf out;    /* Unsent output. */
+    struct buf prefix; /* Only events for names with this prefix are sent. */
+    uint64_t index;    /* The client has the state up to this log index. */
+    bool reading;      /* A state query is in flight. */
+    bool again;        /* Repeat the state query, because events were missed during it. */
+    bool ending;       /* End the stream after sending `out`. */
+    bool idle;         /* The connection is suspended because there is nothing to send. */
+    bool unread;       /* libmicrohttpd has released the content reader. */
     struct boot_timer retry;
-    struct boot_timer end; /* When its token ends. */
+    struct boot_timer end; /* Fires when the client's access token expires. */
     struct held_back {
         uint64_t index;
         struct buf text;
-    } * held_back; /* Events that came while the state was read. */
+    } * held_back; /* Events received during the state query. */
     size_t n_held_back;
 };
 TAILQ_HEAD(stream_list, stream);
 
-/* A watched path; "": everything. */
+/* A watched path and its streams.  The empty path watches all locks. */
 struct topic {
     UT_hash_handle hh;
     struct streams *streams;
     struct stream_list list;
-    uint64_t version; /* Of the subscription that has it. */
+    uint64_t version; /* First subscription version that includes this path. */
     size_t path_size;
-    char path[]; /* Terminated, too: no path has a NUL. */
+    char path[]; /* NUL-terminated; paths contain no NUL. */
 };
 
 struct streams {
     struct gateway *gw;
     struct topic *topics;
-    struct client *client; /* NULL while nobody watches. */
-    uint64_t version;      /* Of the subscription that is wanted, */
-    uint64_t in_force;     /* and of the last one that is in force. */
+    struct client *client; /* NULL while there are no streams. */
+    uint64_t version;      /* Latest subscription version requested. */
+    uint64_t in_force;     /* Latest subscription version confirmed by the cluster. */
     struct boot_timer beat;
-    struct cluster_watch cluster; /* While somebody watches everything. */
+    struct cluster_watch cluster; /* Active while a stream watches all locks. */
     unsigned n;
-    unsigned n_clients; /* Not closed yet. */
+    unsigned n_clients; /* Cluster clients that have not finished closing. */
     void (*on_closed)(void *arg);
     void *arg;
 };
@@ -80,7 +80,7 @@ static void wake(struct stream *s)
     conn_resume(s->call->conn);
 }
 
-/* End behind what is on its way. */
+/* End the stream after its buffered output is sent. */
 static void stop(struct stream *s)
 {
     s->ending = true;
@@ -101,7 +101,7 @@ static void send_text(struct stream *s, struct bytes text)
     wake(s);
 }
 
-/* @data: an object, which has no line's end in it. */
+/* Append a server-sent event.  `data` is a JSON object without newlines. */
 static void write_event(struct buf *out, const char *name, uint64_t index, struct bytes data)
 {
     buf_printf(out, "event: %s\nid: %llu\ndata: ", name, (unsigned long long)index);
@@ -109,7 +109,7 @@ static void write_event(struct buf *out, const char *name, uint64_t index, struc
     buf_add(out, "\n\n", 2);
 }
 
-/* The same; takes the object over. */
+/* Append a server-sent event and free `data`. */
 static void format_event(struct buf *out, const char *name, uint64_t index, struct buf data)
 {
     write_event(out, name, index, buf_bytes(&data));
@@ -135,7 +135,7 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
     return 0;
 }
 
-/* ---- The client that listens ----------------------------------------------------------- */
+/* ---- Cluster subscription ---------------------------------------------------------------- */
 
 static void subscribe(struct streams *ss)
 {
@@ -172,7 +172,7 @@ static int open_client(struct streams *ss)
     int rv = client_new(&config, &ss->client);
     if (rv == 0)
         ss->n_clients++;
-    ss->version = ss->in_force = 0; /* They are the client's. */
+    ss->version = ss->in_force = 0; /* Subscription versions are specific to a client. */
     return rv;
 }
 
@@ -244,7 +244,7 @@ static void stream_free(struct stream *s)
     free(s);
 }
 
-/* The answer is over, or its client is gone. */
+/* Detach a stream whose response has ended or whose client has disconnected. */
 static void stream_end(struct stream *s)
 {
     struct topic *t = s->topic;
@@ -266,18 +266,18 @@ static void stream_end(struct stream *s)
     }
     if (ss->n == 0) {
         boot_timer_stop(&ss->gw->timers, &ss->beat);
-        close_client(ss); /* Answers the reads that are under way. */
+        close_client(ss); /* Completes the queries in flight. */
     }
 }
 
 static void on_stream_gone(struct call *call)
 {
     struct stream *s = call->op;
-    s->idle = false; /* The connection is resumed by the one who calls this. */
+    s->idle = false; /* The caller resumes the connection. */
     stream_end(s);
 }
 
-/* libmicrohttpd is done with the answer: nothing reads from it any more. */
+/* Called when libmicrohttpd has finished with the response and reads no more from the stream. */
 static void on_reader_free(void *arg)
 {
     struct stream *s = arg;
@@ -285,11 +285,11 @@ static void on_reader_free(void *arg)
         s->call->on_gone = NULL;
     stream_end(s);
     s->unread = true;
-    if (!s->reading) /* Else on_state() frees it. */
+    if (!s->reading) /* Otherwise on_state() frees the stream. */
         stream_free(s);
 }
 
-/* ---- The state ------------------------------------------------------------------------- */
+/* ---- State queries ----------------------------------------------------------------------- */
 
 static void on_state(void *arg, const struct client_reply *reply);
 
@@ -300,7 +300,7 @@ static void read_state(struct stream *s)
     q.path = pack_binary(bytes_of(s->topic->path, s->topic->path_size));
     q.brief = true;
     if (s->topic->version > s->topic->streams->in_force)
-        return; /* on_watch() comes here again. */
+        return; /* on_watch() retries once the subscription is active. */
     if (s->reading) {
         s->again = true;
         return;
@@ -344,7 +344,7 @@ static void on_state(void *arg, const struct client_reply *reply)
 {
     struct stream *s = arg;
     s->reading = false;
-    if (s->call == NULL) { /* It ended meanwhile. */
+    if (s->call == NULL) { /* The stream ended during the query. */
         if (s->unread)
             stream_free(s);
         return;
@@ -354,7 +354,7 @@ static void on_state(void *arg, const struct client_reply *reply)
             access_sees(s->call, bytes_of(s->topic->path, s->topic->path_size)))
             send_state(s, reply);
         else
-            stop(s); /* The policy has changed. */
+            stop(s); /* A policy change has revoked read access. */
         return;
     }
     s->again = false;
@@ -367,7 +367,7 @@ static void on_state(void *arg, const struct client_reply *reply)
 static void hold_back(struct stream *s, uint64_t index, struct bytes text)
 {
     if (s->n_held_back == HELD_BACK_MAX) {
-        drop_held_back(s); /* A later state has them all. */
+        drop_held_back(s); /* The repeated state query covers these events. */
         s->again = true;
     }
     s->held_back = xrealloc(s->held_back, (s->n_held_back + 1) * sizeof *s->held_back);
@@ -376,8 +376,8 @@ static void hold_back(struct stream *s, uint64_t index, struct bytes text)
     buf_add(&h->text, text.data, text.size);
 }
 
-/* Something that happened, as text for those who may read the path, of a renaming those who may
- * read both, the old one only, or the new one only. */
+/* A formatted event.  A rename has three variants, for clients that may read both names (`text`),
+ * only the old name, or only the new name. */
 struct news {
     struct bytes path, path2;
     uint64_t index;
@@ -390,7 +390,8 @@ static bool begins(struct bytes path, const struct buf *prefix)
            (prefix->size == 0 || memcmp(path.data, prefix->data, prefix->size) == 0);
 }
 
-/* Return: the text for who listens on this stream; NULL: it is none of its business. */
+/* Return the variant of the event to send on this stream, or NULL if it is filtered out or not
+ * readable. */
 static const struct buf *choose_text(const struct stream *s, const struct news *n)
 {
     if (!begins(n->path, &s->prefix) && (n->path2.size == 0 || !begins(n->path2, &s->prefix)))
@@ -417,14 +418,15 @@ static void tell_topic(struct topic *t, const struct news *n)
     }
 }
 
-/* Are the first `n` bytes of p a path, or something above it? */
+/* Return true if the first `n` bytes of `p` equal `path` or one of its ancestors. */
 static bool is_above(const char *p, size_t n, struct bytes path)
 {
     return n <= path.size && memcmp(p, path.data, n) == 0 &&
            (n == path.size || ((const char *)path.data)[n] == '/');
 }
 
-/* To those who watch the path or anything above it, but for those who watch `told` so. */
+/* Send an event to the streams that watch `path` or an ancestor, except those that already received
+ * it through `notified`. */
 static void tell(struct streams *ss, struct bytes path, struct bytes told, const struct news *news)
 {
     const char *p = path.data;
@@ -446,7 +448,8 @@ static void on_event(void *arg, const Hf__Event *e)
     const char *name = event_name(e);
     struct news n = {
         pack_bytes(e->path), pack_bytes(e->path2), e->index, BUF_INIT, BUF_INIT, BUF_INIT};
-    /* A removed file has no lock id, so the last event of its hold is a rename without a new one. */
+    /* A removed file has no lock_id, so the last event of its hold is a rename without a new name.
+     */
     if (name == NULL || event_path_is_removed(n.path))
         return;
     if (event_path_is_removed(n.path2))
@@ -486,7 +489,8 @@ static void read_first(struct stream *s)
         read_state(s);
 }
 
-/* What a read sees from now on and the events behind it leave no gap. */
+/* Called when a subscription becomes active.  From now on, no event is missed between a state query
+ * and the events that follow it. */
 static void on_watch(void *arg, uint64_t version, uint64_t index)
 {
     struct streams *ss = arg;
@@ -511,7 +515,7 @@ static void on_cluster(void *arg, uint64_t index, struct bytes data)
     send_cluster(s, index, data);
 }
 
-/* A comment: so that a dead connection is noticed, by both sides. */
+/* Send an SSE comment as a heartbeat, so that both sides detect a dead connection. */
 static void beat(struct stream *s)
 {
     send_text(s, bytes_str(": still here\n\n"));
@@ -524,14 +528,14 @@ static void on_beat(struct boot_timer *timer)
     each_stream(ss, beat);
 }
 
-/* ---- Beginning and end ----------------------------------------------------------------- */
+/* ---- Start and stop ---------------------------------------------------------------------- */
 
 static void on_token_end(struct boot_timer *t)
 {
     stop(t->arg);
 }
 
-/* No stream outlives the token that opened it. */
+/* End the stream when the access token that opened it expires. */
 static void limit_to_token(struct stream *s)
 {
     int64_t end_s = guard_caller_end_s(s->call->caller);
@@ -544,15 +548,15 @@ static void limit_to_token(struct stream *s)
                    clock_boot_ns(clock_system()) + left_ns);
 }
 
-/* For proxies, so that each event passes at once: nginx holds an answer back until it has some
- * kilobytes of it, and whatever compresses does so, too. */
+/* Ask proxies to forward each event immediately.  By default nginx and compressing proxies buffer
+ * several kilobytes of a response. */
 static void add_passage(struct call *call)
 {
     call_header(call, "X-Accel-Buffering", "no");
     call_header(call, "Cache-Control", "no-transform");
 }
 
-/* Who watches everything is told of the cluster, too. */
+/* Start sending cluster status events on a stream that watches all locks. */
 static void begin_cluster(struct stream *s)
 {
     struct streams *ss = s->topic->streams;
@@ -562,7 +566,8 @@ static void begin_cluster(struct stream *s)
         send_cluster(s, ss->cluster.index, buf_bytes(&ss->cluster.told));
 }
 
-/* Of everything, or of names with a prefix.  Return: false: the call is answered. */
+/* Parse the optional `prefix` parameter of GET /events.  Returns false after sending an error
+ * response. */
 static bool take_prefix(struct call *call, struct buf *ret_prefix)
 {
     struct list_query query;
@@ -579,7 +584,7 @@ static bool take_prefix(struct call *call, struct buf *ret_prefix)
     return wrong == NULL;
 }
 
-/* Of everything (/events), each caller is told what he may read. */
+/* GET /events needs no permission up front: each event is filtered by the client's read access. */
 void handle_events(struct call *call)
 {
     struct streams *ss = call->gw->streams;
@@ -588,7 +593,8 @@ void handle_events(struct call *call)
     if (is_all ? !take_prefix(call, &prefix)
                : !access_may(call, POLICY_READ, buf_bytes(&call->lock_id)))
         return;
-    if (call->head_only) { /* libmicrohttpd 0.9.75 ends a stream with its last chunk, for HEAD too. */
+    /* libmicrohttpd 0.9.75 sends the final chunk of a stream even for HEAD. */
+    if (call->head_only) {
         add_passage(call);
         call_answer_static(call, "text/event-stream", bytes_str(""));
         buf_deinit(&prefix);

@@ -1,11 +1,10 @@
-/* GET /locks/{lock_id}/events, and /events of all that the caller may read: server-sent events
- * (WHATWG HTML, 9.2).
+/* Server-sent event streams (WHATWG HTML, section 9.2): GET /locks/{lock_id}/events for one lock,
+ * and GET /events for all locks that the client may read.
  *
- * All streams share one client of their own, which subscribes to the paths that somebody watches
- * (to everything when these are too many for one subscription) and exists as long as there are
- * streams.  A stream begins with the lock's state, a read; events up to that read's log index are
- * in it already and are left out, later ones follow.  After a gap in the notifications the state is
- * sent again. */
+ * The streams share a dedicated cluster client, which exists while any stream is open.  It
+ * subscribes to the watched paths, or to everything if they exceed one subscription.  A stream
+ * starts with the lock's state from a query and continues with the events after that query's log
+ * index.  If events are missed, the state is sent again. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_EVENT_STREAM_H
 #define HOLDFAST_TOOLS_GATEWAY_API_EVENT_STREAM_H
 
@@ -13,13 +12,13 @@
 
 struct streams *streams_new(struct gateway *gw);
 
-/* End all: what is on its way is sent. */
+/* End all streams after their buffered output is sent. */
 void streams_stop_all(struct streams *ss);
 
-/* gateway.tls is another one. */
+/* Apply a reloaded gateway.tls to the streams' cluster client. */
 void streams_set_tls(struct streams *ss);
 
-/* Free it; `cb` is called when that is done, maybe at once.  No stream may be left. */
+/* Free `ss` and call `cb`, possibly before returning.  All streams must have ended. */
 void streams_close(struct streams *ss, void (*cb)(void *arg), void *arg);
 
 #endif

@@ -1,4 +1,4 @@
-/* What the calls do: one handler for each kind (tools/gateway/http/request.h tells the rules). */
+/* The HTTP request handlers, one per endpoint.  http/request.h describes their contract. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_HANDLERS_H
 #define HOLDFAST_TOOLS_GATEWAY_API_HANDLERS_H
 

@@ -1,4 +1,4 @@
-/* GET /healthz, /readyz, /metrics, /openapi.json: about the gateway itself. */
+/* Handlers for the gateway's own endpoints: GET /healthz, /readyz, /metrics and /openapi.json. */
 #include "raftstore/base/prometheus.h"
 #include "raftstore/telemetry/observe.h"
 #include "raftstore/telemetry/process.h"
@@ -21,7 +21,8 @@ void handle_health(struct call *call)
     answer_status(call, "ok");
 }
 
-/* Ready: it could take a lock, as far as it knows.  Return: NULL, or why not. */
+/* Return NULL if the gateway expects to be able to acquire locks, or the problem that prevents it.
+ */
 static const struct problem *unready(const struct gateway *gw, const char **ret_detail)
 {
     *ret_detail = "this gateway stops";
@@ -55,11 +56,11 @@ void handle_ready(struct call *call)
     }
 }
 
-/* A call for metrics, while the process is being looked at: with thousands of connections the
- * kernel needs too long for that to be done on the loop. */
+/* A /metrics request that waits for process statistics.  They are read on the thread pool, because
+ * with thousands of connections that would block the loop for too long. */
 struct look {
     uv_work_t job;
-    struct call *call; /* NULL: gone. */
+    struct call *call; /* NULL after the client disconnects. */
     struct process_stats process;
 };
 
@@ -78,7 +79,8 @@ static void on_look(uv_work_t *job)
 static void write_keys(const struct gateway *gw, struct buf *out)
 {
     struct guard_keys keys = guard_keys(gw->guard);
-    if (gw->options->jwks != NULL) /* Else none are needed: 0 would alarm somebody. */
+    /* Without access tokens, a key count of 0 would trigger a false alert. */
+    if (gw->options->jwks != NULL)
         prometheus_single(out, "holdfast_gateway_token_keys", "gauge",
                           "Keys that access tokens can be checked with.", keys.n_usable);
     prometheus_single_seconds(out, "holdfast_gateway_token_keys_age_seconds", "gauge",
@@ -111,7 +113,7 @@ static void answer_metrics(struct call *call, const struct process_stats *proces
 static void on_looked(uv_work_t *job, int status)
 {
     struct look *look = job->data;
-    (void)status; /* It is never cancelled. */
+    (void)status; /* The job is never cancelled. */
     if (look->call != NULL)
         answer_metrics(look->call, &look->process);
     free(look);

@@ -1,4 +1,4 @@
-/* GET /locks. */
+/* GET /locks: lists the locks that the client may read, with pagination. */
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/handlers.h"
 #include "tools/gateway/api/lock_query.h"
@@ -9,18 +9,19 @@
 
 #include <stdlib.h>
 
-#define PAGES_MAX 16u /* Of the cluster, in one answer that tells of something. */
+#define PAGES_MAX 16u /* Maximum cluster queries for one response, unless it is still empty. */
 
 struct list {
     struct gateway *gw;
-    struct call *call;       /* NULL: the client is gone. */
-    struct buf locks, files; /* Elements of lists; files: those that nobody holds. */
+    struct call *call;       /* NULL after the client disconnects. */
+    struct buf locks, files; /* JSON array elements: held locks, and unlocked small files. */
     size_t n_listed;
-    struct list_query query; /* `after` moves on to the last one that was looked at. */
-    struct buf shown; /* The last one that is told of: the cursor.  One that the caller may not
-                         read must not be named by it. */
-    uint64_t end_ns;  /* When it is too late to look further. */
-    bool hides;       /* There were some of which the caller is not told: look at many at once. */
+    struct list_query query; /* query.after advances to the last name examined. */
+    /* The last name listed, used as the cursor.  The cursor must not reveal a name that the client
+     * may not read. */
+    struct buf shown;
+    uint64_t end_ns; /* Deadline for finding the first entry. */
+    bool hides;      /* Entries were filtered out, so request full pages. */
     unsigned n_pages;
 };
 
@@ -85,7 +86,7 @@ static void add_entry(struct list *l, const Hf__Node *n)
     l->n_listed++;
 }
 
-/* Take what the caller may see of a page.  Return: is there more behind what was taken? */
+/* Add the entries of a page that the client may read.  Returns true if more entries follow. */
 static bool take_page(struct list *l, const Hf__QueryReply *page)
 {
     for (size_t i = 0; i < page->n_nodes; i++) {

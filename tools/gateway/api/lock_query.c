@@ -47,11 +47,11 @@ bool hold_excludes(const Hf__Hold *h, uint32_t mode, uint32_t limit)
 bool add_validity(struct buf *o, const struct call *call, uint64_t deadline_boot_ns)
 {
     uint64_t now = clock_boot_ns(clock_system());
-    if (deadline_boot_ns < now + NS_PER_MS) /* Less than a millisecond can't be told. */
+    if (deadline_boot_ns < now + NS_PER_MS) /* The response has millisecond resolution. */
         return false;
     uint64_t left = deadline_boot_ns - now;
     uint64_t passed = now - call->boot_ns;
-    /* The client's clock may be slower than ours. */
+    /* Subtract a margin because the client's clock may run slower than the gateway's. */
     uint64_t from_request = left + passed - passed / 128;
     json_add_deadline(o, "expires_at", now + left);
     json_add_u64(o, "expires_in_ms", left / NS_PER_MS);

@@ -1,48 +1,49 @@
-/* What several handlers share. */
+/* Helpers for request handlers: querying a lock, and reporting its owner and expiry as JSON. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_LOCK_QUERY_H
 #define HOLDFAST_TOOLS_GATEWAY_API_LOCK_QUERY_H
 
 #include "tools/gateway/codec/buf_view.h"
 #include "tools/gateway/http/request.h"
 
-/* Add "owner_id": an owner as a caller may see it; an empty one is null. */
+/* Add "owner_id" in the form shown to API clients, or null if `owner` is empty. */
 void add_owner(struct buf *o, struct bytes owner);
 
-/* Add "expires_at": a deadline in cluster time as an instant of this machine's wall clock.  Null: it
- * is 0, or nothing is known of cluster time yet, as this gateway's first session is still being
- * opened. */
+/* Add "expires_at", converting a deadline in cluster time to local wall-clock time.  The value is
+ * null if the deadline is 0, or if cluster time is unknown because the gateway's first session is
+ * still opening. */
 void add_expiry(struct buf *o, const struct gateway *gw, uint64_t deadline_ns);
 
-/* For add_expiry(): one that hangs on a session has no deadline, 0. */
+/* Return the hold's deadline in cluster time, or 0 for a session-bound hold. */
 uint64_t hold_deadline_ns(const Hf__Hold *h);
 
-/* Does another owner's hold surely keep a lock from who wants it in this mode, and with this limit?  (One that has
- * lapsed ends when somebody asks; who may have a place in a semaphore, the cluster says.) */
+/* Return true if another owner's hold definitely conflicts with a request of this mode and limit.
+ * A lapsed hold does not, because the next acquire ends it.  Only the cluster can decide whether a
+ * semaphore has a free slot. */
 bool hold_excludes(const Hf__Hold *h, uint32_t mode, uint32_t limit);
 
-/* How long a hold that was granted or renewed for this call can be relied on: adds expires_at,
- * expires_in_ms and expires_from_request_ms (openapi.json tells what they mean).
+/* Add the validity of a granted or renewed hold: expires_at, expires_in_ms and
+ * expires_from_request_ms (see openapi.json).
  *
- * Return: false: no longer, as the cluster's answer came too late.  Nothing was added, and the
- * caller must not be told that the hold is its own: it may be another's. */
+ * Return: false, adding nothing, if the lease may already have expired.  The client must then not
+ * receive a success response, because another owner may hold the lock. */
 bool add_validity(struct buf *o, const struct call *call, uint64_t deadline_boot_ns);
 
-/* What is left of a wait, rounded up; 0: nothing. */
+/* Return the milliseconds until the deadline, rounded up, or 0 if it has passed. */
 uint64_t wait_left_ms(uint64_t end_boot_ns);
 
-/* Answer so: 503, to be asked again. */
+/* Respond with 503 because the lease may have expired before the cluster's response arrived. */
 void answer_too_late(struct call *call);
 
-/* Ask for all about one path (of very many holds, for the first thousand), for a call. Return: as
- * client_query(). */
+/* Query the state of one lock for a request.  The reply lists about a thousand holds at most.
+ * Returns the result of client_query(). */
 int query_lock(const struct call *call, struct bytes path, client_reply_cb cb, void *arg);
 
-/* The same, with this owner's holds only. */
+/* Like query_lock(), but the reply lists only this owner's holds. */
 int query_own(
     const struct call *call, struct bytes path, struct bytes owner, client_reply_cb cb, void *arg);
 
-/* The node of such a reply, be it a file or a directory that stands for a lock; NULL: there is none,
- * or no hold to tell of. */
+/* Return the file or directory node of a lock query reply, or NULL if there is no node or it lists
+ * no holds. */
 const Hf__Node *reply_lock(const struct client_reply *reply);
 
 void buf_set(struct buf *b, struct bytes content);

@@ -1,15 +1,15 @@
-/* Releases and renewals.
+/* POST /locks/release and POST /locks/renew use these cluster operations:
  *
- *     release of whoever holds it:  a read of all holds tells which is the subject's own -> RELEASE
- *     release without a token:  what was granted of late (tools/gateway/core/grant_cache.h), or else a read of the owner's
- *                               holds, tells the token -> RELEASE of that
- *     release with a token:     RELEASE of that token, if it is this owner's
- *     renew:                    RENEW of the owner's hold, or of the token if it is this owner's
- *     "no such hold":           a read of all tells why: 404 or 409, or 403 if another subject
- *                               holds it under the same owner_id
+ *     release without an owner_id:  query all holds to find the subject's, then RELEASE
+ *     release without a token:      find the token in the grant cache or by querying the
+ *                                   owner's holds, then RELEASE
+ *     release with a token:         RELEASE, if the token is this owner's
+ *     renew:                        RENEW the owner's hold, or the token if it is this owner's
+ *     no such hold:                 query all holds to choose 404 or 409, or 403 if another
+ *                                   subject holds the lock with the same owner_id
  *
- * A release always names a token: one that is late on the network must not end a later hold.  A
- * renewal that is late must not end a lease earlier than a later one promised (WIRE_F_NO_LESS). */
+ * A release always names a fencing token, so that a delayed command cannot end a later hold.
+ * WIRE_F_NO_LESS prevents a delayed renewal from shortening the lease that a later one promised. */
 #include "tools/gateway/api/renew_release.h"
 
 #include "raftstore/base/log.h"
@@ -27,16 +27,16 @@
 
 struct change {
     struct gateway *gw;
-    struct call *call; /* NULL: the client is gone. */
+    struct call *call; /* NULL after the client disconnects. */
     struct buf path, owner;
-    uint64_t token; /* 0 = not known. */
+    uint64_t token; /* Fencing token, or 0 if unknown. */
     uint64_t ttl_ms;
-    change_refuse refuse; /* NULL: as the API does. */
-    bool any;             /* Whichever the subject has: no owner_id was given. */
+    change_refuse refuse; /* NULL for the standard API error response. */
+    bool any;             /* No owner_id was given: release any hold of the subject. */
     bool renew;
-    bool guessed; /* The token is from tools/gateway/core/grant_cache.h. */
-    bool denied;  /* By a node, which has an audit line of it. */
-    bool refused; /* There is no such hold: the read is only to tell why. */
+    bool guessed; /* The token comes from the grant cache and may be stale. */
+    bool denied;  /* A node denied the command and has audited the denial. */
+    bool refused; /* The hold does not exist; the query only determines the error. */
     unsigned n_asked;
 };
 
@@ -56,7 +56,8 @@ static void on_gone(struct call *call)
     x->gw->n_commands++;
 }
 
-/* What the client asked for is done all the same; nobody hears of it. */
+/* If the client has disconnected, free `x` and return true.  A command that was already sent still
+ * takes effect. */
 static bool is_gone(struct change *x)
 {
     if (x->call != NULL)
@@ -72,7 +73,7 @@ static int order(struct change *x)
     ProtobufCBinaryData path = pack_binary(buf_bytes(&x->path));
     c.op = x->renew ? WIRE_OP_RENEW : WIRE_OP_RELEASE;
     c.flags = x->token != 0 ? WIRE_F_OWNER : 0;
-    c.flags |= x->guessed ? WIRE_F_UNTOUCHED : 0; /* No audit is told of it if it fails. */
+    c.flags |= x->guessed ? WIRE_F_UNTOUCHED : 0; /* A failure with this flag is not audited. */
     c.flags |= x->renew ? WIRE_F_NO_LESS : 0;
     c.paths = &path;
     c.n_paths = 1;
@@ -86,10 +87,10 @@ static int order(struct change *x)
 
 /* ---- Refusals -------------------------------------------------------------------------- */
 
-/* Why it was not done. */
+/* The reason why a release or renewal failed. */
 struct not_done {
     const struct problem *problem;
-    const Hf__Hold *holder; /* NULL: nobody. */
+    const Hf__Hold *holder; /* NULL if the lock is free. */
     const char *why;
 };
 
@@ -131,7 +132,7 @@ static void answer_refused(struct change *x, const Hf__Node *n)
     call_problem_json(x->call, refusal.problem, &o);
 }
 
-/* The owner's hold, if it has the token that was given. */
+/* Return the owner's hold, or NULL if there is none or it does not match the given token. */
 static const Hf__Hold *own_hold(const struct change *x, const Hf__Node *n)
 {
     for (size_t i = 0; n != NULL && i < n->n_holds; i++)
@@ -142,7 +143,7 @@ static const Hf__Hold *own_hold(const struct change *x, const Hf__Node *n)
     return NULL;
 }
 
-/* Whichever hold the subject has: its owner is the one that is meant. */
+/* Set x->owner to the owner of the first hold that belongs to the request's subject. */
 static void find_owner(struct change *x, const Hf__Node *n)
 {
     for (size_t i = 0; n != NULL && i < n->n_holds; i++) {
@@ -156,7 +157,7 @@ static void find_owner(struct change *x, const Hf__Node *n)
 
 static void on_shown(void *arg, const struct client_reply *reply);
 
-/* Which hold is it that is to be released? */
+/* Query the lock to find the fencing token of the hold to release. */
 static int find_token(struct change *x)
 {
     x->guessed = false;
@@ -166,7 +167,7 @@ static int find_token(struct change *x)
     return query_own(x->call, buf_bytes(&x->path), buf_bytes(&x->owner), on_shown, x);
 }
 
-/* There is no such hold: why not? */
+/* Query the lock to choose the error response after the hold was not found. */
 static int explain(struct change *x)
 {
     x->refused = true;
@@ -197,18 +198,19 @@ static void on_shown(void *arg, const struct client_reply *reply)
     change_free(x);
 }
 
-/* ---- Answers --------------------------------------------------------------------------- */
+/* ---- Responses --------------------------------------------------------------------------- */
 
 static void answer_done(struct change *x, const struct client_result *r)
 {
     struct buf o = json_begin();
     json_add_bool(&o, x->renew ? "renewed" : "released", true);
     if (x->renew) {
-        /* A result carries the first token of a renamed hold; the caller may know a newer one. */
+        /* A result carries the first token of a renamed hold; the client may know a newer one. */
         json_add_u64(&o, "token", x->token > r->result->token ? x->token : r->result->token);
         if (!add_validity(&o, x->call, r->deadline_boot_ns)) {
             buf_deinit(&o);
-            answer_too_late(x->call); /* What an earlier answer promised holds good. */
+            /* Do not release: the lease from an earlier response remains valid. */
+            answer_too_late(x->call);
             return;
         }
     }
@@ -218,7 +220,7 @@ static void answer_done(struct change *x, const struct client_result *r)
 static void answer_code(struct change *x, uint32_t code)
 {
     switch (code) {
-    case WIRE_CODE_INVALID: /* All else was checked. */
+    case WIRE_CODE_INVALID: /* The gateway has ruled out every other cause. */
         call_problem(x->call, &PROBLEM_NOT_HELD,
                      "this hold hangs on a session, not on a lease: it can't be renewed");
         break;
@@ -258,7 +260,7 @@ static void on_result(void *arg, const struct client_result *r)
     change_free(x);
 }
 
-/* Order it, with what is known of the token.  Takes over x. */
+/* Send the command, first looking up the token if a release has none.  Takes ownership of `x`. */
 static void begin(struct change *x)
 {
     struct call *call = x->call;

@@ -1,23 +1,25 @@
-/* Releasing locks for calls, whatever protocol they speak. */
+/* Releases and renews locks for the HTTP API, and releases them for Terraform and FleetLock. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_RENEW_RELEASE_H
 #define HOLDFAST_TOOLS_GATEWAY_API_RENEW_RELEASE_H
 
 #include "tools/gateway/http/request.h"
 
-/* Answer that nothing was released; and tell the audit, if the hold that was meant is another subject's.
+/* Callback that sends a protocol-specific response when nothing was released.  It must audit the
+ * denial if the hold belongs to another subject.
  *
- * @p:      PROBLEM_NO_LOCK, or PROBLEM_OTHER_SUBJECT: the hold that is meant was made by another one.
- * @holder: that hold, or any that is in the way; NULL: nobody holds the lock.
- * @why:    the same in a sentence. */
+ * @p: PROBLEM_NO_LOCK, or PROBLEM_OTHER_SUBJECT if another subject acquired the hold.
+ * @holder: that hold or another hold of the lock; NULL if the lock is free.
+ * @why: the error message. */
 typedef void (*change_refuse)(struct call *call,
                               const struct problem *p,
                               const Hf__Hold *holder,
                               const char *why);
 
-/* Release a lock of the caller's, and answer the call: 200, a refusal, or a problem.  Who may do what has
- * been asked before.
+/* Release the client's lock, and respond with 200, through `refuse`, or with a problem document.
+ * The caller must have authorized the request.
  *
- * @owner_id: empty: whichever the caller's subject has (of up to 78 plain bytes: tools/gateway/codec/owner_id.h). */
+ * @owner_id: if empty, release any hold of the client's subject whose owner_id is untruncated (up
+ * to 78 encoded bytes; see codec/owner_id.h). */
 void release_begin(struct call *call,
                    struct bytes lock_id,
                    struct bytes owner_id,

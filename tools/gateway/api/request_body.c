@@ -20,7 +20,7 @@ static const char *const names[FIELDS] = {
     [FIELD_LOCK_IDS] = "lock_ids",
 };
 
-/* A text with bounds on its bytes. */
+/* Parse a string of `size_min` to `size_max` bytes.  Returns NULL or an error message. */
 static const char *take_text(const struct json_member *v,
                              size_t size_min,
                              size_t size_max,
@@ -37,7 +37,7 @@ static const char *take_text(const struct json_member *v,
     return say;
 }
 
-/* Seconds, also fractions of them. */
+/* Parse a possibly fractional number of seconds into milliseconds. */
 static const char *take_seconds(const struct json_member *v,
                                 uint64_t min_ms,
                                 uint64_t max_ms,
@@ -57,8 +57,8 @@ static const char *take_seconds(const struct json_member *v,
     return NULL;
 }
 
-/* JSON has one kind of number: 5.0 and 5e0 are the integer 5 (JSON Schema 2020-12, 6.1.1).  Beyond
- * INTEGER_EXACT a real may be another integer's neighbour. */
+/* Return true if the value is an integer.  5.0 and 5e0 count as 5 (JSON Schema 2020-12, section
+ * 6.1.1).  Reals beyond INTEGER_EXACT are rejected because they may have been rounded. */
 static bool is_whole(const struct json_member *v, int64_t *ret)
 {
     *ret = v->integer;
@@ -110,7 +110,7 @@ static struct json_member member_of(const char *name, json_t *v);
 static const char *take_lock_ids(const struct json_member *v, struct fields *f, char *say, size_t n)
 {
     char wrong_one[160];
-    size_t n_ids = json_array_size(v->list); /* 0: it is none. */
+    size_t n_ids = json_array_size(v->list); /* 0 if the value is not an array. */
     if (n_ids == 0 || n_ids > FIELD_LOCK_IDS_MAX) {
         (void)snprintf(say, n, "must be a list of 1 to %u strings", FIELD_LOCK_IDS_MAX);
         return say;
@@ -130,7 +130,7 @@ static const char *take_lock_ids(const struct json_member *v, struct fields *f, 
     return NULL;
 }
 
-/* Return: what is wrong with the value, or NULL. */
+/* Parse one member's value into `f`.  Returns NULL or an error message. */
 static const char *take(struct fields *f,
                         enum field field,
                         const struct json_member *v,
@@ -176,7 +176,7 @@ static void refuse(struct call *call, struct bytes field, const char *wrong)
     call_problem_json(call, &PROBLEM_BAD_REQUEST, &o);
 }
 
-/* Return: false: it was refused. */
+/* Look up and parse one member of the body.  Returns false after sending an error response. */
 static bool
 take_member(struct call *call, unsigned allowed, const struct json_member *m, struct fields *f)
 {
@@ -261,7 +261,7 @@ bool fields_parse(struct call *call, unsigned required, unsigned optional, struc
         call_problem(call, &PROBLEM_BAD_REQUEST, "there is no body: a JSON object is wanted");
         return false;
     }
-    /* Many bodies are files, saved by whatever editor. */
+    /* Bodies often come from files, so normalize what text editors add. */
     const char *wrong = text_file_clean(&call->body);
     if (wrong != NULL) {
         call_problem(call, &PROBLEM_BAD_REQUEST, "the body: %s", wrong);

@@ -1,4 +1,5 @@
-/* The body of a POST: a JSON object with known members only, each of its type and in its bounds. */
+/* Parses the JSON body of a POST request, checking each member's type and range and rejecting
+ * unknown members. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_REQUEST_BODY_H
 #define HOLDFAST_TOOLS_GATEWAY_API_REQUEST_BODY_H
 
@@ -22,26 +23,28 @@ enum field {
 #define FIELD_LOCK_IDS_MAX 64u
 
 struct fields {
-    struct json_t *root;  /* Owns the texts; NULL: they are in the call's body. */
-    unsigned present;     /* FIELD_BIT() of those that are there. */
-    struct bytes lock_id; /* A valid one. */
-    struct bytes lock_ids[FIELD_LOCK_IDS_MAX]; /* Likewise, no two the same. */
-    unsigned n_lock_ids;                       /* Not 0 if there. */
+    struct json_t *root;  /* Owns the strings; NULL if they point into the raw body. */
+    unsigned present;     /* FIELD_BIT() mask of the members present. */
+    struct bytes lock_id; /* Validated lock name. */
+    struct bytes lock_ids[FIELD_LOCK_IDS_MAX]; /* Validated, distinct lock names. */
+    unsigned n_lock_ids;                       /* Nonzero if lock_ids is present. */
     struct bytes owner_id;                     /* 1..CALL_OWNER_BYTES_MAX bytes. */
     struct bytes note;
-    struct bytes reason; /* Empty: none. */
+    struct bytes reason; /* Empty if absent. */
     uint64_t ttl_ms;
     uint64_t wait_ms;
     uint64_t lock_delay_ms;
-    uint64_t token; /* Not 0 if there. */
-    uint32_t limit; /* Likewise. */
-    uint32_t mode;  /* enum wire_mode; exclusive if not there. */
+    uint64_t token; /* Fencing token; 0 if absent. */
+    uint32_t limit; /* Semaphore limit; 0 if absent. */
+    uint32_t mode;  /* enum wire_mode; exclusive if absent. */
 };
 
-/* Parse a call's body, which must last until fields_deinit().
+/* Parse the request's body, which must stay valid until fields_deinit().
  *
- * @required, @optional: FIELD_BIT()s; everything else is refused.
- * Return: true: fields_deinit() frees it.  False: the call is answered. */
+ * @required: FIELD_BIT() mask of the required members.
+ * @optional: FIELD_BIT() mask of the optional members.  All others are rejected.
+ * Return: true, and the caller must call fields_deinit(); or false after sending an error response.
+ */
 bool fields_parse(struct call *call, unsigned required, unsigned optional, struct fields *ret);
 void fields_deinit(struct fields *f);
 

@@ -1,4 +1,3 @@
-/* GET /locks/{lock_id}. */
 #include "tools/gateway/api/show.h"
 
 #include "raftstore/wire/codes.h"
@@ -13,7 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* ---- One ------------------------------------------------------------------------------- */
+/* ---- JSON encoding ----------------------------------------------------------------------- */
 
 void show_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h)
 {
@@ -61,7 +60,7 @@ void show_file(struct buf *o, const Hf__File *f, bool with_text)
     json_add_u64(o, "gid", f->gid);
     json_add_u64(o, "links", f->n_links);
     json_add_instant(o, "written_at", f->mtime_ns / NS_PER_MS);
-    /* Exactly what was written, or, if that is no UTF-8, in the escaped form of names. */
+    /* The contents are reported verbatim, or percent-encoded if they are not valid UTF-8. */
     if (with_text && !json_add_bytes(o, "text", pack_bytes(f->text)))
         json_add_bool(o, "escaped", true);
 }
@@ -75,24 +74,24 @@ void show_file_member(struct buf *o, const Hf__File *f, bool with_text)
     json_close(o, '}');
 }
 
-/* ---- Reading --------------------------------------------------------------------------- */
+/* ---- GET /locks/{lock_id} ---------------------------------------------------------------- */
 
-/* One read of the cluster, for all who asked for the same lock in one run of libmicrohttpd: it leaves
- * when that is over, so it sees all that was answered before any of them asked.  Where many wait for
- * one lock by asking again and again, most of them come together. */
+/* One cluster query, shared by all requests for the same lock in one libmicrohttpd run.  The query
+ * is sent after the run, so it reflects every change that completed before any of the requests
+ * arrived.  This reduces the load when many clients poll one lock. */
 struct show {
     struct gateway *gw;
-    uint64_t run; /* gateway.n_runs when it began. */
+    uint64_t run; /* Value of gateway.n_runs when the query was created. */
     struct buf path;
-    bool with_details; /* Who waits was asked for, too. */
+    bool with_details; /* The requests also ask for the waiters. */
     TAILQ_HEAD(, viewer) viewers;
-    struct buf held; /* The answer, once it was made: a JSON object that is open. */
-    struct buf file; /* Of a lock that is free: what stands there, as JSON; empty: nothing. */
+    struct buf held; /* Cached response for a held lock, as an open JSON object. */
+    struct buf file; /* The small file at a free lock's path, as JSON; empty if none. */
 };
 
 struct viewer {
     TAILQ_ENTRY(viewer) link;
-    struct call *call; /* NULL: the client is gone. */
+    struct call *call; /* NULL after the client disconnects. */
 };
 
 static void on_gone(struct call *call)
@@ -101,9 +100,10 @@ static void on_gone(struct call *call)
     v->call = NULL;
 }
 
-/* What is free is a 404, whether a file stands there or not: clients take that for their lock.
+/* Respond with 404 for a free lock, even if a small file exists at its path, because clients
+ * interpret 200 as held.
  *
- * @blocker: another lock that is held and in the way; empty: none. */
+ * @blocker: another held lock that conflicts with this one, or empty. */
 static void answer_free(const struct show *s, struct call *call, struct bytes blocker)
 {
     struct buf o = problem_begin(
@@ -128,7 +128,7 @@ static void add_waiter(struct buf *o, const Hf__Waiter *w)
     json_close(o, '}');
 }
 
-/* Who waits, and what else the caller could do. */
+/* Add the queue of waiters and whether the client may break the lock. */
 static void add_details(struct buf *o, const struct call *call, const Hf__Node *n)
 {
     json_open_list(o, "queue");
@@ -159,7 +159,7 @@ static struct show **place_of(struct gateway *gw, struct bytes path)
     return &gw->shows[bytes_hash(BYTES_HASH_BEGIN, path) % GATEWAY_SHOWS];
 }
 
-/* Nobody joins any more. */
+/* Remove the query from the table, so that no more requests share it. */
 static void leave_place(struct show *s)
 {
     struct show **place = place_of(s->gw, buf_bytes(&s->path));
@@ -176,7 +176,7 @@ static void show_free(struct show *s)
     free(s);
 }
 
-/* The next one who still wants to know; NULL: nobody does. */
+/* Dequeue the next request whose client is still connected, or return NULL. */
 static struct call *take_viewer(struct show *s)
 {
     struct viewer *v;
@@ -189,7 +189,7 @@ static struct call *take_viewer(struct show *s)
     return call;
 }
 
-/* Nobody holds it; but could it be had? */
+/* Respond to all requests that the lock is free, naming any other lock that blocks it. */
 static void answer_all_free(struct show *s, const Hf__QueryReply *q)
 {
     struct call *call;
@@ -237,7 +237,7 @@ void handle_show(struct call *call)
         return;
     bool with_details = query_has(call->query, "details");
     struct show **place = place_of(gw, path), *s = *place;
-    /* What is traced has a read of its own. */
+    /* A sampled request gets its own query, so that the query appears in its trace. */
     if (s != NULL && s->run == gw->n_runs && s->with_details == with_details &&
         bytes_equal(buf_bytes(&s->path), path) && !trace_is_sampled(&call->trace)) {
         add_viewer(s, call);

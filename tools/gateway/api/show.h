@@ -1,20 +1,20 @@
-/* Locks, holds and files as members of a JSON object that is open (tools/gateway/codec/json_write.h). */
+/* Writes locks, holds and small files as members of an open JSON object (codec/json_write.h). */
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_SHOW_H
 #define HOLDFAST_TOOLS_GATEWAY_API_SHOW_H
 
 #include "tools/gateway/core/gateway.h"
 
-/* A lock that is held, but for its name: its first hold's members, and all of them in `holds` if
- * asked. */
+/* Add the members of a held lock, except its name: those of the first hold and, with `all_holds`,
+ * the `holds` array. */
 void show_lock(struct buf *o, const struct gateway *gw, const Hf__Node *n, bool all_holds);
 
-/* One hold alone. */
+/* Add the members that describe one hold. */
 void show_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h);
 
-/* The file that stands there, held or not; with its text if that was asked for. */
+/* Add the attributes of a small file and, with `with_text`, its contents. */
 void show_file(struct buf *o, const Hf__File *f, bool with_text);
 
-/* The same as a member `file`; NULL: there is none. */
+/* Add a small file as the object `file`.  Does nothing if `f` is NULL. */
 void show_file_member(struct buf *o, const Hf__File *f, bool with_text);
 
 #endif

@@ -1,13 +1,13 @@
-/* GET /ui: the page for people, made of the files in ui/.
+/* GET /ui: serves the web UI from the embedded files of ui/.
  *
- * It is open to everybody, since it knows nothing by itself: what it shows it asks the API for, with
- * the token that its user gives it. */
+ * The files contain no cluster data and need no authentication.  The web UI fetches its data from
+ * the API with the token that the user enters. */
 #include "tools/gateway/api/handlers.h"
 #include "tools/gateway/core/embedded.h"
 #include "tools/gateway/http/auth.h"
 
-/* Scripts and styles come from files of this gateway alone, and no script can make markup of a text.
- * No other page can show this one in a frame, to have its user click there unawares. */
+/* Allows scripts and styles only from this gateway, forbids converting strings to markup, and
+ * forbids framing to prevent clickjacking. */
 static const char content_policy[] =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
@@ -21,7 +21,7 @@ static const struct {
     {".svg", "image/svg+xml"},
 };
 
-/* Return: NULL: the page has no such files. */
+/* Return the content type for a file name, or NULL if the web UI has no files with that suffix. */
 static const char *find_type(struct bytes name)
 {
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
@@ -49,7 +49,8 @@ void handle_ui(struct call *call)
     if (!access_may_open_page(call))
         return;
     if (bytes_equal(name,
-                    bytes_str("/ui/"))) { /* Behind a proxy it may have another path before it. */
+                    /* Use a relative redirect, because a proxy may add a path prefix. */
+                    bytes_str("/ui/"))) {
         call_header(call, "Location", "../ui");
         call_answer_empty(call, MHD_HTTP_PERMANENT_REDIRECT);
         return;

@@ -1,12 +1,12 @@
 #include "tools/gateway/codec/json_read.h"
 
-#define DIGITS_MAX 18u /* Fit 64 bits. */
+#define DIGITS_MAX 18u /* Any integer of this many digits fits in int64_t. */
 
 struct reader {
     const uint8_t *at, *end;
 };
 
-/* The next byte that is no blank; '\0': the end, or a NUL. */
+/* Skip white space and peek at the next byte.  Returns '\0' at the end of input or at a NUL. */
 static uint8_t next(struct reader *r)
 {
     while (r->at < r->end && (*r->at == ' ' || *r->at == '\n' || *r->at == '\t' || *r->at == '\r'))
@@ -40,7 +40,8 @@ static bool take_integer(struct reader *r, int64_t *ret)
     while (r->at < r->end && *r->at >= '0' && *r->at <= '9' && r->at - begin < DIGITS_MAX)
         value = value * 10 + (*r->at++ - '0');
     *ret = value;
-    return r->at > begin && (*begin != '0' || r->at == begin + 1); /* Else 007, or -7. */
+    /* Reject leading zeros and signs. */
+    return r->at > begin && (*begin != '0' || r->at == begin + 1);
 }
 
 static bool take_value(struct reader *r, struct json_member *m)

@@ -1,7 +1,8 @@
-/* Bodies that have nothing odd in them, read in one pass without memory of their own.
+/* Single-pass, allocation-free parser for simple JSON request bodies.
  *
- * Nearly all are so: one object with a few members, each an ASCII text without escapes, or a whole
- * number.  For all others, be they right or wrong, there is jansson.  Pure. */
+ * Nearly every body is one object with a few members, each an unescaped ASCII string or a
+ * non-negative integer.  The caller passes all other input, valid or not, to jansson.  This module
+ * does no I/O. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CODEC_JSON_READ_H
 #define HOLDFAST_TOOLS_GATEWAY_CODEC_JSON_READ_H
 
@@ -19,13 +20,14 @@ struct json_member {
     } type;
     struct bytes text;
     int64_t integer;
-    double real;         /* Of an integer as well. */
-    struct json_t *list; /* Jansson's, of a list that it has read; else NULL. */
+    double real;         /* Also set for integers. */
+    struct json_t *list; /* An array parsed by jansson; otherwise NULL. */
 };
 
-/* Read an object.  What is found points into `json`; no two members have one name.
+/* Parse a simple JSON object.  The returned members point into `json` and have unique names.
  *
- * Return: how many members it has; -1: it is not that plain, or has more than `max`. */
+ * Return: the number of members, or -1 if the object is not simple or has more than `max` members.
+ */
 int json_plain_read(struct bytes json, struct json_member *ret_members, unsigned max);
 
 #endif

@@ -5,9 +5,10 @@
 #include "raftstore/base/utf8.h"
 #include "tools/gateway/codec/owner_id.h"
 
-#define ROOM 1000u /* Enough for most answers, and no large block for malloc(). */
+#define ROOM 1000u /* Fits most responses and is still a small block for malloc(). */
 
-/* What comes before a value: a comma, unless it is the first of its object or list, and its name. */
+/* Write the separating comma, unless the value is the first in its object or array, and then the
+ * member name. */
 static void begin_value(struct buf *out, const char *name)
 {
     size_t n = name != NULL ? strlen(name) : 0;
@@ -82,7 +83,7 @@ void json_add_text(struct buf *out, const char *name, const char *value)
     (void)json_add_bytes(out, name, bytes_str(value));
 }
 
-/* What may not stand in a string as it is (RFC 8259, 7). */
+/* Return true if the byte must be escaped in a JSON string (RFC 8259, section 7). */
 static bool is_escaped(uint8_t c)
 {
     return c < 0x20 || c == '"' || c == '\\';
@@ -98,7 +99,7 @@ static void add_escaped(struct buf *out, uint8_t c)
         buf_printf(out, "\\u%04X", c);
 }
 
-/* Return: false: it is no UTF-8, and a part of it was added. */
+/* Append an escaped string.  Returns false on invalid UTF-8, leaving partial output in `out`. */
 static bool add_string(struct buf *out, struct bytes value)
 {
     const uint8_t *p = value.data;

@@ -1,5 +1,5 @@
-/* JSON for answers, written straight as text: a tree of values that is then turned into text costs
- * more than all the rest of a read.
+/* Writes JSON responses directly as text.  Building and serializing a value tree would cost more
+ * than the rest of a read request.
  *
  *     struct buf o = json_begin();            {
  *     json_add_u64(&o, "token", 7);            "token":7,
@@ -7,14 +7,15 @@
  *     json_close(&o, ']');                     ]
  *     json_close(&o, '}');                    }
  *
- * Each function appends one member to the object that was opened last, or, without a name, one
- * element to the list; the commas come by themselves.  Names need no escapes. */
+ * Each function appends one member to the innermost open object or, if the name is NULL, one
+ * element to the innermost open array.  Commas are inserted automatically.  Member names are not
+ * escaped. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CODEC_JSON_WRITE_H
 #define HOLDFAST_TOOLS_GATEWAY_CODEC_JSON_WRITE_H
 
 #include "raftstore/base/buf.h"
 
-/* A text of its own with an open object in it; the caller's. */
+/* Return a new buffer that contains an open JSON object.  The caller owns the buffer. */
 struct buf json_begin(void);
 
 void json_open_object(struct buf *out, const char *name);
@@ -26,22 +27,23 @@ void json_add_bool(struct buf *out, const char *name, bool value);
 void json_add_u64(struct buf *out, const char *name, uint64_t value);
 void json_add_text(struct buf *out, const char *name, const char *value);
 
-/* Bytes that may be no UTF-8: then with all but plain signs as %XX.  Return: are they UTF-8? */
+/* Add a string, percent-encoded if `value` is not valid UTF-8.  Returns true if it is valid UTF-8.
+ */
 bool json_add_bytes(struct buf *out, const char *name, struct bytes value);
 
-/* As seconds: "1.5", "60.0". */
+/* Add a duration as a number of seconds, such as 1.5 or 60.0. */
 void json_add_seconds(struct buf *out, const char *name, uint64_t ms);
 
-/* RFC 3339 with milliseconds, UTC. */
+/* Add an RFC 3339 timestamp in UTC with milliseconds. */
 void json_add_instant(struct buf *out, const char *name, uint64_t wall_ms);
 
-/* A deadline of this machine's CLOCK_BOOTTIME as an instant of its wall clock. */
+/* Add a local CLOCK_BOOTTIME deadline as a wall-clock timestamp. */
 void json_add_deadline(struct buf *out, const char *name, uint64_t boot_ns);
 
-/* A value that is JSON already. */
+/* Add a value that is already serialized as JSON. */
 void json_add_raw(struct buf *out, const char *name, struct bytes json);
 
-/* A list of elements that were written one behind the other into a buffer of their own. */
+/* Add an array whose elements were serialized into a separate buffer. */
 void json_add_list(struct buf *out, const char *name, struct bytes elements);
 
 #endif

@@ -2,7 +2,7 @@
 
 #include "raftstore/base/lock_name.h"
 
-/* The bounds as text. */
+/* The lock name limits as string literals, for error messages. */
 #define TEXT_OF(digits) #digits
 #define TEXT(number)    TEXT_OF(number)
 #define BYTES_MAX       TEXT(LOCK_PATH_BYTES_MAX)
@@ -30,6 +30,7 @@ static const char *const sentences[] = {
 const char *lockid_problem(struct bytes id)
 {
     bool is_tree =
-        lock_name_is_tree(id) && lock_name_tree(id).size > 0; /* Not that of everything. */
+        /* The tree lock of the root is not a valid lock_id. */
+        lock_name_is_tree(id) && lock_name_tree(id).size > 0;
     return is_tree ? NULL : sentences[lock_name_check(id)];
 }

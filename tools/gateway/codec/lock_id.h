@@ -1,10 +1,10 @@
-/* Names of locks. */
+/* Validates the lock names (lock_id) in HTTP requests. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CODEC_LOCK_ID_H
 #define HOLDFAST_TOOLS_GATEWAY_CODEC_LOCK_ID_H
 
 #include "raftstore/base/bytes.h"
 
-/* What is wrong with a lock_id, in a sentence that lives for ever; NULL: nothing. */
+/* Return NULL if the lock_id is valid, or a static error message. */
 const char *lockid_problem(struct bytes id);
 
 #endif

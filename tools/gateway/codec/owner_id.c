@@ -6,9 +6,9 @@
 
 #define PREFIX       "http/"
 #define PREFIX_BYTES 5u
-#define DIGEST_BYTES 44u /* '~' and 43 signs. */
+#define DIGEST_BYTES 44u /* '~' and 43 base64url characters. */
 #define ROOM         (WIRE_OWNER_BYTES_MAX - PREFIX_BYTES - 1u)
-#define ID_BYTES_MAX (ROOM - DIGEST_BYTES) /* Of an owner_id that is not cut. */
+#define ID_BYTES_MAX (ROOM - DIGEST_BYTES) /* Longest encoded owner_id that is not truncated. */
 
 static bool plain(uint8_t c, const char *also)
 {
@@ -61,7 +61,7 @@ static void add_digest(struct buf *out, struct bytes in)
     static const char signs[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     uint8_t digest[33] = {0};
     if (gnutls_hash_fast(GNUTLS_DIG_SHA256, in.data != NULL ? in.data : "", in.size, digest) < 0)
-        abort(); /* A library without SHA-256: nothing can be promised. */
+        abort(); /* Without SHA-256, distinct owners could collide. */
     buf_add(out, "~", 1);
     for (unsigned bit = 0; bit < 258; bit += 6) {
         unsigned two = (unsigned)(digest[bit / 8] << 8 | digest[bit / 8 + 1]);
@@ -69,7 +69,8 @@ static void add_digest(struct buf *out, struct bytes in)
     }
 }
 
-/* One part: as it is if it fits, else its beginning and a digest. */
+/* Append a percent-encoded subject or owner_id.  If it exceeds `size_max`, truncate it and append
+ * its digest. */
 static void add_part(struct buf *out, struct bytes part, size_t size_max)
 {
     struct buf text = BUF_INIT;
@@ -77,7 +78,7 @@ static void add_part(struct buf *out, struct bytes part, size_t size_max)
     if (text.size > size_max) {
         size_t n = size_max - DIGEST_BYTES;
         while (n > 0 && (text.data[n - 1] == '%' || (n > 1 && text.data[n - 2] == '%')))
-            n--; /* No half of a %XX. */
+            n--; /* Do not split a %XX escape. */
         text.size = n;
         add_digest(&text, part);
     }
@@ -101,7 +102,8 @@ void owner_subject(struct bytes subject, struct buf *out)
     add_part(out, subject, WIRE_SUBJECT_BYTES_MAX);
 }
 
-/* The part behind the subject; false: not made here. */
+/* Extract the encoded owner_id from an owner string.  Returns false if the string is not in the
+ * gateway's format. */
 static bool id_part(struct bytes owner, struct bytes *ret)
 {
     const char *p = owner.data;

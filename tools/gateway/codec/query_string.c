@@ -21,14 +21,15 @@ static bool is_word(struct bytes text, const char *word)
 
 /* ---- Cursors --------------------------------------------------------------------------- */
 
-/* What programs send when they fill in a variable that has no cursor yet. */
+/* Return true for the values that clients send when their cursor variable is unset. */
 static bool is_nothing(struct bytes text)
 {
     return text.size == 0 || is_word(text, "null") || is_word(text, "None") ||
            is_word(text, "undefined");
 }
 
-/* At the end of an address many programs take a full stop for that of the sentence. */
+/* Return true if the byte needs no escaping in a cursor.  A final period is escaped because many
+ * programs strip it from a URL as punctuation. */
 static bool is_safe(uint8_t c, bool last)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
@@ -75,7 +76,7 @@ static int form_undo(struct bytes text, struct buf *out)
     return rv;
 }
 
-/* "?files" alone is a yes, too. */
+/* Parse the `files` parameter.  An empty value means true. */
 static const char *take_files(struct bytes value, bool *ret)
 {
     *ret = value.size == 0 || is_word(value, "true") || is_word(value, "1");
@@ -105,7 +106,7 @@ static const char *take(struct list_query *q, struct bytes name, struct bytes va
     return "known parameters are prefix, limit, cursor and files";
 }
 
-/* One "name=value", or a name alone. */
+/* Parse one query parameter, "name=value" or "name".  Returns NULL or an error message. */
 static const char *take_pair(struct list_query *q, struct bytes pair)
 {
     struct buf name = BUF_INIT, value = BUF_INIT;

@@ -1,18 +1,18 @@
-/* The query of GET /locks, as programs write it, and the cursors in it.
+/* Parses the query string of GET /locks, and encodes and decodes its pagination cursors.
  *
- * It is application/x-www-form-urlencoded (WHATWG URL, 5): a '+' is a space, and names as well as
- * values may have %XX.  So write curl -G --data-urlencode, Python's requests, URLSearchParams and
- * Java's URLEncoder.  (In paths a '+' is a '+'.)
+ * The query is application/x-www-form-urlencoded (WHATWG URL, section 5): '+' is a space, and both
+ * names and values may contain %XX.  curl -G --data-urlencode, Python's requests, URLSearchParams
+ * and Java's URLEncoder all produce this format.  In a path, '+' is literal.
  *
- * A cursor is the name behind which the next page begins.  It has only letters, digits and "-._~/%",
- * so it can be pasted into a URL as it is, and means the same if it is escaped first:
+ * A cursor encodes the lock name after which the next page starts.  It contains only letters,
+ * digits and "-._~/%", and has the same meaning in a URL whether or not the client escapes it:
  *
- *     jobs/a%20b      what is no plain sign is written %XX
- *     ~am9icy8xMDAl   names with a '%' of their own, and some others: base64url behind a '~'
+ *     jobs/a%20b      percent-encoded name
+ *     ~am9icy8xMDAl   '~' and base64url, for names that contain '%' and a few others
  *
- * Whoever pastes the first form as it is sends "jobs/a b", which has no '%' and no '~' in front:
- * so each text that can arrive has one meaning.  The first form is that of Holdfast 0.1.0 too, so
- * that clients can turn a page from a gateway of one version to one of the other. */
+ * The first form, sent unescaped, decodes to "jobs/a b", which has no '%' and no leading '~', so
+ * decoding is unambiguous.  Holdfast 0.1.0 also uses the first form, so clients can paginate across
+ * gateways of different versions. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CODEC_QUERY_STRING_H
 #define HOLDFAST_TOOLS_GATEWAY_CODEC_QUERY_STRING_H
 
@@ -26,27 +26,28 @@
 
 struct list_query {
     struct buf prefix;
-    struct buf after; /* From the cursor; empty: the first page. */
+    struct buf after; /* Decoded cursor; empty for the first page. */
     uint64_t limit;   /* 1..LIST_LIMIT_MAX */
-    bool files;       /* Also those that nobody holds. */
+    bool files;       /* Also list small files that are not locked. */
 };
 
-/* Read what is behind the '?'.  Of a parameter that comes twice the last one counts.
+/* Parse a query string, without the '?'.  If a parameter is repeated, the last value wins.
  *
- * Return: NULL, or what is wrong, in a sentence that lives for ever.  Either way *ret_query is the
- * caller's to deinit. */
+ * Return: NULL, or a static error message.  The caller must deinitialize *ret_query in both cases.
+ */
 const char *list_query_parse(struct bytes text, struct list_query *ret_query);
 void list_query_deinit(struct list_query *query);
 
-/* Is this parameter there, alone or as "true" or "1"?  All others are ignored. */
+/* Return true if the named parameter is present with no value, "true" or "1".  Other parameters are
+ * ignored. */
 bool query_has(struct bytes text, const char *name);
 
-/* Append the cursor for what follows this name. */
+/* Append the cursor for the page that starts after `path`. */
 void cursor_write(struct bytes path, struct buf *out);
 
-/* Append the name of a cursor, which was unescaped as any value of a query is.
+/* Decode a cursor, already unescaped as a query value, and append the lock name.
  *
- * Return: 0; -EINVAL: it is none. */
+ * Return: 0, or -EINVAL if the cursor is invalid. */
 int cursor_read(struct bytes text, struct buf *out);
 
 #endif

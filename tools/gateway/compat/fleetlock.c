@@ -1,12 +1,13 @@
-/* The FleetLock protocol, in which machines ask whether they may reboot:
+/* Implements the FleetLock protocol, which machines use to coordinate reboots:
  *
- *     POST /fleetlock/v1/pre-reboot      a slot of the group's semaphore, the lock fleetlock/GROUP
- *     POST /fleetlock/v1/steady-state    give it back, if the machine has one
+ *     POST /fleetlock/v1/pre-reboot      acquire a slot of the semaphore fleetlock/GROUP
+ *     POST /fleetlock/v1/steady-state    release the machine's slot, if it has one
  *
- * The owner_id is the machine's id.  So a machine that asks again, perhaps since an answer was lost, keeps
- * its slot.  The lease must outlive the reboot, as nobody renews it meanwhile.
+ * The owner_id is the machine's ID, so a retry keeps the same slot.  The lease is not renewed and
+ * must outlast the reboot.
  *
- * Errors are problem documents with the protocol's own members, kind and value (tools/gateway/http/problem.c). */
+ * Errors are problem documents with the protocol's additional members `kind` and `value`
+ * (http/problem.c). */
 #include "raftstore/base/lock_name.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
@@ -24,7 +25,8 @@
 
 #define LOCKS "fleetlock/"
 
-/* Who asks, and for which lock.  False: the call is answered. */
+/* Parse and authorize a FleetLock request and set its lock_id.  Returns false after sending an
+ * error response. */
 static bool read_machine(struct call *call, struct fleet_body *ret)
 {
     const char *header =
@@ -89,7 +91,8 @@ void handle_pre_reboot(struct call *call)
     fleet_body_deinit(&machine);
 }
 
-/* A machine that has no slot is in its steady state as well. */
+/* Handle a steady-state request that released nothing.  It succeeds unless another subject holds
+ * the machine's slot. */
 static void
 answer_steady(struct call *call, const struct problem *p, const Hf__Hold *holder, const char *why)
 {

@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-/* An empty run: it is missing, or no text. */
+/* Return a string member, or an empty value if the member is missing or not a string. */
 static struct bytes text_of(const json_t *object, const char *name)
 {
     const json_t *value = json_object_get(object, name);

@@ -1,8 +1,8 @@
-/* What a machine says of itself in the FleetLock protocol:
+/* Parses the body of a FleetLock request:
  *
  *     {"client_params": {"id": "c988d2509fdf4cdc", "group": "workers"}}
  *
- * Members that are not known are let pass: a later version of the protocol may have more. */
+ * Unknown members are ignored, because later protocol versions may add some. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_COMPAT_FLEETLOCK_BODY_H
 #define HOLDFAST_TOOLS_GATEWAY_COMPAT_FLEETLOCK_BODY_H
 
@@ -11,15 +11,14 @@
 #define FLEET_ID_BYTES_MAX 1024u
 
 struct fleet_body {
-    struct json_t *root; /* Owns the texts. */
+    struct json_t *root; /* Owns the strings. */
     struct bytes id;     /* 1..FLEET_ID_BYTES_MAX bytes. */
-    struct bytes group;  /* A valid one (tools/gateway/config/fleetlock_slots.h). */
+    struct bytes group;  /* Validated by fleet_group_valid(). */
 };
 
-/* Read a body; it is changed (text_file.h).
+/* Parse a FleetLock request body, which text_file_clean() modifies in place.
  *
- * Return: NULL, and fleet_body_deinit() frees *ret; or what is wrong, in a sentence that lives for
- * ever. */
+ * Return: NULL, and the caller must call fleet_body_deinit(); or a static error message. */
 const char *fleet_body_read(struct buf *body, struct fleet_body *ret);
 void fleet_body_deinit(struct fleet_body *b);
 

@@ -1,15 +1,15 @@
-/* Locks for Terraform's backend `http`, whose state may be kept by any other server:
+/* Implements state locking for Terraform's `http` backend.  Another server stores the state itself.
  *
- *     LOCK, POST or PUT  /terraform/NAME    the lock terraform/NAME; 423 with who has it
- *     UNLOCK or DELETE   /terraform/NAME    give it back
+ *     LOCK, POST or PUT  /terraform/NAME    acquire terraform/NAME, or 423 with the holder
+ *     UNLOCK or DELETE   /terraform/NAME    release the lock
  *
- * `terraform force-unlock` sends no ID, or that of the lock that is to end, and asks for it in the name of
- * whoever types it.  Without an ID the caller's own hold is meant, or else the one that is there; another
- * subject's needs the verb break.
+ * `terraform force-unlock` sends the ID of the lock to release, or no ID, with the credentials of
+ * the user who runs it.  Without an ID, the request releases the subject's own hold or else the
+ * current one.  Releasing another subject's hold requires the policy verb `break`.
  *
- * The owner_id is the ID that Terraform makes for each lock.  So a request that is repeated, since an
- * answer was lost, finds its own lock, and an unlocking that comes late can't end a later one.  The
- * protocol has no renewal: the lease must last as long as the longest run. */
+ * The owner_id is the ID that Terraform generates for each lock.  A retry therefore finds its own
+ * lock, and a delayed unlock cannot release a later one.  The protocol has no renewal, so the lease
+ * must outlast the longest run. */
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/acquire.h"
@@ -22,8 +22,8 @@
 #include "tools/gateway/compat/terraform_lock_info.h"
 #include "tools/gateway/http/auth.h"
 
-/* Answer with who has it, as Terraform reads it.  It shows its user nothing but the ID, so a reason that
- * is no holder stands there. */
+/* Respond with the holder in Terraform's LockInfo format.  Terraform displays only the ID, so if
+ * there is no holder, the ID carries the error message. */
 static void
 answer_locked(struct call *call, unsigned status, const Hf__Hold *holder, const char *why)
 {
@@ -46,7 +46,7 @@ static void refuse_lock(struct call *call, const Hf__Hold *holder, const char *w
     answer_locked(call, MHD_HTTP_LOCKED, holder, why);
 }
 
-/* False: the call is answered. */
+/* Parse and authorize a Terraform request.  Returns false after sending an error response. */
 static bool read_info(struct call *call, struct state_info *ret)
 {
     const char *wrong = state_info_read(&call->body, ret);
@@ -82,7 +82,8 @@ void handle_state_lock(struct call *call)
     state_info_deinit(&info);
 }
 
-/* What nobody holds is unlocked: the request may be a repeated one. */
+/* Handle an unlock that released nothing.  Unlocking a free lock succeeds, because the request may
+ * be a retry. */
 static void
 answer_unlocked(struct call *call, const struct problem *p, const Hf__Hold *holder, const char *why)
 {

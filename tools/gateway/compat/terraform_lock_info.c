@@ -6,8 +6,8 @@
 
 #include <jansson.h>
 
-/* The first are those that a person needs most: where they don't all fit, the last are left out.  When it
- * was, the cluster knows itself. */
+/* LockInfo members stored in the lock's note, most useful first.  Members that do not fit are
+ * omitted.  The cluster records the creation time itself. */
 static const char *const members[] = {"Who", "Operation", "Version", "Info", "Path"};
 #define MEMBERS (sizeof members / sizeof members[0])
 

@@ -18,7 +18,8 @@ static void check_addresses(const struct options *o)
 {
     if (o->listen.host[0] != '\0') {
         option_reader_go_to("listen", 0);
-        option_check_listen("--listen", &o->listen, NULL); /* The options allow it. */
+        /* options_parse() checks the loopback rule. */
+        option_check_listen("--listen", &o->listen, NULL);
     }
     if (o->cluster != NULL) {
         option_reader_go_to("cluster", 0);

@@ -1,13 +1,13 @@
-/* holdfast-gateway --check, behind what options_parse() finds. */
+/* Implements holdfast-gateway --check: the configuration checks that go beyond option parsing. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CONFIG_CHECK_CONFIG_H
 #define HOLDFAST_TOOLS_GATEWAY_CONFIG_CHECK_CONFIG_H
 
 #include "tools/gateway/config/options.h"
 
-/* Judge the files and addresses that the options name, and say what is wrong with them.  Blocks for files and names;
- * a key server is not asked.
+/* Check the files and addresses named in the options and report any problems.  Blocks on file I/O
+ * and DNS.  Does not contact the JWKS server.
  *
- * @o: as far as it could be read. */
+ * @o: the options, which may be only partly parsed. */
 void check_gateway(const struct options *o);
 
 #endif

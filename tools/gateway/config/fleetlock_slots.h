@@ -1,26 +1,27 @@
-/* How many machines of a group may reboot at once (--fleetlock-slots). */
+/* Parses --fleetlock-slots, the number of machines in a group that may reboot concurrently. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CONFIG_FLEETLOCK_SLOTS_H
 #define HOLDFAST_TOOLS_GATEWAY_CONFIG_FLEETLOCK_SLOTS_H
 
 #include "raftstore/base/bytes.h"
 
-#define FLEET_GROUPS_MAX 64u /* With a number of their own. */
+#define FLEET_GROUPS_MAX 64u /* Maximum number of groups with an explicit slot count. */
 
 struct fleet_slots {
     struct fleet_group {
-        struct bytes name; /* In the option's text. */
+        struct bytes name; /* Points into the option value. */
         uint32_t n;
     } groups[FLEET_GROUPS_MAX];
     unsigned n_groups;
-    uint32_t others; /* Of all other groups; 0 = not said: 1. */
+    uint32_t others; /* Slot count for unlisted groups; 0 selects the default of 1. */
 };
 
-/* Can this be a group?  Letters, digits, dots and hyphens, as the protocol has it. */
+/* Return true for a valid FleetLock group name: letters, digits, dots and hyphens. */
 bool fleet_group_valid(struct bytes name);
 
-/* Take "N" or "GROUP=N"; of a group that comes twice the last one counts.  The text must live on.
+/* Parse "N" or "GROUP=N".  If a group is repeated, the last value wins.  `text` must outlive
+ * `slots`.
  *
- * Return: NULL, or what is wrong, in a sentence that lives for ever. */
+ * Return: NULL, or a static error message. */
 const char *fleet_slots_add(struct fleet_slots *slots, const char *text);
 
 uint32_t fleet_slots_of(const struct fleet_slots *slots, struct bytes group);

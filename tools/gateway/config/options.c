@@ -20,7 +20,7 @@
     7200000 /* Envoy keeps idle connections for an hour, AWS for up to 4000 s. */
 #define CONNECTIONS_MAX 16384
 #define LEASE_MS_MIN    UINT64_C(60000)
-#define LEASE_MS        UINT64_C(86400000) /* Of who can't renew. */
+#define LEASE_MS        UINT64_C(86400000) /* Default lease for clients that cannot renew. */
 
 static const char help_head[] =
     "Usage: holdfast-gateway --listen HOST:PORT --cluster HOST:PORT,... [OPTION]...\n"
@@ -152,7 +152,8 @@ static int duration(const char *name, const char *text, uint64_t max_ms, uint64_
     return -1;
 }
 
-/* Of holders that can't renew: what ends sooner is a typing error. */
+/* Parse the lease duration for clients that cannot renew.  A value below one minute is rejected as
+ * a likely typo. */
 static int lease(const char *name, const char *text, uint64_t *ret_ms)
 {
     uint64_t ms;
@@ -170,7 +171,7 @@ static int rate(const char *name, const char *text, struct rate_limit *ret)
     return -1;
 }
 
-/* The options whose value is taken as it is. */
+/* Return the field that stores a plain string option, or NULL for any other option. */
 static const char **plain_option(int option, struct options *o)
 {
     switch (option) {
@@ -211,7 +212,7 @@ static const char **plain_option(int option, struct options *o)
     }
 }
 
-/* Each adds to those before. */
+/* Append a value to the list of accepted audiences. */
 static int add_audience(const char *value, struct options *o)
 {
     unsigned n = 0;
@@ -292,7 +293,7 @@ static int one_option(int option, const char *value, struct options *o)
         return -1;
     case OPT_LOG_LEVEL:
         return option_log_level(value);
-    case OPT_CONFIG: /* They have been looked at. */
+    case OPT_CONFIG: /* The option reader handles these two options. */
     case OPT_CHECK:
         return -1;
     case OPT_VERSION:
@@ -305,7 +306,7 @@ static int one_option(int option, const char *value, struct options *o)
     }
 }
 
-/* ---- What belongs together ------------------------------------------------------------------- */
+/* ---- Constraints between options --------------------------------------------------------- */
 
 static int rule_addresses(const struct options *o)
 {
@@ -317,7 +318,8 @@ static int rule_addresses(const struct options *o)
     return code;
 }
 
-/* With passwords there need be no tokens; what belongs to tokens goes together all the same. */
+/* Check the authentication options.  --passwords makes access tokens optional, but the token
+ * options must still be given together. */
 static int rule_tokens(const struct options *o)
 {
     const char *const values[] = {o->jwks, o->issuer, o->audiences[0], o->policy};
@@ -410,7 +412,7 @@ int options_parse(int argc, char **argv, struct options *ret)
             break;
     }
     if (code < 0 && !ret->no_auth && ret->jwks == NULL && ret->issuer != NULL)
-        ret->jwks = openid_configuration_url(ret->issuer); /* For as long as the program runs. */
+        ret->jwks = openid_configuration_url(ret->issuer); /* Never freed. */
     for (unsigned i = 0; i < sizeof rules / sizeof rules[0] && code < 0; i++) {
         option_reader_go_to(NULL, 0);
         code = rules[i](ret);

@@ -1,4 +1,4 @@
-/* The command line of holdfast-gateway. */
+/* Parses and validates the options of holdfast-gateway. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CONFIG_OPTIONS_H
 #define HOLDFAST_TOOLS_GATEWAY_CONFIG_OPTIONS_H
 
@@ -12,54 +12,54 @@
 #include <stdint.h>
 
 #define OPTIONS_EXIT_OK    0
-#define OPTIONS_EXIT_START 1 /* Could not start. */
+#define OPTIONS_EXIT_START 1 /* Startup failed. */
 #define OPTIONS_EXIT_USAGE OPTION_EXIT_USAGE
 
 #define AUDIENCES_MAX 32
 
 struct options {
     struct address listen;
-    /* Whom tokens must be made for; the last is NULL, and with no_auth the first. */
+    /* Accepted access token audiences, NULL-terminated.  Empty with no_auth. */
     const char *audiences[AUDIENCES_MAX + 1];
-    const char *cluster;            /* Addresses of the nodes, with commas between. */
-    const char *cluster_tls;        /* Directory with certificates; NULL = in the clear. */
-    const char *jwks;               /* File or URL; NULL with no_auth. */
-    const char *issuer;             /* Likewise. */
-    const char *policy;             /* File; likewise. */
-    const char *passwords;          /* File of names and passwords; NULL = none. */
-    const char *jwks_ca;            /* PEM file: whom to trust as the JWKS' server; NULL = the
-                                       system's. */
-    const char *jwks_token_file;    /* Has a bearer token for that server; NULL = none. */
-    const char *scope;              /* That each token must have; NULL = none. */
-    const char *roles_claim;        /* Where a token's roles are; NULL = nowhere. */
-    uint32_t leeway_s;              /* How far the issuer's clock may be off. */
-    struct rate_limit rate_subject; /* Number 0 = no limit. */
-    struct rate_limit rate_owner;   /* Per subject and owner_id; likewise. */
-    struct rate_limit rate_failed;  /* Refused tokens per client's address; likewise. */
-    bool strict_typ;                /* Only tokens of the type at+jwt. */
-    const char *tls_cert;           /* PEM file with the chain; NULL = plain HTTP. */
-    const char *tls_key;            /* PEM file. */
-    const char *audit;              /* File for audit lines, "-" = standard error; NULL = none. */
-    const char *otlp;               /* URL of a collector of spans; NULL = none. */
-    const char *otlp_ca;            /* PEM file: whom to trust as that; NULL = the system's. */
-    const char *otlp_headers;       /* File of headers for it; NULL = none. */
-    double trace_ratio;             /* Share of the traces that begin here that is recorded;
-                                       OTLP_RATIO_NONE = not said. */
-    struct origins origins;         /* Whose web pages are served; not with no_auth. */
+    const char *cluster;         /* Comma-separated node addresses. */
+    const char *cluster_tls;     /* Certificate directory; NULL for plaintext. */
+    const char *jwks;            /* File or URL of the token keys; NULL if tokens are not used. */
+    const char *issuer;          /* Required token issuer; NULL if tokens are not used. */
+    const char *policy;          /* Policy file; NULL with no_auth. */
+    const char *passwords;       /* File of user names and passwords, or NULL. */
+    const char *jwks_ca;         /* CA file for the JWKS server; NULL for the system CAs. */
+    const char *jwks_token_file; /* File with a bearer token for the JWKS server, or NULL. */
+    const char *scope;           /* Scope that every access token must have, or NULL. */
+    const char *roles_claim;     /* Token claim that lists the subject's roles, or NULL. */
+    uint32_t leeway_s;           /* Allowed clock skew of the token issuer. */
+    struct rate_limit rate_subject; /* Requests per subject; number 0 means no limit. */
+    struct rate_limit rate_owner;   /* Changes per subject and owner_id; number 0 means no limit. */
+    /* Rejected tokens per client address; number 0 means no limit. */
+    struct rate_limit rate_failed;
+    bool strict_typ;          /* Accept only tokens of type at+jwt. */
+    const char *tls_cert;     /* PEM certificate chain; NULL for plaintext HTTP. */
+    const char *tls_key;      /* PEM private key file. */
+    const char *audit;        /* Audit log file, "-" for standard error, or NULL. */
+    const char *otlp;         /* URL of the OTLP span collector, or NULL. */
+    const char *otlp_ca;      /* CA file for the collector; NULL for the system CAs. */
+    const char *otlp_headers; /* File of HTTP headers for the collector, or NULL. */
+    double trace_ratio;       /* Fraction of new traces to sample; OTLP_RATIO_NONE if unset. */
+    struct origins origins;   /* Allowed CORS origins; empty with no_auth. */
     struct fleet_slots fleetlock_slots;
-    uint64_t fleetlock_lease_ms; /* Of a machine that reboots. */
-    uint64_t terraform_lease_ms; /* Of a state. */
-    bool no_auth;                /* Serve without tokens. */
-    bool insecure;               /* Allow plain HTTP beyond loopback. */
-    uint64_t timeout_ms;         /* Longest wait for an answer of the cluster. */
-    uint64_t wait_max_ms;        /* Longest `wait` that a call may ask for. */
-    uint64_t idle_timeout_ms;    /* Longest silence between two requests. */
-    unsigned connections_max;    /* Open at once. */
+    uint64_t fleetlock_lease_ms; /* Lease duration of a FleetLock reboot slot. */
+    uint64_t terraform_lease_ms; /* Lease duration of a Terraform state lock. */
+    bool no_auth;                /* Disable authentication. */
+    bool insecure;               /* Allow plaintext HTTP on non-loopback addresses. */
+    uint64_t timeout_ms;         /* Timeout for cluster requests. */
+    uint64_t wait_max_ms;        /* Maximum `wait` that a request may specify. */
+    uint64_t idle_timeout_ms;    /* Maximum idle time between requests on a connection. */
+    unsigned connections_max;    /* Maximum number of open connections. */
 };
 
-/* Parse and check.
+/* Parse and validate the options.
  *
- * Return: -1 go on with *ret; else an exit status: what there is to say has been said. */
+ * Return: -1 if the program should continue with *ret.  Otherwise an exit status; any message has
+ * already been printed. */
 int options_parse(int argc, char **argv, struct options *ret);
 
 #endif

@@ -17,7 +17,8 @@ static const char *check_port(const char *text)
     return NULL;
 }
 
-/* A name, an IPv4 address, or an IPv6 address in brackets.  Return: its end; NULL: it is none. */
+/* Skip a host name, IPv4 address or bracketed IPv6 address.  Returns its end, or NULL if there is
+ * no valid host. */
 static char *skip_host(char *host)
 {
     size_t n = strspn(host, names);

@@ -1,35 +1,35 @@
-/* Origins of web pages, as browsers write them into the header Origin (RFC 6454, 6.2):
- * "https://app.example", "http://localhost:3000". */
+/* Parses and matches web origins in the format of the Origin header (RFC 6454, section 6.2), such
+ * as "https://app.example" or "http://localhost:3000". */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CONFIG_ORIGIN_H
 #define HOLDFAST_TOOLS_GATEWAY_CONFIG_ORIGIN_H
 
 #include <stdbool.h>
 
-#define ORIGIN_BYTES_MAX 280u /* Scheme, name of 253 bytes, port. */
+#define ORIGIN_BYTES_MAX 280u /* Fits a scheme, a 253-byte host name and a port. */
 #define ORIGINS_MAX      32u
 
 struct origins {
-    char *list[ORIGINS_MAX]; /* As browsers write them; owned. */
+    char *list[ORIGINS_MAX]; /* Normalized origins; owned. */
     unsigned n;
-    bool any; /* "*": all there are. */
+    bool any; /* "*" was given: any origin is allowed. */
 };
 
-/* Write `text` as browsers do: in lower case, without the scheme's own port and a slash at the end.
+/* Normalize an origin as browsers do: lower case, with no default port and no trailing slash.
  *
- * @ret: ORIGIN_BYTES_MAX bytes; terminated.
- * Return: NULL, or what is wrong, in a sentence that lives for ever. */
+ * @ret: buffer of ORIGIN_BYTES_MAX bytes for the NUL-terminated result.
+ * Return: NULL, or a static error message. */
 const char *origin_parse(const char *text, char *ret);
 
-/* Add one, or "*".  Return: likewise. */
+/* Add an origin or "*".  Returns NULL, or a static error message. */
 const char *origins_add(struct origins *origins, const char *text);
 
-/* Is there any? */
+/* Return true if at least one origin is allowed. */
 static inline bool origins_some(const struct origins *origins)
 {
     return origins->any || origins->n > 0;
 }
 
-/* Is this one, as it came from a browser, in the list?  "*" does not count. */
+/* Return true if the value of an Origin header is listed explicitly.  "*" does not match. */
 bool origins_name(const struct origins *origins, const char *origin);
 
 #endif

@@ -11,14 +11,15 @@
 #define CHAIN_MAX 16u
 
 struct pair {
-    struct pair *next; /* The one that was used before. */
+    struct pair *next; /* The previously loaded certificate and key. */
     gnutls_pcert_st certs[CHAIN_MAX];
     unsigned n_certs;
     gnutls_privkey_t key;
-    int64_t expires_s; /* Since 1970; 0 = not known. */
+    int64_t expires_s; /* Expiry time in seconds since the epoch, or 0 if unknown. */
 };
 
-/* libmicrohttpd's callback has no argument of ours. */
+/* The current certificate and key.  Global because libmicrohttpd's certificate callback has no user
+ * argument. */
 static struct pair *newest;
 
 static void pair_free(struct pair *p)
@@ -95,6 +96,6 @@ int certificate_retrieve(gnutls_session_t session,
     *ret_ocsp = NULL;
     *ret_n_ocsp = 0;
     *ret_key = newest->key;
-    *ret_flags = 0; /* They stay ours. */
+    *ret_flags = 0; /* GnuTLS must not free the certificates or the key. */
     return 0;
 }

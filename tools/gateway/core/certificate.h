@@ -1,22 +1,24 @@
-/* The server's certificate, read again on demand. */
+/* Loads and reloads the gateway's HTTPS certificate and supplies it to TLS handshakes. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CORE_CERTIFICATE_H
 #define HOLDFAST_TOOLS_GATEWAY_CORE_CERTIFICATE_H
 
 #include <gnutls/abstract.h>
 
-/* Read certificate chain and key (PEM files) and use them for handshakes from now on.  Earlier ones
- * stay until certificate_free_all(): a handshake may be using them.  Blocks for the files.
+/* Load a certificate chain and key from PEM files and use them for new handshakes.  Earlier
+ * certificates stay allocated until certificate_free_all(), because a handshake may still use them.
+ * Blocks on file I/O.
  *
- * @ret_message: owned; set on failure: what is wrong; what was in use stays so.
- * Return: 0; negative errno. */
+ * @ret_message: on failure, an error message that the caller frees.
+ * Return: 0, or a negative errno, in which case the current certificate stays in use. */
 int certificate_load(const char *cert, const char *key, char **ret_message);
 
 void certificate_free_all(void);
 
-/* When the newest one ends, in seconds since 1970; 0: none is loaded. */
+/* Return the expiry time of the current certificate in seconds since the epoch, or 0 if none is
+ * loaded. */
 int64_t certificate_expires_s(void);
 
-/* For GnuTLS (gnutls_certificate_retrieve_function3). */
+/* GnuTLS callback (gnutls_certificate_retrieve_function3) that supplies the current certificate. */
 int certificate_retrieve(gnutls_session_t session,
                          const struct gnutls_cert_retr_st *info,
                          gnutls_pcert_st **ret_certs,

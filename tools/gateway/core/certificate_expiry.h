@@ -1,15 +1,16 @@
-/* The end of the gateway's own certificates, told in time: from two weeks before, once a day, and
- * when one has ended. */
+/* Logs expiry warnings for the gateway's own certificates: daily during the last two weeks, and
+ * when a certificate expires. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CORE_CERTIFICATE_EXPIRY_H
 #define HOLDFAST_TOOLS_GATEWAY_CORE_CERTIFICATE_EXPIRY_H
 
 #include "tools/gateway/core/gateway.h"
 
-/* Look now and every second until gateway_stop(); call it when the certificates are loaded and the
- * timers are there. */
+/* Check for certificate expiry now and every second until gateway_stop().  The certificates must be
+ * loaded and the timers initialized. */
 void expiry_start(struct gateway *gw);
 
-/* New certificates were loaded: what is to be told of them is told at once. */
+/* Reset the warning interval after a certificate reload, so that the next check can warn
+ * immediately. */
 void expiry_renewed(struct gateway *gw);
 
 #endif

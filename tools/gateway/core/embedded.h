@@ -1,11 +1,12 @@
-/* Files that are built in: packaging/openapi.json, and those of the page (ui/).  embed.py writes the
- * other half of this. */
+/* Access to the files compiled into the gateway: packaging/openapi.json and the web UI (ui/).
+ * embed.py generates the implementation. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CORE_EMBEDDED_H
 #define HOLDFAST_TOOLS_GATEWAY_CORE_EMBEDDED_H
 
 #include "raftstore/base/bytes.h"
 
-/* The content of the file with this name, without folders; lives for ever.  NULL: there is none. */
+/* Return the static contents of the embedded file with this base name.  The data pointer is NULL if
+ * there is no such file. */
 struct bytes embedded_file(struct bytes name);
 
 #endif

@@ -1,20 +1,20 @@
-/* holdfast-gateway: the lock table over HTTP.
+/* Process-wide state of holdfast-gateway, which serves the cluster's locks over HTTP.
  *
- * How it lives.  One thread runs one libuv loop and owns everything.  On that loop live the client
- * library (client.h), libmicrohttpd and the auth layer.  libmicrohttpd has no thread of its own: it
- * runs in its external epoll mode, its epoll descriptor is a uv_poll, MHD_run() is called from the
- * loop (tools/gateway/server/server.h).  A call that waits for the cluster suspends its connection: it costs memory, no
- * thread; while suspended, the gateway itself watches the connection for the client's hang-up.
+ * A single thread runs one libuv loop and owns all state.  The client library (client.h),
+ * libmicrohttpd and the authentication layer all run on that loop.  libmicrohttpd runs in external
+ * epoll mode: a uv_poll watches its epoll descriptor and the loop calls MHD_run()
+ * (server/server.h).  A request that waits for the cluster suspends its connection, so it uses
+ * memory but no thread.  The gateway watches suspended connections for client disconnects.
  *
- * So nothing here may block the loop: no file, no name and no URL is read on it after the start.
- * What the auth layer fetches (a JWKS) it fetches on the loop's thread pool or with libuv I/O, and
- * its functions that a request calls (jwt_verify(), policy_allows(), rate_take()) only compute.
- * A pointer to keys or policy is taken anew for each request and never kept across a return to the
- * loop: a refresh may replace what it points to at any turn.
+ * Code must not block the loop with file I/O, DNS lookups or URL fetches after startup.  The
+ * authentication layer fetches the JWKS on the thread pool or with libuv I/O, and its per-request
+ * functions (jwt_verify(), policy_allows(), rate_take()) do no I/O.  A refresh can replace the keys
+ * or the policy in any loop iteration, so pointers to them must not be kept across a return to the
+ * loop.
  *
- * The gateway keeps no state that matters: locks made through it are leases of an owner made from
- * the token's subject and the request's owner_id (tools/gateway/codec/owner_id.h), so that any number of gateways behave
- * as one, and one that dies takes nothing with it. */
+ * The gateway is stateless.  Its locks are leases whose owner is derived from the access token's
+ * subject and the request's owner_id (codec/owner_id.h).  Gateways are therefore interchangeable,
+ * and a gateway crash loses no locks. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CORE_GATEWAY_H
 #define HOLDFAST_TOOLS_GATEWAY_CORE_GATEWAY_H
 
@@ -45,45 +45,46 @@ struct streams;
 TAILQ_HEAD(acquire_list, acquire);
 TAILQ_HEAD(acquire_any_list, acquire_any);
 
-/* What was told of a certificate's end. */
+/* The last expiry warning logged for a certificate. */
 struct expiry {
-    int64_t told_s; /* When; 0 = nothing yet. */
-    bool ended;     /* That it has ended. */
+    int64_t told_s; /* Time of the last warning in seconds since the epoch, or 0 if none. */
+    bool ended;     /* The last warning reported that the certificate has expired. */
 };
 
 struct gateway {
-    uv_loop_t *loop;               /* The caller's. */
-    const struct options *options; /* Likewise. */
-    struct tls_context *tls;       /* For the nodes; NULL = in the clear. */
-    struct client *client;         /* Commands and reads; has a session. */
-    struct client_outage outage;   /* Of `client`. */
-    struct guard *guard;           /* Tokens, policy, rate limits. */
-    struct server *server;         /* HTTP. */
-    struct streams *streams;       /* Server-sent events. */
+    uv_loop_t *loop;               /* Owned by the caller of gateway_start(). */
+    const struct options *options; /* Owned by the caller of gateway_start(). */
+    struct tls_context *tls;       /* For connections to the nodes; NULL for plaintext. */
+    struct client *client;         /* Cluster client with a session, for commands and queries. */
+    struct client_outage outage;   /* Tracks cluster outages seen by `client`. */
+    struct guard *guard;           /* Checks access tokens, policy and rate limits. */
+    struct server *server;         /* The HTTP server. */
+    struct streams *streams;       /* Open server-sent event streams. */
     struct metrics *metrics;
-    struct share *shares; /* By subject: calls under way (tools/gateway/http/subject_quota.h). */
-    uint64_t process_start_ns; /* As it was told first, so that it never moves; 0 = not yet. */
-    struct audit *audit;       /* NULL: none. */
-    struct spans *spans;       /* NULL: none are made. */
-    struct otlp *otlp;         /* Likewise. */
-    uint32_t uid, gid;         /* Of this process: the locks that it takes are theirs. */
-    struct random random;      /* For traces that begin here. */
+    struct share *shares; /* In-flight request counts by subject (http/subject_quota.h). */
+    /* Process start time, cached so that the metric is stable; 0 until first read. */
+    uint64_t process_start_ns;
+    struct audit *audit;  /* NULL if the audit log is disabled. */
+    struct spans *spans;  /* NULL if tracing is disabled. */
+    struct otlp *otlp;    /* Span exporter; NULL if tracing is disabled. */
+    uint32_t uid, gid;    /* IDs of this process, recorded on the locks it acquires. */
+    struct random random; /* Generates IDs for new traces. */
     struct boot_timers timers;
-    struct boot_timer expiry; /* When to look at the certificates' ends again. */
+    struct boot_timer expiry; /* Schedules the next certificate expiry check. */
     struct expiry https_expiry, cluster_expiry;
-    struct boot_timer renewal; /* When to look again whether their files are new. */
+    struct boot_timer renewal; /* Schedules the next check for changed certificate files. */
     struct renewal https_renewal, cluster_renewal;
-    struct acquire_list acquires;         /* Acquires without an answer of the cluster. */
-    struct acquire_any_list any_acquires; /* The same of any one lock of several. */
-    uint64_t n_runs;                      /* Of libmicrohttpd. */
-    struct show *shows
-        [GATEWAY_SHOWS]; /* Reads under way, the latest for each hash (tools/gateway/api/show.c). */
-    struct grants grants;          /* Of late. */
-    bool draining;                 /* No new calls: what was accepted is being finished. */
-    unsigned n_commands;           /* Under way at the cluster though their call has ended. */
-    void (*on_stopped)(void *arg); /* Behind gateway_stop(), when everything is closed. */
+    struct acquire_list acquires;         /* Acquire operations in flight. */
+    struct acquire_any_list any_acquires; /* Fallback acquire-any operations in flight. */
+    uint64_t n_runs;                      /* Number of completed MHD_run() calls. */
+    struct show *
+        shows[GATEWAY_SHOWS]; /* The latest in-flight lock query for each path hash (api/show.c). */
+    struct grants grants;     /* Fencing tokens of recent grants. */
+    bool draining;       /* The gateway is shutting down and only finishes accepted requests. */
+    unsigned n_commands; /* Cluster operations still in flight after their HTTP request ended. */
+    void (*on_stopped)(void *arg); /* Called after gateway_stop(), once everything is closed. */
     void *arg;
-    uv_timer_t drain; /* While draining: is all finished? */
+    uv_timer_t drain; /* Polls for the completion of outstanding work during shutdown. */
     uint64_t drain_end_ms;
 };
 

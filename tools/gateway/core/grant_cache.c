@@ -2,14 +2,15 @@
 
 #include <stddef.h>
 
-/* No path has a NUL: it stands between the two. */
+/* Hash the path and the owner.  NUL is a safe separator because no path contains it. */
 static uint64_t key_of(struct bytes path, struct bytes owner)
 {
     uint64_t key = bytes_hash(BYTES_HASH_BEGIN, path);
     return bytes_hash(bytes_hash(key, bytes_of("", 1)), owner);
 }
 
-/* Its upper bits depend on all bytes, the lower ones of FNV less so. */
+/* Return the cache slot for a key.  The high bits are folded in because FNV mixes its low bits
+ * poorly. */
 static struct grant *place_of(struct grants *g, uint64_t key)
 {
     return &g->places[(key ^ key >> 32) % GRANTS_PLACES];

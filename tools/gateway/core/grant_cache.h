@@ -1,9 +1,9 @@
-/* What was granted through this gateway of late: a release without a token needs no read then to
- * find the hold that it means.
+/* Cache of the fencing tokens recently granted through this gateway.  It saves a query when a
+ * release request has no token.
  *
- * A hint, no more: it is right unless the hold ended, or was renewed, by another way since.  So the
- * cluster is told to release it only if it is this owner's and untouched, and if it is not, the
- * token is asked for as without a hint.  Of two that fall on one place the later one stays. */
+ * An entry is only a hint: it is stale if the hold has since ended or been renewed by another
+ * route.  The release is therefore conditional on the owner and on WIRE_F_UNTOUCHED, and falls back
+ * to querying the token.  On a hash collision the newer entry replaces the older one. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CORE_GRANT_CACHE_H
 #define HOLDFAST_TOOLS_GATEWAY_CORE_GRANT_CACHE_H
 
@@ -15,16 +15,17 @@
 
 struct grants {
     struct grant {
-        uint64_t key; /* Of path and owner. */
+        uint64_t key; /* Hash of the path and the owner. */
         uint64_t token;
     } places[GRANTS_PLACES];
 };
 
-/* The token that this owner was granted there and has not touched since; 0 = not known.  It is
- * forgotten: whoever asks releases or renews the hold. */
+/* Remove and return the cached fencing token for this path and owner, or return 0 if there is none.
+ * The entry is removed because the caller is about to release or renew the hold. */
 uint64_t grants_take(struct grants *g, struct bytes path, struct bytes owner);
 
-/* An acquire was answered with this token; the same one once more: the hold was renewed by it. */
+/* Record the fencing token that an acquire returned.  If the same token is already cached, the
+ * acquire renewed the hold, and the entry is removed. */
 void grants_add(struct grants *g, struct bytes path, struct bytes owner, uint64_t token);
 
 #endif

@@ -54,7 +54,8 @@ static void write_requests(const struct metrics *m, struct buf *out)
     for (unsigned k = 0; k < CALL_KINDS; k++) {
         for (unsigned s = 0; s < METRICS_STATUS_MAX; s++) {
             char status[16];
-            if (m->requests[k][s] == 0 && s != 200) /* A rate needs a beginning. */
+            /* Export status 200 even at zero: rate() needs an initial sample. */
+            if (m->requests[k][s] == 0 && s != 200)
                 continue;
             (void)snprintf(status, sizeof status, "%u", s);
             prometheus_sample(&p, "");

@@ -1,4 +1,4 @@
-/* What the gateway counts, in Prometheus' text format. */
+/* The gateway's request and connection metrics, exported in the Prometheus text format. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CORE_METRICS_H
 #define HOLDFAST_TOOLS_GATEWAY_CORE_METRICS_H
 
@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 enum call_kind {
-    CALL_KIND_OTHER = 0, /* No known path or method. */
+    CALL_KIND_OTHER = 0, /* Unknown path or method. */
     CALL_KIND_ACQUIRE,
     CALL_KIND_ACQUIRE_ANY,
     CALL_KIND_RELEASE,
@@ -36,21 +36,21 @@ const char *call_kind_name(enum call_kind kind);
 
 struct metrics {
     uint64_t requests[CALL_KINDS][METRICS_STATUS_MAX];
-    uint64_t buckets[CALL_KINDS][METRICS_BUCKETS + 1]; /* The last: longer than all. */
+    uint64_t buckets[CALL_KINDS][METRICS_BUCKETS + 1]; /* The last bucket is +Inf. */
     uint64_t took_ns[CALL_KINDS];
-    uint64_t hang_ups;     /* Clients gone before their answer. */
-    uint64_t timed_out;    /* Connections closed for slowness. */
-    uint64_t evicted;      /* Idle connections closed to make room. */
-    uint64_t rate_limited; /* 429. */
-    uint64_t denied;       /* 401 and 403. */
-    uint64_t undone;       /* Grants given back: nobody waited for them any more. */
-    uint64_t in_flight;    /* Now: calls whose head came and that are not answered. */
-    uint64_t waiting;      /* Now: of them, waiting for a lock. */
-    uint64_t streams;      /* Now: of server-sent events. */
-    uint64_t connections;  /* Now. */
+    uint64_t hang_ups;     /* Clients that disconnected before the response. */
+    uint64_t timed_out;    /* Connections closed on a timeout. */
+    uint64_t evicted;      /* Idle or slow connections closed to make room. */
+    uint64_t rate_limited; /* Responses with status 429. */
+    uint64_t denied;       /* Responses with status 401 or 403. */
+    uint64_t undone;       /* Grants released because the client was no longer waiting. */
+    uint64_t in_flight;    /* Gauge: requests with headers received and no response yet. */
+    uint64_t waiting;      /* Gauge: requests waiting for a lock. */
+    uint64_t streams;      /* Gauge: open server-sent event streams. */
+    uint64_t connections;  /* Gauge: open connections. */
 };
 
-/* A call was answered. */
+/* Record the status and duration of a completed request. */
 void metrics_answered(struct metrics *m, enum call_kind kind, unsigned status, uint64_t took_ns);
 
 void metrics_write(const struct metrics *m, struct buf *out);

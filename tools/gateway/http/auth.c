@@ -11,10 +11,10 @@
 #include <stdlib.h>
 #include <strings.h>
 
-/* A call that waits for newer keys; outlives it when its client goes. */
+/* A request that waits for a JWKS refresh.  Outlives the request if the client disconnects. */
 struct keys_wait {
     struct jwks_waiter waiter;
-    struct call *call; /* NULL: gone. */
+    struct call *call; /* NULL after the client disconnects. */
     void (*next)(struct call *call);
 };
 
@@ -23,7 +23,7 @@ static const char *header(const struct call *call, const char *name)
     return MHD_lookup_connection_value(call->mhd, MHD_HEADER_KIND, name);
 }
 
-/* "192.0.2.1:4711" */
+/* Add the client address, such as "192.0.2.1:4711", to an audit record. */
 static void add_client(struct buf *line, const struct call *call)
 {
     const union MHD_ConnectionInfo *info =
@@ -41,7 +41,7 @@ static void add_client(struct buf *line, const struct call *call)
     audit_text(line, "client", text);
 }
 
-/* Who asked. */
+/* Add the subject, client address and trace ID to an audit record. */
 static void add_caller(struct buf *line, const struct call *call)
 {
     char id[TRACE_ID_HEX + 1];
@@ -87,7 +87,8 @@ void access_audit_break(const struct call *call,
     audit_end(audit);
 }
 
-/* @what: the verb or call, @lock_id: and where, for the audit. */
+/* Send the error response for an authentication, authorization or rate limit failure.  `what` (the
+ * policy verb or request kind) and `lock_id` are for the audit log. */
 static void
 refuse(struct call *call, const struct guard_refusal *r, const char *what, struct bytes lock_id)
 {
@@ -108,9 +109,10 @@ refuse(struct call *call, const struct guard_refusal *r, const char *what, struc
         call_problem(call, p, "%s", r->detail);
 }
 
-/* ---- Without tokens: no web page may speak for the user that visits it ------------------- */
+/* ---- Cross-site request protection for --no-auth ----------------------------------------- */
 
-/* libmicrohttpd 0.9.75 leaves white space behind a value. */
+/* Return the length of a header value without the trailing white space that libmicrohttpd 0.9.75
+ * leaves in. */
 static size_t trimmed(const char *text)
 {
     size_t n = strlen(text);
@@ -119,7 +121,7 @@ static size_t trimmed(const char *text)
     return n;
 }
 
-/* "127.0.0.1:8080", "[::1]", "localhost" */
+/* Return true if a Host header names loopback, such as "127.0.0.1:8080", "[::1]" or "localhost". */
 static bool is_loopback_host(const char *host)
 {
     char text[300];
@@ -133,7 +135,7 @@ static bool is_loopback_host(const char *host)
     return address_parse(text, &a) == 0 && !a.is_unix && address_is_loopback(&a);
 }
 
-/* Does a page of this origin come from this gateway, as a browser reaches it under `host`? */
+/* Return true if `origin` is the gateway's own origin when it is reached as `host`. */
 static bool is_own_origin(const struct call *call, const char *origin, const char *host)
 {
     const char *scheme = call->gw->options->tls_cert != NULL ? "https://" : "http://";
@@ -142,9 +144,9 @@ static bool is_own_origin(const struct call *call, const char *origin, const cha
            strncasecmp(origin + n, host, n_host) == 0;
 }
 
-/* A page of another origin can make a browser send requests here; but the browser says so.  And a
- * page may give its own name our address: then that name is in Host.  Only the page that this
- * gateway serves itself (tools/gateway/api/ui_handler.c) is its user's own. */
+/* Detect a browser request made by a foreign web page.  A cross-origin request shows in Origin or
+ * Sec-Fetch-Site, and DNS rebinding shows as a non-loopback name in Host.  Only the gateway's own
+ * web UI is trusted. */
 static bool from_a_web_page(const struct call *call)
 {
     const char *host = header(call, MHD_HTTP_HEADER_HOST);
@@ -166,7 +168,7 @@ bool access_may_open_page(struct call *call)
     return false;
 }
 
-/* ---- Entering -------------------------------------------------------------------------- */
+/* ---- Authentication ---------------------------------------------------------------------- */
 
 static void on_keys(struct jwks_waiter *waiter);
 
@@ -212,7 +214,7 @@ static void enter(struct call *call, struct keys_wait *again, void (*next)(struc
 
 static void on_keys(struct jwks_waiter *waiter)
 {
-    struct keys_wait *e = (struct keys_wait *)(void *)waiter; /* It is the first member. */
+    struct keys_wait *e = (struct keys_wait *)(void *)waiter; /* `waiter` is the first member. */
     struct call *call = e->call;
     if (call != NULL) {
         call->op = NULL;
@@ -244,7 +246,7 @@ void access_enter(struct call *call, void (*next)(struct call *call))
     enter(call, NULL, next);
 }
 
-/* ---- Inside ---------------------------------------------------------------------------- */
+/* ---- Authorization ----------------------------------------------------------------------- */
 
 bool access_may(struct call *call, enum policy_verb verb, struct bytes lock_id)
 {

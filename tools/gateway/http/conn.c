@@ -12,7 +12,7 @@
 
 #define DRAIN_QUIET_MS 1000
 #define REST_MS        500
-#define PARKED_MAX     512u /* To find one that goes on, MHD looks at all of them. */
+#define PARKED_MAX     512u /* libmicrohttpd scans all suspended connections to resume one. */
 
 void conns_init(
     struct conns *cs, uv_loop_t *loop, struct metrics *metrics, unsigned n_max, uint64_t idle_ms)
@@ -29,27 +29,28 @@ void conns_init(
         TAILQ_INIT(&cs->by_phase[i]);
 }
 
-/* A peer that vanished without a word is found within a minute; one that takes no data, too. */
+/* Enable TCP timeouts that detect a dead peer, or one that stops reading, within a minute. */
 static void set_keepalive(int fd)
 {
     int on = 1, idle_s = 30, interval_s = 10, count = 3;
     unsigned user_ms = 60000;
     if (setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on) < 0)
-        return; /* No TCP. */
+        return; /* Not a TCP socket. */
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof count);
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &user_ms, sizeof user_ms);
 }
 
-/* Did something come that nobody has read yet? */
+/* Return true if the socket has unread data. */
 static bool has_news(const struct conn *c)
 {
     int n = 0;
     return ioctl(c->fd, FIONREAD, &n) == 0 && n > 0;
 }
 
-/* Who said nothing yet goes first, who does nothing next, then the slowest: never who waits. */
+/* Near the connection limit, evict one connection: preferably one that has sent nothing, then an
+ * idle one, then the slowest.  A connection whose request is being handled is never evicted. */
 static void make_room(struct conns *cs)
 {
     struct conn *c;
@@ -68,7 +69,8 @@ static void make_room(struct conns *cs)
     }
 }
 
-/* Of IPv6 the first half: whoever has one address of it has all. */
+/* Record the peer address for rate limiting.  IPv6 addresses are reduced to the /64 prefix, because
+ * one client controls the whole prefix. */
 static void take_peer(struct conn *c)
 {
     const union MHD_ConnectionInfo *info =
@@ -81,7 +83,7 @@ static void take_peer(struct conn *c)
         bool mapped = IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr);
         memcpy(c->peer, &v6->sin6_addr, mapped ? 16 : 8);
     } else if (a->sa_family == AF_INET) {
-        c->peer[10] = c->peer[11] = 0xFF; /* As IPv6 maps it. */
+        c->peer[10] = c->peer[11] = 0xFF; /* IPv4-mapped IPv6 address. */
         memcpy(c->peer + 12, &((const struct sockaddr_in *)(const void *)a)->sin_addr, 4);
     }
 }
@@ -124,7 +126,7 @@ void conn_closed(struct conn *c)
     cs->n_leaving -= c->leaving;
     TAILQ_REMOVE(&cs->by_phase[c->phase], c, link);
     if (cs->n-- == cs->n_max)
-        cs->on_work(cs->arg); /* It accepts again only when it is run once more. */
+        cs->on_work(cs->arg); /* libmicrohttpd resumes accepting only on its next run. */
     cs->metrics->connections = cs->n;
     if (c->has_poll)
         uv_close((uv_handle_t *)&c->poll, on_poll_closed);
@@ -151,13 +153,14 @@ void conn_phase(struct conn *c, enum phase phase)
         conn_shut(c);
 }
 
-/* MHD closes it when it sees the end; one that is suspended is told of it as of a hang-up. */
+/* libmicrohttpd closes the connection when it reads EOF.  A suspended connection handles the
+ * shutdown as a client disconnect. */
 void conn_shut(struct conn *c)
 {
     if (c->shut)
         return;
     c->shut = true;
-    (void)shutdown(c->fd, SHUT_RDWR); /* Fails when the peer was faster. */
+    (void)shutdown(c->fd, SHUT_RDWR); /* Fails if the peer has already disconnected. */
 }
 
 void conns_drain(struct conns *cs)
@@ -172,11 +175,11 @@ void conns_drain(struct conns *cs)
     }
 }
 
-/* Those that rest for long are MHD's again, so that others can. */
+/* Return connections parked idle for REST_MS to libmicrohttpd, to make room under PARKED_MAX. */
 static void wake_old(struct conns *cs, uint64_t now)
 {
     struct conn *c, *next;
-    unsigned n = cs->n_resting; /* They are among the last that got idle. */
+    unsigned n = cs->n_resting; /* Parked connections are near the tail of the idle list. */
     TAILQ_FOREACH_REVERSE_SAFE(c, &cs->by_phase[PHASE_IDLE], conn_list, link, next)
     {
         if (n == 0)
@@ -197,7 +200,7 @@ void conns_sweep(struct conns *cs)
         {
             if (cs->limit_ms[i] == UINT64_MAX || now - c->since_ms < cs->limit_ms[i])
                 break;
-            if (!c->spared && has_news(c)) { /* A request that came in time is answered. */
+            if (!c->spared && has_news(c)) { /* Serve a request that arrived before the timeout. */
                 c->spared = true;
                 continue;
             }
@@ -212,12 +215,12 @@ void conns_sweep(struct conns *cs)
 static void hung_up(struct conn *c)
 {
     struct call *call = c->call;
-    assert(call != NULL); /* It is suspended for one. */
+    assert(call != NULL); /* A suspended connection always has a request. */
     c->conns->metrics->hang_ups++;
     c->shut = true;
     c->conns->on_hang_up(call);
     if (c->suspended)
-        conn_resume(c); /* MHD ends it. */
+        conn_resume(c); /* Let libmicrohttpd close the connection. */
 }
 
 static bool watch(struct conn *c, int events);
@@ -226,20 +229,20 @@ static void on_poll(uv_poll_t *poll, int status, int events)
 {
     struct conn *c = poll->data;
     if (c->resting) {
-        conn_wake(c); /* A request, or the end. */
+        conn_wake(c); /* A new request or a disconnect. */
         return;
     }
     if (status == 0 && (events & UV_DISCONNECT) == 0) {
-        (void)watch(c, UV_DISCONNECT); /* MHD reads it when it is its turn. */
+        (void)watch(c, UV_DISCONNECT); /* libmicrohttpd reads the data later. */
         return;
     }
     (void)uv_poll_stop(poll);
     c->events = 0;
     if (c->suspended)
-        hung_up(c); /* Else MHD sees it itself. */
+        hung_up(c); /* libmicrohttpd detects disconnects on active connections. */
 }
 
-/* Return: false: there are no descriptors. */
+/* Poll the socket for `events`.  Returns false on failure, such as descriptor exhaustion. */
 static bool watch(struct conn *c, int events)
 {
     if (c->events == events)
@@ -259,7 +262,8 @@ static void park(struct conn *c)
     c->conns->n_parked++;
     MHD_suspend_connection(c->mhd);
     if (c->events == 0)
-        (void)watch(c, UV_DISCONNECT); /* Else its hang-up is seen when it is answered. */
+        /* On failure, a disconnect is detected when the response is sent. */
+        (void)watch(c, UV_DISCONNECT);
 }
 
 static void unpark(struct conn *c)
@@ -296,15 +300,16 @@ void conn_resume(struct conn *c)
     c->suspended = false;
     c->conns->n_busy += is_busy(c);
     if (c->leaving)
-        leave(c); /* MHD has it still, and will ask again. */
+        leave(c); /* Not yet suspended in libmicrohttpd, which calls the handler again. */
     else
         unpark(c);
     c->conns->on_work(c->conns->arg);
 }
 
-/* ---- Rest ------------------------------------------------------------------------------ */
+/* ---- Parking after a libmicrohttpd run --------------------------------------------------- */
 
-/* They are among the last that began to work. */
+/* Carry out the suspensions that conn_wait() deferred.  Those connections are near the tail of the
+ * working list. */
 static void leave_all(struct conns *cs)
 {
     struct conn *c;
@@ -319,8 +324,9 @@ static void leave_all(struct conns *cs)
     }
 }
 
-/* MHD has already begun with what came behind a request.  Nobody would hear of that again if it is
- * where no poll sees it, as can be with TLS, or garbage that MHD is answering. */
+/* Park the connections that have just sent a response.  libmicrohttpd may already have read beyond
+ * the request, and polling cannot see such data.  Connections are therefore not parked with TLS, or
+ * while libmicrohttpd may be rejecting malformed input. */
 static void rest_all(struct conns *cs)
 {
     struct conn *c;

@@ -1,4 +1,4 @@
-/* What a request may do with the connection that it came by. */
+/* Operations that a request handler can perform on its HTTP connection. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_CONN_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_CONN_H
 
@@ -6,15 +6,15 @@
 
 struct conn;
 
-/* Leave it alone until conn_resume(), and watch it for the client's hang-up meanwhile; that ends in
+/* Suspend the connection until conn_resume().  A client disconnect in the meantime calls
  * call_gone(). */
 void conn_suspend(struct conn *c);
 void conn_resume(struct conn *c);
 
-/* Whose it is, for limits: valid as long as it is open. */
+/* Return the peer address used for rate limiting.  Valid while the connection is open. */
 struct bytes conn_peer(const struct conn *c);
 
-/* End it now: what it waits for is not worth waiting for. */
+/* Shut the connection down immediately, discarding any pending response. */
 void conn_shut(struct conn *c);
 
 #endif

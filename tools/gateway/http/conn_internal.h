@@ -1,4 +1,4 @@
-/* Connections: their phases, limits and suspension; shared by tools/gateway/server/server.c and conn.c only. */
+/* HTTP connection phases, timeouts and suspension.  Private to conn.c and server/server.c. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_CONN_INTERNAL_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_CONN_INTERNAL_H
 
@@ -18,20 +18,20 @@ struct conn {
     TAILQ_ENTRY(conn) link; /* In conns.by_phase, oldest first. */
     struct conns *conns;
     struct MHD_Connection *mhd;
-    struct call *call; /* From its head to its end; NULL between two. */
-    uv_poll_t poll;    /* While MHD does not look at it; set up when first needed. */
+    struct call *call; /* The current request; NULL between requests. */
+    uv_poll_t poll;    /* Watches the socket while it is parked; initialized on first use. */
     int fd;
-    uint8_t peer[16]; /* The client's network, for limits: its IPv4 address or IPv6 /64. */
+    uint8_t peer[16]; /* The client's IPv4 address or IPv6 /64 prefix, for rate limiting. */
     enum phase phase;
     uint64_t since_ms; /* Loop time at which the phase began. */
     bool has_poll;
-    int events;     /* That `poll` waits for; 0: it is stopped. */
-    bool suspended; /* Its request waits. */
-    bool leaving;   /* Likewise, but MHD has it until its run is over. */
-    bool resting;   /* Between two requests, see conns_ran(). */
-    bool answered;  /* It could rest. */
+    int events;     /* Events that `poll` waits for; 0 if it is stopped. */
+    bool suspended; /* The current request is waiting. */
+    bool leaving;   /* Suspension is deferred until the current MHD_run() returns. */
+    bool resting;   /* Parked between requests; see conns_ran(). */
+    bool answered;  /* Has just sent a response and can be parked. */
     bool shut;
-    bool spared; /* Over its limit, but there was something to read. */
+    bool spared; /* Timed out, but reprieved once because it had unread data. */
 };
 TAILQ_HEAD(conn_list, conn);
 
@@ -39,53 +39,58 @@ struct conns {
     uv_loop_t *loop;
     struct metrics *metrics;
     struct conn_list by_phase[PHASES];
-    uint64_t limit_ms[PHASES]; /* UINT64_MAX: none. */
+    uint64_t limit_ms[PHASES]; /* Timeout of each phase; UINT64_MAX for none. */
     unsigned n;
     unsigned n_max;
-    unsigned n_busy;   /* Have a request, and are not suspended. */
-    unsigned n_parked; /* Suspended or resting: MHD does not look at them. */
+    unsigned n_busy;   /* Connections that have a request and are not suspended. */
+    unsigned n_parked; /* Connections suspended in libmicrohttpd, waiting or idle. */
     unsigned n_resting, n_leaving;
-    bool tls;                              /* They speak it. */
-    bool complains;                        /* MHD, since its last run: it answers garbage itself. */
-    bool draining;                         /* Those that get idle are shut. */
-    void (*on_hang_up)(struct call *call); /* Its client is gone while it is suspended. */
-    void (*on_work)(void *arg);            /* MHD has something to do. */
-    void *arg;                             /* For on_work(). */
+    bool tls; /* Connections use TLS. */
+    /* libmicrohttpd logged an error in this run and may be rejecting malformed input. */
+    bool complains;
+    bool draining; /* Shut connections down when they become idle. */
+    /* Called when a suspended request's client disconnects. */
+    void (*on_hang_up)(struct call *call);
+    void (*on_work)(void *arg); /* Called when libmicrohttpd needs to run. */
+    void *arg;                  /* Argument for on_work(). */
 };
 
-/* @idle_ms: how long a connection may be idle between two requests. */
+/* Initialize the connection set.  `idle_ms` is the maximum idle time between requests. */
 void conns_init(
     struct conns *cs, uv_loop_t *loop, struct metrics *metrics, unsigned n_max, uint64_t idle_ms);
 
-/* A connection was accepted; makes room if need be. NULL: it could not be set up. */
+/* Register an accepted connection, evicting another if necessary.  Returns NULL on failure. */
 struct conn *conn_open(struct conns *cs, struct MHD_Connection *mhd);
 
-/* MHD is about to close it. */
+/* Unregister and free a connection that libmicrohttpd is about to close. */
 void conn_closed(struct conn *c);
 
 void conn_phase(struct conn *c, enum phase phase);
 
-/* Wait for an answer; for the handler of a request, while conn_suspend() is for what reads an answer. */
+/* Suspend the connection after the current MHD_run(), until its response is ready.  Use this from
+ * the request callback, and conn_suspend() from a content reader. */
 void conn_wait(struct conn *c);
 
-/* After each MHD_run(), never within.  MHD is made to let go of
+/* Call after each MHD_run(), never during one.  Parks (suspends in libmicrohttpd) two kinds of
+ * connection:
  *
- *   - those that wait: within the run it would take them for such as have more to say, and ask their
- *     sockets in vain when it goes on with them;
- *   - those that have been answered, until their next request is there: else it would ask in vain, put
- *     them into its epoll set, and take them out again when that request waits.
+ *   - Connections that wait for a response.  If they were suspended during the run,
+ *     libmicrohttpd would consider them readable and make a useless read on resuming.
+ *   - Connections that have just sent a response, until their next request arrives.  This
+ *     avoids a useless read, and adding the socket to the epoll set only to remove it again.
  *
- * So a request costs two system calls of its own, and not five. */
+ * This reduces the system calls per request from five to two. */
 void conns_ran(struct conns *cs);
 
-/* It has rested: there is something to read, or it is to end. */
+/* Resume a parked idle connection, because it is readable or must be closed. */
 void conn_wake(struct conn *c);
 
-/* Shut those over their limit; call it every second or so. */
+/* Shut down connections that have timed out.  Call about once a second. */
 void conns_sweep(struct conns *cs);
 
-/* The gateway stops.  A request may be on its way on any connection, since a proxy learns of the end
- * only by it: those without one last for another second, the others until they are answered. */
+/* Start a graceful shutdown.  A proxy learns of the shutdown only when a connection closes, so a
+ * request may be in flight on any connection.  Idle connections therefore stay open for one more
+ * second, and the others until their response is sent. */
 void conns_drain(struct conns *cs);
 
 #endif

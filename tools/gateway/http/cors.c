@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-/* Beside those that every page may read. */
+/* Response headers exposed to scripts in addition to the CORS-safelisted ones. */
 static const char exposed[] =
     "Allow, RateLimit, RateLimit-Limit, RateLimit-Policy, RateLimit-Remaining, RateLimit-Reset, "
     "Retry-After, traceparent, WWW-Authenticate";
@@ -12,7 +12,8 @@ static const char *header(const struct call *call, const char *name)
     return MHD_lookup_connection_value(call->mhd, MHD_HEADER_KIND, name);
 }
 
-/* Return: the value of Access-Control-Allow-Origin; NULL: this page may not read the answer. */
+/* Return the value for Access-Control-Allow-Origin, or NULL if the origin may not read the
+ * response. */
 static const char *allowed_origin(const struct call *call)
 {
     const struct origins *origins = &call->gw->options->origins;
@@ -40,7 +41,8 @@ bool cors_preflight(struct call *call, const char *method)
     return true;
 }
 
-/* What a page may send: any header, since those that mean nothing here are ignored. */
+/* Add the preflight response headers.  All request headers are allowed because the gateway ignores
+ * unknown ones. */
 static void add_preflight(const struct call *call, struct MHD_Response *response)
 {
     const char *headers = header(call, MHD_HTTP_HEADER_ACCESS_CONTROL_REQUEST_HEADERS);

@@ -1,21 +1,22 @@
-/* Web pages of other origins (CORS, part of the Fetch standard).
+/* Cross-origin resource sharing (CORS) for the origins listed with --allow-origin.
  *
- * A browser lets a page of another origin read an answer only if the answer names that origin.
- * Before a request with a token it asks first: a preflight, which comes without the token.  Pages
- * are served if --allow-origin names them; without it no answer says anything of this.
+ * A browser lets a cross-origin page read a response only if the response names the page's origin.
+ * Before a request with an access token, it sends a preflight request without the token.  Without
+ * --allow-origin the gateway sends no CORS headers.
  *
- * No answer allows credentials: a page must have a token and send it.  So "*" gives nobody anything
- * without one; but what is open to everybody, health and metrics, it does not cover, since a page
- * could read that by way of a browser inside a network that is closed to its maker. */
+ * Responses never allow credentials, so a page must send its own token and "*" grants nothing
+ * without one.  "*" does not cover the unauthenticated health and metrics endpoints, because an
+ * external page could otherwise read them through a browser on a private network. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_CORS_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_CORS_H
 
 #include "tools/gateway/http/request.h"
 
-/* Answer if it is a preflight.  Return: false: it is none, or no pages are served at all. */
+/* Respond to a CORS preflight request.  Returns false if the request is not a preflight or CORS is
+ * disabled. */
 bool cors_preflight(struct call *call, const char *method);
 
-/* Add to any answer what the browser wants to see. */
+/* Add the CORS headers to a response. */
 void cors_add(const struct call *call, struct MHD_Response *response);
 
 #endif

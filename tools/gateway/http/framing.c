@@ -5,7 +5,7 @@
 #include <strings.h>
 
 #define DIGITS          "0123456789"
-#define SIZE_DIGITS_MAX 18u /* Fits 64 bits, signed ones too. */
+#define SIZE_DIGITS_MAX 18u /* Any length of this many digits fits in int64_t. */
 
 static const char *const names[FRAMING_FIELDS] = {
     [FRAMING_SIZE] = "Content-Length",
@@ -14,7 +14,7 @@ static const char *const names[FRAMING_FIELDS] = {
     [FRAMING_TOKEN] = "Authorization",
 };
 
-/* RFC 9110, 5.6.2. */
+/* Return true if a header name is a valid token (RFC 9110, section 5.6.2). */
 static bool is_token(const char *name)
 {
     const char *c = name;
@@ -24,7 +24,8 @@ static bool is_token(const char *name)
     return c > name && *c == '\0';
 }
 
-/* Access tokens are long: one look for each sign. */
+/* Return true if a header value contains a control character.  Uses a lookup table because access
+ * tokens are long. */
 static bool has_control(const char *value)
 {
     static const bool may_stand[256] = {

@@ -1,26 +1,28 @@
-/* Is a request's head one that everybody between the client and here reads alike?  Where two
- * disagree on where a request ends, one client's body is taken for another's request (request
- * smuggling; RFC 9112, 6.1, 6.3 and 11.2).  libmicrohttpd is lenient in this.
+/* Rejects HTTP request headers that a proxy and the gateway could parse differently.  If they
+ * disagree on where a request ends, one client's body can be read as another's request (request
+ * smuggling; RFC 9112, sections 6.1, 6.3 and 11.2).  libmicrohttpd does not check this strictly.
  *
- * Pure: begin with {0}, give it each field of the head, then ask. */
+ * Zero a struct framing, call framing_add() for each header, then call framing_problem().  This
+ * module does no I/O. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_FRAMING_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_FRAMING_H
 
-/* Fields that may stand once only. */
+/* Headers that may occur only once. */
 enum framing_field { FRAMING_SIZE, FRAMING_CODING, FRAMING_HOST, FRAMING_TOKEN, FRAMING_FIELDS };
 
 struct framing {
-    const char *values[FRAMING_FIELDS]; /* NULL: not there. */
-    const char *wrong;                  /* In words that live for ever; NULL: nothing so far. */
+    const char *values[FRAMING_FIELDS]; /* NULL if the header is absent. */
+    const char *wrong;                  /* Static error message, or NULL if no error so far. */
 };
 
-/* The next field; its value is borrowed until the verdict. */
+/* Check one header.  `value` must stay valid until framing_problem() is called. */
 void framing_add(struct framing *f, const char *name, const char *value);
 
-/* @target:  as it came.
- * @version: "HTTP/1.1".
+/* Finish validating the request line and headers.
  *
- * Return: NULL: it is; else what is wrong, in words that live for ever. */
+ * @target: the undecoded request target.
+ * @version: the HTTP version, such as "HTTP/1.1".
+ * Return: NULL if the request is valid, or a static error message. */
 const char *framing_problem(const struct framing *f, const char *target, const char *version);
 
 #endif

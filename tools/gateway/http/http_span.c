@@ -5,7 +5,8 @@
 #include <stdlib.h>
 #include <strings.h>
 
-/* Of http.request.method; anything else is _OTHER, so that strangers can't make up new ones. */
+/* Values of http.request.method.  Other methods are reported as _OTHER, so that clients cannot
+ * create arbitrary values. */
 static const char *const methods[] = {"GET",     "HEAD",  "POST",  "PUT",  "DELETE",
                                       "OPTIONS", "PATCH", "TRACE", "QUERY"};
 
@@ -37,7 +38,7 @@ static bool is_known(struct bytes name)
 
 void http_span_query(struct bytes query, struct buf *out)
 {
-    static const char hidden[] = "REDACTED"; /* The conventions' word. */
+    static const char hidden[] = "REDACTED"; /* Specified by the OpenTelemetry conventions. */
     const char *p = query.data, *end = p + query.size;
     while (p < end) {
         const char *next = memchr(p, '&', (size_t)(end - p));
@@ -56,7 +57,7 @@ void http_span_query(struct bytes query, struct buf *out)
     }
 }
 
-/* ---- Who asks whom --------------------------------------------------------------------- */
+/* ---- Client and server addresses --------------------------------------------------------- */
 
 static const char *header(const struct call *call, const char *name)
 {
@@ -76,7 +77,7 @@ static const char *peer(const struct call *call, char out[INET6_ADDRSTRLEN])
     return address != NULL ? inet_ntop(a->sa_family, address, out, INET6_ADDRSTRLEN) : NULL;
 }
 
-/* The first one that the proxies in front tell of, if it is an address. */
+/* Return the first entry of X-Forwarded-For if it is an IP address, or NULL. */
 static const char *forwarded(const struct call *call, char out[INET6_ADDRSTRLEN])
 {
     const char *list = header(call, "X-Forwarded-For");

@@ -1,21 +1,21 @@
-/* What a call's span tells of its request, as OpenTelemetry's conventions for HTTP servers have it.
+/* Sets the attributes of a request's span according to the OpenTelemetry conventions for HTTP
+ * servers.
  *
- * Spans leave the house, so of a query only what this API knows is told: clients put tokens there by
- * mistake ("?access_token=..."). */
+ * Spans are exported to other systems, and clients sometimes put tokens in the query
+ * ("?access_token=..."), so only the values of known query parameters are recorded. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_HTTP_SPAN_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_HTTP_SPAN_H
 
 #include "tools/gateway/codec/buf_view.h"
 #include "tools/gateway/http/request.h"
 
-/* The head came. */
+/* Set the span's request attributes once the headers have arrived. */
 void http_span_request(struct call *call, const char *method, struct bytes path);
 
-/* It is being answered: what is known by now, and the span's name. */
+/* Set the span's name and response attributes. */
 void http_span_answer(struct call *call, unsigned status);
 
-/* The query with the values of unknown parameters left out.  For http_span_request(), and for
- * tests. */
+/* Append the query string with the values of unknown parameters redacted.  Exported for tests. */
 void http_span_query(struct bytes query, struct buf *out);
 
 #endif

@@ -1,4 +1,4 @@
-/* Problem documents (RFC 9457). */
+/* Builds the gateway's error responses as problem documents (RFC 9457). */
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/http/request.h"
 
@@ -57,7 +57,7 @@ struct buf problem_begin(const struct problem *p, const char *format, ...)
 void call_problem_json(struct call *call, const struct problem *p, struct buf *o)
 {
     json_close(o, '}');
-    if (p->status == 503 && p != &PROBLEM_NO_KEYS) /* That tells its own. */
+    if (p->status == 503 && p != &PROBLEM_NO_KEYS) /* PROBLEM_NO_KEYS has its own Retry-After. */
         call_header(call, "Retry-After", "%d", RETRY_AFTER_S);
     call_answer_text(call, p->status, "application/problem+json", o);
 }
@@ -72,7 +72,7 @@ void call_problem(struct call *call, const struct problem *p, const char *format
     struct bytes detail = bytes_of(text.data, text.size);
     struct buf o = document(p, detail);
     if (call->kind == CALL_KIND_PRE_REBOOT || call->kind == CALL_KIND_STEADY_STATE) {
-        json_add_text(&o, "kind", p->name); /* As the FleetLock protocol calls them. */
+        json_add_text(&o, "kind", p->name); /* Error members of the FleetLock protocol. */
         json_add_bytes(&o, "value", detail);
     }
     buf_deinit(&text);

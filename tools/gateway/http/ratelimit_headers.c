@@ -17,7 +17,7 @@ static const struct rate_limit *limit_of(const struct options *o, unsigned rate)
                                      : &o->rate_failed;
 }
 
-/* So long does an empty bucket take to be full, in whole seconds. */
+/* Return the time to refill an empty token bucket, rounded up to seconds. */
 static uint64_t window_s(const struct rate_limit *l)
 {
     uint64_t ns = l->period_ns / l->number * l->burst;
@@ -31,8 +31,8 @@ static void add_number(struct MHD_Response *response, const char *name, uint64_t
     (void)MHD_add_response_header(response, name, text);
 }
 
-/* Of those that were let in the policy names all their limits, counted now or not: so it is the same
- * from answer to answer. */
+/* Return true if RateLimit-Policy lists this limit.  For an authenticated client it lists every
+ * configured limit, charged or not, so that the header is the same in all responses. */
 static bool applies(const struct call *call, unsigned rate)
 {
     if (rate == CALL_RATE_ADDRESS || call->rates[rate].limit != 0)

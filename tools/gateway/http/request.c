@@ -55,7 +55,7 @@ void call_gone(struct call *call)
         on_gone(call);
 }
 
-/* ---- Answers --------------------------------------------------------------------------- */
+/* ---- Responses --------------------------------------------------------------------------- */
 
 void call_header(struct call *call, const char *name, const char *format, ...)
 {
@@ -67,7 +67,8 @@ void call_header(struct call *call, const char *name, const char *format, ...)
     va_end(args);
 }
 
-/* The answer is there: libmicrohttpd gets it now, or with its next question. */
+/* Attach the response to the request, and resume the connection if it is suspended so that
+ * libmicrohttpd sends it. */
 static void answer(struct call *call, unsigned status, const char *type, struct MHD_Response *r)
 {
     assert(call->response == NULL && r != NULL);

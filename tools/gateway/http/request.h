@@ -1,11 +1,12 @@
-/* One HTTP request, from its request line to the end of its answer.
+/* State of one HTTP request, from the request line to the end of the response.
  *
- * libmicrohttpd gives it piece by piece (tools/gateway/server/server.c): the head, the body, the end of the request.
- * Then the handler of its kind (tools/gateway/server/router.h) runs once.  It answers at once or later, with exactly one
- * of the call_answer_*() functions; a call without an answer when its handler returns is parked:
- * its connection is suspended and watched for the client's hang-up.
+ * libmicrohttpd delivers the headers, the body and the end of the request in separate callbacks
+ * (server/server.c).  The router (server/router.h) then runs the handler once.  The handler
+ * responds, immediately or later, with exactly one of the request_respond_*() functions.  If it
+ * returns without a response, the request is parked: its connection is suspended and watched for a
+ * disconnect.
  *
- *     head -> body -> handler -> answered -> (freed)
+ *     head -> body -> handler -> responded -> (freed)
  *                        |          ^
  *                        v          |
  *                      parked ------+
@@ -13,9 +14,9 @@
  *                        v
  *                       gone: on_gone() -> (freed)
  *
- * A handler that answers later sets on_gone and op.  on_gone() is called at most once, when the
- * client is gone or the gateway stops before the answer; after it nothing of the call may be used.
- * With call_answer_*() the call is likewise out of its handler's hands. */
+ * A handler that responds later sets on_gone and op.  on_gone() is called at most once, if the
+ * client disconnects or the gateway shuts down before the response.  The handler must not use the
+ * request after on_gone() or after responding. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_REQUEST_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_REQUEST_H
 
@@ -26,9 +27,10 @@
 
 #include <microhttpd.h>
 
-#define CALL_BODY_BYTES_MAX  65536u             /* Longer: 413. */
-#define CALL_SWALLOW_MAX     UINT64_C(33554432) /* So much of a body is read to refuse it. */
-#define CALL_OWNER_BYTES_MAX 1024u              /* Of an owner_id. */
+#define CALL_BODY_BYTES_MAX 65536u /* Larger bodies get status 413. */
+/* Maximum size of a rejected body to read and discard. */
+#define CALL_SWALLOW_MAX     UINT64_C(33554432)
+#define CALL_OWNER_BYTES_MAX 1024u /* Maximum length of an owner_id. */
 
 enum call_state { CALL_HEAD, CALL_BODY, CALL_RUNNING, CALL_PARKED, CALL_ANSWERED, CALL_GONE };
 
@@ -39,57 +41,60 @@ struct call_header {
 
 struct conn;
 
-/* Rate limits that a call can count against (docs/access.md). */
+/* The rate limits that can apply to a request. */
 enum call_rate { CALL_RATE_SUBJECT, CALL_RATE_OWNER, CALL_RATE_ADDRESS, CALL_RATES };
 
 struct call {
     struct gateway *gw;
-    struct conn *conn;          /* Known from the head on. */
-    struct MHD_Connection *mhd; /* Likewise. */
+    struct conn *conn;          /* Set once the headers have arrived. */
+    struct MHD_Connection *mhd; /* Set once the headers have arrived. */
     enum call_state state;
     enum call_kind kind;
-    const char *method;                  /* For its span; NULL: none of HTTP's. */
-    bool head_only;                      /* HEAD. */
-    struct guard_caller *caller;         /* A reference; NULL where nobody is asked for it. */
-    struct share *share;                 /* Of its subject, from then on. */
-    struct trace_context trace;          /* What it makes of others' requests belongs here. */
-    struct span *span;                   /* NULL: not recorded, or ended. */
-    struct rate_state rates[CALL_RATES]; /* For ratelimit_headers.h; limit 0 = not counted. */
-    char *uri;                           /* Owned: the request's target as it came. */
-    struct bytes path;                   /* Of uri. */
-    struct bytes query;                  /* Of uri; behind the '?'. */
-    struct buf lock_id;                  /* From the path, decoded. */
-    struct buf body;                     /* As much as fits. */
-    uint64_t body_bytes;                 /* That came. */
+    const char *method; /* Method name for the span; NULL if nonstandard. */
+    bool head_only;     /* The method is HEAD. */
+    /* Counted reference to the client's identity; NULL if unauthenticated. */
+    struct guard_caller *caller;
+    struct share *share;        /* The subject's in-flight quota, once charged. */
+    struct trace_context trace; /* Trace context passed on to cluster requests. */
+    struct span *span;          /* NULL if the span is not recorded or has ended. */
+    /* For the rate limit headers; limit 0 means not charged. */
+    struct rate_state rates[CALL_RATES];
+    char *uri;           /* The undecoded request target; owned. */
+    struct bytes path;   /* Points into `uri`. */
+    struct bytes query;  /* Points into `uri`, after the '?'. */
+    struct buf lock_id;  /* Lock name decoded from the path. */
+    struct buf body;     /* Empty if the body is too large or the request was rejected. */
+    uint64_t body_bytes; /* Body bytes received, including discarded ones. */
     bool too_large;
-    uint64_t boot_ns; /* When its head was there. */
-    unsigned status;  /* Of the answer. */
+    uint64_t boot_ns; /* Arrival time of the headers. */
+    unsigned status;  /* HTTP status of the response. */
     struct MHD_Response *response;
     struct call_header headers[8];
     unsigned n_headers;
     void (*on_gone)(struct call *call);
-    void *op; /* The handler's. */
+    void *op; /* The handler's private state. */
 };
 
-/* For tools/gateway/server/server.c.  call_begin(): a request line came; `uri` is copied. */
+/* Create a request when its request line arrives.  Copies `uri`. */
 struct call *call_begin(struct gateway *gw, const char *uri);
-/* A piece of its body came. */
+/* Append a chunk of the request body. */
 void call_body(struct call *call, const void *data, size_t size);
-/* The client is gone or the gateway stops: tell the handler. */
+/* Notify the handler that the client has disconnected or the gateway is shutting down. */
 void call_gone(struct call *call);
 void call_free(struct call *call);
 
-/* Who calls; "" without tokens. */
+/* Return the authenticated subject, or "" if authentication is disabled. */
 static inline struct bytes call_subject(const struct call *call)
 {
     return bytes_str(guard_caller_subject(call->caller));
 }
 
-/* Add a header to the answer that follows. */
+/* Add a header to the response.  Call before responding. */
 void call_header(struct call *call, const char *name, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Answer.  An object (tools/gateway/codec/json_write.h) that is still open: it is closed and taken over. */
+/* Respond with JSON.  Closes the open object (codec/json_write.h) and takes ownership of its
+ * buffer. */
 void call_answer_json(struct call *call, unsigned status, struct buf *object);
 void call_answer_text(struct call *call, unsigned status, const char *type, struct buf *text);
 void call_answer_empty(struct call *call, unsigned status);
@@ -100,11 +105,11 @@ void call_answer_stream(struct call *call,
                         void *arg,
                         MHD_ContentReaderFreeCallback end);
 
-/* Problems: what an RFC 9457 document is made of. */
+/* An error type for RFC 9457 problem documents. */
 struct problem {
     unsigned status;
-    const char *name;  /* Last part of its type: urn:holdfast:problem:NAME. */
-    const char *title; /* The same for every occurrence. */
+    const char *name;  /* NAME in the type urn:holdfast:problem:NAME. */
+    const char *title; /* Fixed summary of the error type. */
 };
 extern const struct problem PROBLEM_BAD_REQUEST, PROBLEM_BAD_LOCK_ID, PROBLEM_NOT_FOUND,
     PROBLEM_FREE, PROBLEM_METHOD, PROBLEM_TOO_LARGE, PROBLEM_UNAUTHORIZED, PROBLEM_FORBIDDEN,
@@ -112,18 +117,18 @@ extern const struct problem PROBLEM_BAD_REQUEST, PROBLEM_BAD_LOCK_ID, PROBLEM_NO
     PROBLEM_NO_LOCK, PROBLEM_NO_MAJORITY, PROBLEM_NO_KEYS, PROBLEM_BUSY, PROBLEM_LIMIT,
     PROBLEM_STOPPING, PROBLEM_INTERNAL;
 
-/* The document as a JSON object that is still open, for more members.  The format makes `detail`, a
- * sentence about this occurrence. */
+/* Return a problem document as an open JSON object, so that the caller can add members.  `format`
+ * produces the `detail` member. */
 struct buf problem_begin(const struct problem *p, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Answer with a problem; 503 comes with Retry-After. */
+/* Respond with a problem document.  Status 503 includes Retry-After. */
 void call_problem(struct call *call, const struct problem *p, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* The same with members added by the caller to problem_begin(); taken over. */
+/* Respond with a document from problem_begin(), and take ownership of it. */
 void call_problem_json(struct call *call, const struct problem *p, struct buf *document);
 
-/* Answer for a status of the client library (below 0): 503 and the like. */
+/* Respond with the problem document for a negative errno from the client library. */
 void call_problem_status(struct call *call, int status);
 
 #endif

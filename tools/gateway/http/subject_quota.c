@@ -5,8 +5,8 @@
 
 struct share {
     UT_hash_handle hh;
-    unsigned n;     /* Calls under way; not 0. */
-    char subject[]; /* Terminated. */
+    unsigned n;     /* Requests in flight; never 0. */
+    char subject[]; /* NUL-terminated. */
 };
 
 bool share_take(struct gateway *gw, struct bytes subject, struct share **ret_share)

@@ -1,16 +1,15 @@
-/* No subject takes all of a gateway: of the connections that there may be, the requests of one
- * subject that are under way (those that wait for a lock, event streams) get half at most.  Without
- * tokens there is one subject, and no bound. */
+/* Limits each subject's in-flight requests, including waiters and event streams, to half of the
+ * gateway's connections.  There is no limit with --no-auth. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_SUBJECT_QUOTA_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_SUBJECT_QUOTA_H
 
 #include "tools/gateway/core/gateway.h"
 
-/* A call of this subject begins.
+/* Count a new request against the subject's quota.
  *
- * @ret_share: to be given back when it ends; NULL: there is no bound.
- * Return: false: there are too many of this subject, and *ret_share is as it was. */
+ * @ret_share: set to the entry to release when the request ends; unchanged if there is no limit.
+ * Return: false, leaving *ret_share unchanged, if the quota is exhausted. */
 bool share_take(struct gateway *gw, struct bytes subject, struct share **ret_share);
-void share_give(struct gateway *gw, struct share *s); /* Fine with NULL. */
+void share_give(struct gateway *gw, struct share *s); /* Accepts NULL. */
 
 #endif

@@ -6,7 +6,7 @@
 struct headers {
     const char *parent;
     unsigned n_parents;
-    struct buf state; /* All of them, with commas between. */
+    struct buf state; /* All tracestate headers, joined with commas. */
 };
 
 static enum MHD_Result
@@ -27,7 +27,7 @@ on_header(void *arg, enum MHD_ValueKind kind, const char *name, const char *valu
     return MHD_YES;
 }
 
-/* Return: false: the caller is in no trace. */
+/* Adopt the client's trace context.  Returns false if the request has no valid traceparent. */
 static bool take_up(struct call *call)
 {
     struct headers h = {0};
@@ -43,7 +43,8 @@ static bool take_up(struct call *call)
     return valid;
 }
 
-/* What is no lock's business (health, metrics) is not recorded. */
+/* Return true if requests for this path get spans.  Only lock operations do; health checks and
+ * metrics do not. */
 static bool is_recorded(struct bytes path)
 {
     static const char *const locks[] = {"/locks", "/fleetlock/", "/terraform/"};
@@ -64,7 +65,8 @@ void tracing_begin(struct call *call, const char *method, struct bytes path)
     else if (!taken)
         trace_begin(&gw->random, false, &call->trace);
     else if (gw->spans != NULL && is_recorded(path))
-        call->trace.flags = 0; /* Nobody below it is to record what this one does not. */
+        /* Downstream services must not sample a trace that the gateway drops. */
+        call->trace.flags = 0;
     http_span_request(call, method, path);
 }
 
@@ -72,7 +74,7 @@ void tracing_answer(struct call *call, unsigned status)
 {
     char text[TRACE_PARENT_BYTES + 1];
     if (!trace_is_set(&call->trace))
-        return; /* Its head was none. */
+        return; /* The request headers were malformed. */
     (void)MHD_add_response_header(call->response, "traceparent", trace_format(&call->trace, text));
     http_span_answer(call, status);
     span_end(call->span);

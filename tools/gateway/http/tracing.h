@@ -1,17 +1,17 @@
-/* A call's place in a trace: W3C Trace Context in and out, and its span. */
+/* Propagates W3C Trace Context for HTTP requests and manages their spans. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_TRACING_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_TRACING_H
 
 #include "tools/gateway/http/request.h"
 
-/* The head came: take up the caller's trace (traceparent, tracestate), or begin one, and begin the
- * span.  A malformed traceparent, or two of them, count as none. */
+/* Continue the client's trace (traceparent, tracestate) or start a new one, and start the span.  A
+ * malformed or repeated traceparent is ignored. */
 void tracing_begin(struct call *call, const char *method, struct bytes path);
 
-/* It is being answered: tell the trace in the answer's headers, and end the span. */
+/* Add traceparent to the response and end the span. */
 void tracing_answer(struct call *call, unsigned status);
 
-/* Nobody will be answered. */
+/* End the span, if still open, as cancelled by the client. */
 void tracing_gone(struct call *call);
 
 #endif

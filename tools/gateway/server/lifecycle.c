@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #define SESSION_TTL_MS 10000
-#define DRAIN_MS       10000 /* Beyond the time-out of a request. */
+#define DRAIN_MS       10000 /* Shutdown grace period, in addition to the request timeout. */
 #define DRAIN_POLL_MS  20
 #define CLOSE_GRACE_MS 1000
 
@@ -47,7 +47,8 @@ static int load_cluster_tls(struct gateway *gw, char **ret_message)
     if (rv < 0)
         return rv;
     rv = tls_context_check_time(tls, (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S),
-                                ret_message); /* Nobody would let us in otherwise. */
+                                /* Nodes reject a certificate outside its validity period. */
+                                ret_message);
     if (rv < 0) {
         tls_context_unref(tls);
         return rv;
@@ -80,7 +81,7 @@ static void on_policy(void *arg, const char *why)
 static int open_telemetry(struct gateway *gw, char **ret_message)
 {
     const struct options *o = gw->options;
-    struct audit_position last; /* Gateways have none. */
+    struct audit_position last; /* Unused: a gateway's audit log has no position. */
     char address[300];
     gw->random.state = random_system();
     int rv = o->audit != NULL ? audit_open(o->audit, 0, &gw->audit, &last, ret_message) : 0;
@@ -93,14 +94,14 @@ static int open_telemetry(struct gateway *gw, char **ret_message)
         .insecure = o->insecure,
         .ratio = o->trace_ratio,
         .service = "holdfast-gateway",
-        /* Port 0 is many. */
+        /* Port 0 does not identify an instance. */
         .instance =
             o->listen.port != 0 ? address_format(&o->listen, address, sizeof address) : NULL,
     };
     return otlp_start(&config, &gw->otlp, &gw->spans, ret_message);
 }
 
-/* After everything that makes lines and spans. */
+/* Close the audit log and span exporter.  Call after everything that writes to them has stopped. */
 static void close_telemetry(struct gateway *gw)
 {
     otlp_stop(gw->otlp);
@@ -110,9 +111,9 @@ static void close_telemetry(struct gateway *gw)
     gw->audit = NULL;
 }
 
-/* ---- Renewal ---------------------------------------------------------------------------- */
+/* ---- Certificate reloading --------------------------------------------------------------- */
 
-/* Log what came of reading something again. */
+/* Log the result of a certificate reload and free `message`. */
 static void reloaded(const char *file, int rv, char *sentence)
 {
     if (rv < 0)
@@ -183,7 +184,7 @@ static void on_renewal_look(struct boot_timer *timer)
         renewal_look(&gw->cluster_renewal, gw->loop);
 }
 
-/* ---- The beginning --------------------------------------------------------------------- */
+/* ---- Startup ----------------------------------------------------------------------------- */
 
 static int open_guard(struct gateway *gw, char **ret_message)
 {
@@ -207,7 +208,7 @@ static int open_guard(struct gateway *gw, char **ret_message)
     };
     config.on_policy = on_policy;
     config.arg = gw;
-    /* With neither keys nor passwords the guard lets everybody in. */
+    /* With neither keys nor passwords, the authenticator accepts every request. */
     assert((o->jwks == NULL && o->passwords == NULL) == o->no_auth);
     int rv = guard_open(gw->loop, &config, &gw->guard, ret_message);
     if (rv == 0 && o->policy != NULL)
@@ -264,7 +265,7 @@ int gateway_start(struct gateway *gw, char **ret_message)
     return server_new(gw, &gw->server, ret_message);
 }
 
-/* ---- The end: server, then streams, client and timers ---------------------------------- */
+/* ---- Shutdown: server, then streams, client and timers ----------------------------------- */
 
 static void on_guard_closed(void *arg)
 {
@@ -352,7 +353,7 @@ void gateway_stop(struct gateway *gw)
     acquire_stop_all(gw);
     acquire_any_stop_all(gw);
     streams_stop_all(gw->streams);
-    (void)uv_timer_init(gw->loop, &gw->drain); /* Can't fail. */
+    (void)uv_timer_init(gw->loop, &gw->drain); /* Cannot fail. */
     gw->drain.data = gw;
     gw->drain_end_ms = uv_now(gw->loop) + gw->options->timeout_ms + DRAIN_MS;
     (void)uv_timer_start(&gw->drain, on_drain, 0, DRAIN_POLL_MS);

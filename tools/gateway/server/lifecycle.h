@@ -1,4 +1,4 @@
-/* The gateway's beginning and end, and what SIGHUP asks of it. */
+/* Starts, reloads (SIGHUP) and stops the gateway. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_SERVER_LIFECYCLE_H
 #define HOLDFAST_TOOLS_GATEWAY_SERVER_LIFECYCLE_H
 
@@ -6,17 +6,18 @@
 
 /* Start serving on the loop.
  *
- * @gw: zeroed but for loop, options, on_stopped and arg; all must live until on_stopped().
- * @ret_message: owned; set on failure: what went wrong.
- * Return: 0; negative errno, and gateway_stop() cleans up all the same. */
+ * @gw: zeroed except for loop, options, on_stopped and arg, which must stay valid until
+ * on_stopped().
+ * @ret_message: on failure, an error message that the caller frees.
+ * Return: 0, or a negative errno.  Call gateway_stop() to clean up in either case. */
 int gateway_start(struct gateway *gw, char **ret_message);
 
-/* Accept nothing more, finish what was accepted (what waits for a lock is answered with 503), give
- * back what nobody wants any more, then close everything. */
+/* Shut down gracefully: stop accepting, finish accepted requests (lock waiters get 503), undo
+ * abandoned grants, and close everything. */
 void gateway_stop(struct gateway *gw);
 
-/* Read what can be read again: certificates, keys, policy; and open the audit file again.  What is
- * bad is logged, and the old one stays. */
+/* Reload the certificates, keys and policy, and reopen the audit log.  If a file is invalid, log
+ * the error and keep the previous version. */
 void gateway_reload(struct gateway *gw);
 
 #endif

@@ -11,9 +11,9 @@
 #include <strings.h>
 
 struct kind {
-    const char *methods; /* With spaces between; HEAD goes with GET. */
+    const char *methods; /* Space-separated.  GET implies HEAD. */
     void (*handle)(struct call *call);
-    bool open; /* To everybody, at any time: about the gateway itself. */
+    bool open; /* Needs no authentication and is served during shutdown. */
 };
 
 #define LOCK_METHODS   "LOCK POST PUT"
@@ -55,13 +55,13 @@ static const struct {
     {"/fleetlock/v1/steady-state", CALL_KIND_STEADY_STATE},
 };
 
-/* Its files are below it. */
+/* Path prefix of the web UI's files. */
 static const char ui[] = "/ui/";
 
-/* States are below it: the lock of /terraform/prod is terraform/prod. */
+/* Path prefix of Terraform states.  /terraform/prod uses the lock terraform/prod. */
 static const char states[] = "/terraform/";
 
-/* POST knows these; with GET they are names of locks. */
+/* POST endpoints.  With GET, these paths name locks. */
 static const struct {
     const char *path;
     enum call_kind kind;
@@ -71,8 +71,8 @@ static const struct {
     {"/locks/break", CALL_KIND_BREAK},
 };
 
-/* The path of the target, without query, and without the authority of the absolute form
- * (RFC 9112, 3.2.2). */
+/* Set call->query and return the path of the request target, without the scheme and authority of
+ * the absolute form (RFC 9112, section 3.2.2). */
 static struct bytes split_target(struct call *call)
 {
     char *path = call->uri;
@@ -90,7 +90,7 @@ static bool begins(struct bytes path, const char *with)
     return path.size >= strlen(with) && memcmp(path.data, with, strlen(with)) == 0;
 }
 
-/* Is this method one of them? */
+/* Return true if `method` is in the space-separated list `methods`. */
 static bool has_method(const char *methods, const char *method)
 {
     const size_t n = strlen(method);
@@ -100,7 +100,7 @@ static bool has_method(const char *methods, const char *method)
     return false;
 }
 
-/* The name of a lock, as it stands in a path; what is wrong with it is answered. */
+/* Decode a lock name from the path.  Sends an error response if the name is invalid. */
 static void take_lock_id(struct call *call, struct bytes id)
 {
     const char *wrong = percent_undo(&call->lock_id, id) < 0
@@ -110,7 +110,7 @@ static void take_lock_id(struct call *call, struct bytes id)
         call_problem(call, &PROBLEM_BAD_LOCK_ID, "%s", wrong);
 }
 
-/* A lock's path: everything behind "/locks/", or that without "/events" at its end. */
+/* Route /locks/{lock_id} and /locks/{lock_id}/events. */
 static enum call_kind find_lock(struct call *call, struct bytes path)
 {
     static const char events[] = "/events";
@@ -122,7 +122,7 @@ static enum call_kind find_lock(struct call *call, struct bytes path)
         id.size -= n_events;
         kind = CALL_KIND_EVENTS;
     }
-    call->kind = kind; /* Known to whoever is told what is wrong with the path. */
+    call->kind = kind; /* An error response for the path needs the kind for metrics and spans. */
     take_lock_id(call, id);
     return kind;
 }
@@ -153,7 +153,7 @@ static enum call_kind find_kind(struct call *call, struct bytes path, const char
     return CALL_KIND_OTHER;
 }
 
-/* What the path of this call knows, for people and for the header Allow. */
+/* Return the methods allowed for the request's path, in the format of the Allow header. */
 static const char *allowed(const struct call *call)
 {
     for (size_t i = 0; i < sizeof posts / sizeof posts[0]; i++)
@@ -178,14 +178,15 @@ void router_head(struct call *call, const char *method, const char *malformed)
     tracing_begin(call, method, path);
     if (cors_preflight(call, method))
         return;
-    if (bytes_equal(path, bytes_str("*")) && strcmp(method, "OPTIONS") == 0) { /* Are you there? */
+    /* Server-wide OPTIONS. */
+    if (bytes_equal(path, bytes_str("*")) && strcmp(method, "OPTIONS") == 0) {
         call_header(call, "Allow", "GET, HEAD, POST, OPTIONS");
         call_answer_empty(call, MHD_HTTP_NO_CONTENT);
         return;
     }
     call->kind = find_kind(call, path, method);
     if (call->response != NULL)
-        return; /* There is something wrong with the path. */
+        return; /* The path was rejected. */
     if (!has_method(kinds[call->kind].methods, call->head_only ? "GET" : method)) {
         call_header(call, "Allow", "%s", allowed(call));
         call_problem(call, &PROBLEM_METHOD, "this path knows %s only", allowed(call));

@@ -1,16 +1,17 @@
-/* From a request's method and path to the handler of its kind, past the guard (tools/gateway/http/auth.h). */
+/* Routes HTTP requests by method and path, through authentication (http/auth.h), to their handlers.
+ */
 #ifndef HOLDFAST_TOOLS_GATEWAY_SERVER_ROUTER_H
 #define HOLDFAST_TOOLS_GATEWAY_SERVER_ROUTER_H
 
 #include "tools/gateway/http/request.h"
 
-/* The head came: finds the call's kind.  An answer may be there already (404, 405, 401, ...).
+/* Determine the request's kind once its headers have arrived.  May already set an error response,
+ * such as 401, 404 or 405.
  *
- * @malformed: NULL, or what is wrong with it: then that is the answer, and the connection's last.
- */
+ * @malformed: NULL, or an error message to respond with before closing the connection. */
 void router_head(struct call *call, const char *method, const char *malformed);
 
-/* The request is complete, and there is no answer yet: run its handler. */
+/* Run the handler of a complete request that has no response yet. */
 void router_run(struct call *call);
 
 #endif

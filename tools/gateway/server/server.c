@@ -17,16 +17,18 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#define SWEEP_MS         500
-#define DRAIN_SWEEP_MS   50
-#define ACCEPT_TURNS_MAX 1024u /* At a stop; each takes several connections. */
-/* Head and answer of one connection, kept while it is open: an access token of 20 KiB, and what
- * browsers and proxies add. */
+#define SWEEP_MS       500
+#define DRAIN_SWEEP_MS 50
+/* Maximum runs to empty the backlog at shutdown; each accepts several connections. */
+#define ACCEPT_TURNS_MAX 1024u
+/* Memory per open connection for request and response headers.  Fits a 20 KiB access token plus the
+ * headers that browsers and proxies add. */
 #define CONNECTION_MEMORY ((size_t)32768)
-#define HEAD_MEMORY_MAX   (CONNECTION_MEMORY - 4096) /* The answer's head needs room as well. */
-#define FIELD_MEMORY      ((size_t)64) /* Of libmicrohttpd, for each field of a head. */
-#define DESCRIPTORS_ASIDE 128          /* For everything but connections. */
-/* TLS 1.2 is for proxies: nginx offers no later version to a server unless it is told to. */
+#define HEAD_MEMORY_MAX   (CONNECTION_MEMORY - 4096) /* Leaves room for the response headers. */
+#define FIELD_MEMORY      ((size_t)64)               /* libmicrohttpd's overhead per header. */
+#define DESCRIPTORS_ASIDE 128 /* Descriptors reserved for uses other than connections. */
+/* TLS 1.2 is enabled for proxies: by default nginx offers no later version to an upstream server.
+ */
 #define TLS_PRIORITIES                                                                             \
     "SECURE128:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-KX-ALL:+ECDHE-ECDSA:+ECDHE-RSA:-MAC-ALL:+AEAD"
 
@@ -36,14 +38,14 @@ struct server {
     struct conns conns;
     struct http_loop http;
     uv_timer_t sweep;
-    int fd; /* Listens; -1 once it is MHD's or closed. */
+    int fd; /* Listening socket, owned by libmicrohttpd once it has started. */
     char address[300];
-    unsigned n_open; /* Loop and timer, until they are closed. */
+    unsigned n_open; /* Handles (HTTP loop and timer) that have not finished closing. */
     void (*on_closed)(void *arg);
     void *arg;
 };
 
-/* ---- What libmicrohttpd tells ---------------------------------------------------------- */
+/* ---- libmicrohttpd callbacks ------------------------------------------------------------- */
 
 static struct conn *conn_of(struct MHD_Connection *mhd)
 {
@@ -52,8 +54,9 @@ static struct conn *conn_of(struct MHD_Connection *mhd)
     return info != NULL ? info->socket_context : NULL;
 }
 
-/* libmicrohttpd closes without an alert when a handshake fails.  Who offers no version that is spoken
- * here is told so; the legacy_version of RFC 8446, 4.1.2, is 1.2 for all who speak that or more. */
+/* Send a protocol_version alert to clients older than TLS 1.2, because libmicrohttpd closes a
+ * failed handshake without an alert.  Clients that support 1.2 or later send legacy_version 1.2
+ * (RFC 8446, section 4.1.2). */
 static int
 on_hello(gnutls_session_t tls, unsigned type, unsigned when, unsigned in, const gnutls_datum_t *msg)
 {
@@ -98,12 +101,13 @@ static enum MHD_Result queue(struct call *call)
 {
     enum MHD_Result rv = MHD_queue_response(call->mhd, call->status, call->response);
     call->state = CALL_ANSWERED;
-    if (call->on_gone == NULL) /* Else it is a stream, which has no end. */
+    if (call->on_gone == NULL) /* Event streams keep on_gone set and have no response timeout. */
         conn_phase(call->conn, PHASE_ANSWERING);
     return rv;
 }
 
-/* Must an answer go out before the body came, since reading that would be a waste? */
+/* Reject an oversized body.  Returns true if an error response must be sent without reading the
+ * body. */
 static bool refuse_body(struct call *call)
 {
     const char *size =
@@ -121,7 +125,7 @@ static bool refuse_body(struct call *call)
 
 struct head {
     struct framing framing;
-    size_t memory; /* That it takes of the connection's. */
+    size_t memory; /* Connection memory that the request line and headers use. */
 };
 
 static enum MHD_Result
@@ -133,9 +137,9 @@ on_field(void *cls, enum MHD_ValueKind kind, const char *name, const char *value
     head->memory +=
         strlen(name) + (value != NULL ? strlen(value) : 0) + strlen(": \r\n") + FIELD_MEMORY;
     framing_add(f, name, value != NULL ? value : "");
-    /* A line that begins with a space goes on with the one before. libmicrohttpd 0.9.75 adds it to
-     * that one's name, for which it makes room behind all that came: of "Content-: 9" and
-     * " Length" it makes a length that nobody else sees. */
+    /* Reject obsolete line folding.  libmicrohttpd 0.9.75 appends a continuation line to the
+     * previous header's name, which it reallocates after the received data.  "Content-: 9" followed
+     * by " Length" thus becomes a Content-Length that no proxy sees. */
     if (value != NULL && (uintptr_t)value < (uintptr_t)name)
         f->wrong = "a header goes on in the next line";
     return MHD_YES;
@@ -145,7 +149,8 @@ static enum MHD_Result
 on_head(struct call *call, struct MHD_Connection *mhd, const char *method, const char *version)
 {
     struct conn *conn = conn_of(mhd);
-    /* What comes behind the end that the client was told must not be done: it would never hear. */
+    /* Do not execute a request on a connection that was shut down: the client cannot receive the
+     * response. */
     if (conn == NULL || conn->shut)
         return MHD_NO;
     call->mhd = mhd;
@@ -186,7 +191,7 @@ static enum MHD_Result on_request(void *cls,
 {
     struct call *call = *context;
     (void)cls;
-    (void)url; /* Decoded: a slash in a lock's name can't be told from a separator any more. */
+    (void)url; /* Unused: after decoding, an escaped slash looks like a path separator. */
     switch (call->state) {
     case CALL_HEAD:
         return on_head(call, mhd, method, version);
@@ -198,7 +203,7 @@ static enum MHD_Result on_request(void *cls,
         return call->body_bytes <= CALL_SWALLOW_MAX ? MHD_YES : MHD_NO;
     case CALL_PARKED:
         return call->response != NULL ? queue(call) : MHD_YES;
-    default: /* Gone. */
+    default: /* The client has disconnected. */
         return MHD_NO;
     }
 }
@@ -223,7 +228,7 @@ static void on_completed(void *cls,
     call_free(call);
 }
 
-/* The target stays as it came: what is an escaped slash matters. */
+/* Disable libmicrohttpd's URL decoding, because escaped slashes are significant. */
 static size_t on_unescape(void *cls, struct MHD_Connection *mhd, char *text)
 {
     (void)cls;
@@ -243,7 +248,7 @@ static void on_log(void *cls, const char *format, va_list args)
     LOG_DEBUG("http", "what=%s", log_quote(bytes_str(line)));
 }
 
-/* ---- The loop -------------------------------------------------------------------------- */
+/* ---- Event loop -------------------------------------------------------------------------- */
 
 static void on_work(void *arg)
 {
@@ -262,12 +267,13 @@ static void on_sweep(uv_timer_t *timer)
 {
     struct server *s = timer->data;
     conns_sweep(&s->conns);
-    http_loop_due(&s->http); /* Out of descriptors it accepts again only when it is run. */
+    /* After descriptor exhaustion, libmicrohttpd accepts again only when run. */
+    http_loop_due(&s->http);
 }
 
-/* ---- Beginning and end ----------------------------------------------------------------- */
+/* ---- Start and stop ---------------------------------------------------------------------- */
 
-/* As many connections as asked for, or as there can be. */
+/* Return `wanted`, reduced if necessary to fit RLIMIT_NOFILE. */
 static unsigned connections_max(unsigned wanted)
 {
     struct rlimit limit;
@@ -316,7 +322,7 @@ static int start_handles(struct server *s, char **ret_message)
         *ret_message = xasprintf("libmicrohttpd has no epoll: %s", uv_strerror(rv));
         return rv;
     }
-    (void)uv_timer_init(loop, &s->sweep); /* These can't fail. */
+    (void)uv_timer_init(loop, &s->sweep); /* These timer calls cannot fail. */
     s->sweep.data = s;
     (void)uv_timer_start(&s->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
     return 0;
@@ -334,7 +340,7 @@ int server_new(struct gateway *gw, struct server **ret, char **ret_message)
     s->conns.on_hang_up = call_gone;
     s->conns.on_work = on_work;
     s->conns.arg = s;
-    /* What may be beyond loopback was decided with the options. */
+    /* options_parse() has already checked whether a non-loopback address is allowed. */
     s->fd = http_listen(&o->listen, true, "--insecure", s->address, ret_message);
     int rv = s->fd < 0 ? s->fd : 0;
     if (rv == 0)
@@ -343,7 +349,7 @@ int server_new(struct gateway *gw, struct server **ret, char **ret_message)
         rv = start_handles(s, ret_message);
     if (rv < 0) {
         if (s->mhd != NULL)
-            MHD_stop_daemon(s->mhd); /* Closes the socket, too. */
+            MHD_stop_daemon(s->mhd); /* Also closes the listening socket. */
         else if (s->fd >= 0)
             (void)close(s->fd);
         free(s);
@@ -363,7 +369,8 @@ unsigned server_n_connections(const struct server *s)
     return s->conns.n;
 }
 
-/* With the listening socket the kernel resets what it has accepted and nobody has taken yet. */
+/* Accept the connections in the listen backlog, which the kernel would reset when the socket
+ * closes. */
 static void take_accepted(struct server *s)
 {
     struct pollfd p = {.fd = s->fd, .events = POLLIN};
@@ -419,7 +426,7 @@ void server_close(struct server *s, void (*cb)(void *arg), void *arg)
                 conn_resume(c);
         }
     }
-    (void)MHD_run(s->mhd); /* Nothing may be suspended when it is stopped. */
+    (void)MHD_run(s->mhd); /* MHD_stop_daemon() requires that no connection is suspended. */
     s->n_open = 2;
     http_loop_close(&s->http, on_http_closed, s);
     uv_close((uv_handle_t *)&s->sweep, on_sweep_closed);

@@ -1,18 +1,18 @@
-/* HTTP: libmicrohttpd on the libuv loop, and what protects it from slow and dead clients.
+/* The HTTP server: runs libmicrohttpd on the libuv loop and protects it from slow and dead clients.
  *
- * libmicrohttpd runs in its external epoll mode: its epoll descriptor is watched by the loop, and
- * MHD_run() is called behind each turn in which something happened.  All of its own time-outs are
- * off; the limits are here:
+ * libmicrohttpd runs in external epoll mode.  The loop watches its epoll descriptor and calls
+ * MHD_run() after each iteration with activity.  libmicrohttpd's timeouts are disabled in favor of
+ * one timeout per connection phase:
  *
- *     fresh      from accept to the first head (the TLS handshake included)
- *     idle       from one answer to the next head (--idle-timeout)
- *     body       from a head to the end of its body
- *     working    no limit: the handlers bound themselves
- *     answering  from an answer to its last byte
+ *     fresh      from accept to the first request's headers, including the TLS handshake
+ *     idle       from a response to the next request's headers (--idle-timeout)
+ *     body       from the headers to the end of the body
+ *     working    no timeout: the handlers have their own
+ *     responding from the start of a response to its last byte
  *
- * A connection over its limit is shut down.  When nearly as many are open as may be, the oldest
- * fresh or idle one makes room, else the one that is slowest to send its body or to take its
- * answer. A peer that vanished is found by TCP keepalive. */
+ * A connection that times out is shut down.  Near the connection limit, the oldest fresh or idle
+ * connection is evicted, or else the one slowest to send its body or read its response.  TCP
+ * keepalive detects dead peers. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_SERVER_SERVER_H
 #define HOLDFAST_TOOLS_GATEWAY_SERVER_SERVER_H
 
@@ -20,22 +20,23 @@
 
 struct server;
 
-/* Listen and serve.
+/* Create the server and start listening.
  *
- * @ret_message: owned; set on failure: what went wrong.
- * Return: 0; negative errno. */
+ * @ret_message: on failure, an error message that the caller frees.
+ * Return: 0, or a negative errno. */
 int server_new(struct gateway *gw, struct server **ret, char **ret_message);
 
-/* "127.0.0.1:8080": where it listens. */
+/* Return the listening address, such as "127.0.0.1:8080". */
 const char *server_address(const struct server *s);
 
-/* Accept nothing more; end each connection behind its next answer, or soon if it has none to come. */
+/* Stop accepting connections.  Close each connection after its next response, or shortly if it is
+ * idle. */
 void server_drain(struct server *s);
 
-/* Open connections. */
+/* Return the number of open connections. */
 unsigned server_n_connections(const struct server *s);
 
-/* Close whatever is left and free it all; `cb` comes from the loop. */
+/* Close all remaining connections and free the server.  `cb` is called later from the loop. */
 void server_close(struct server *s, void (*cb)(void *arg), void *arg);
 
 #endif

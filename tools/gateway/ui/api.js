@@ -1,15 +1,14 @@
-// Calls to the gateway that this page came from.  The access token, or name and password, is kept here, in memory, and
-// nowhere else.
+// Client for the API of the gateway that served this page.  The access token or password is kept only in memory.
 import { setClock } from "./times.js";
 
-const SILENT_MS = 40000; // A stream has a sign of life every 15 seconds.
+const SILENT_MS = 40000; // An event stream sends a heartbeat every 15 seconds.
 const SLOW_MS = 3000;
-const base = new URL(".", document.baseURI); // A proxy may have put the page below another path.
+const base = new URL(".", document.baseURI); // A proxy may add a path prefix.
 
-let token = ""; // As it is sent, with its scheme.
+let token = ""; // Value of the Authorization header, including the scheme.
 let onSlow = () => {};
 
-// An access token, or NAME:PASSWORD: no token has a colon.
+// Set the credentials: an access token, or NAME:PASSWORD.  Tokens never contain a colon.
 export function setToken(text) {
   const secret = text.trim().replace(/^Bearer\s+/i, "");
   const base64 = () => btoa(String.fromCharCode(...new TextEncoder().encode(secret)));
@@ -18,13 +17,13 @@ export function setToken(text) {
 
 export const hasToken = () => token !== "";
 
-// Tell when an answer is long in coming (true), and when it is there.
+// Call `listener` with true when a response is slow, and with false when it arrives.
 export function watchSlowness(listener) {
   onSlow = listener;
 }
 
-// `type`: the last word of the problem's type; "lost": there was no answer; "cut": the stream of events broke.
-// `blocker`: the lock that is in the way of a free one.
+// An API error.  `type` is the last part of the problem type, "lost" if there was no response, or "cut" if the event
+// stream broke.  `blocker` is the lock that blocks a free lock.
 export class Problem extends Error {
   constructor(type, status, detail, retryMs, blocker) {
     super(detail);
@@ -76,7 +75,7 @@ async function request(path, options = {}) {
 
 async function json(path, options) {
   const answer = await request(path, options);
-  const timer = setTimeout(() => onSlow(true), SLOW_MS); // A long body takes its time as well.
+  const timer = setTimeout(() => onSlow(true), SLOW_MS); // The timer also covers reading the body.
   try {
     return await answer.json();
   } catch (error) {
@@ -109,8 +108,8 @@ export const breakHold = (name, version, reason) =>
     body: JSON.stringify({ lock_id: name, token: version, reason }),
   });
 
-// What happens below a prefix, as [type, data], and "beat" where nothing does.  Ends with the token, or when the
-// gateway stops.
+// Yield the events under a prefix as [type, data], and "beat" for heartbeats.  The stream ends when the access token
+// expires or the gateway shuts down.
 export async function* events(prefix, signal) {
   const silence = new AbortController();
   signal.addEventListener("abort", () => silence.abort(), { once: true });

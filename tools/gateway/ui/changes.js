@@ -1,9 +1,9 @@
-// What changed in the last minutes, the newest first.  Renewals are left out: nothing changes with them.
+// The list of recent lock events, newest first.  Renewals are omitted.
 import { find, make, say } from "./dom.js";
 import { addressOf, hostOf, plainText, whoOf, writeName, writeText } from "./names.js";
 import { clockTime, instant, now } from "./times.js";
 
-const EVERY_MS = 500, // Nobody reads faster than that.
+const EVERY_MS = 500, // Minimum redraw interval.
   KEPT_MS = 15 * 60000,
   KEPT_MAX = 2000,
   DRAWN_MAX = 100;
@@ -15,7 +15,7 @@ const endings = {
   session_ended: ["lost by", "warn", "The holder's host or mount is gone."],
 };
 
-// [what happened, how bad that is, what it means]
+// Return [label, severity, explanation] for an event.
 function wordsOf(type, event) {
   if (type === "ended") return endings[event.reason] ?? [`ended (${event.reason}) for`, "calm"];
   return {
@@ -29,13 +29,13 @@ function wordsOf(type, event) {
 }
 
 export class Changes {
-  #kept = []; // The newest last.
+  #kept = []; // Oldest first.
   #drawn = null;
   #drawnAt = 0;
   #held = false;
 
   constructor() {
-    // What somebody is about to click stays where it is.
+    // Do not move entries while the user is about to click one.
     const list = find("changes-list");
     for (const [type, held] of [
       ["pointerenter", true],
@@ -56,7 +56,7 @@ export class Changes {
     if (this.#kept.length > 2 * KEPT_MAX) this.#kept.splice(0, KEPT_MAX);
   }
 
-  // Of one lock, or of all.
+  // Return the events of one lock, or of all locks.
   list(name) {
     const since = now() - KEPT_MS,
       found = [];

@@ -1,7 +1,7 @@
-// Elements of the page.  Texts become text, never markup: nothing here or elsewhere parses HTML.
+// DOM helpers.  Strings are always inserted as text: the web UI never parses HTML.
 
-// An element with this tag.  Of the properties, on* are listeners, `class` and `text` are what they say, true and
-// false set or leave out an attribute, and all others are attributes.
+// Create an element.  on* properties are event listeners, `class` and `text` set the class and text content, booleans
+// set or omit an attribute, and all other properties are attributes.
 export function make(tag, properties = {}, ...children) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(properties)) {
@@ -17,14 +17,14 @@ export function make(tag, properties = {}, ...children) {
 
 export const find = (id) => document.getElementById(id);
 
-// Change a text only if it is another one, so that readers and selections are left alone.
+// Set an element's text only if it differs, to avoid disturbing screen readers and selections.
 export function say(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
 let toastTimer = 0;
 
-// A word in the corner, which is also read aloud.
+// Show a brief notification, which screen readers also announce.
 export function toast(text) {
   const element = find("toast");
   element.textContent = text;
@@ -33,7 +33,7 @@ export function toast(text) {
   toastTimer = setTimeout(() => element.classList.remove("shown"), 4000);
 }
 
-// For pages that came without HTTPS, browsers have only the old way.
+// Copy text without the Clipboard API, which browsers offer only in secure contexts.
 function copyByHand(text) {
   const area = make("textarea", { class: "hidden", readonly: true });
   area.value = text;

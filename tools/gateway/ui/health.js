@@ -1,9 +1,9 @@
-// How things are, in a sentence, and what to do about it.  The worst comes first; one at a time is enough to act on.
+// The health banner: shows the most severe current problem and its remedy.
 import { find, make, say } from "./dom.js";
 import { writeText } from "./names.js";
 import { clockTime } from "./times.js";
 
-const FULL = 0.9; // Of the lock table.
+const FULL = 0.9; // Fraction of the lock table's capacity.
 
 const count = (n, one, many) => `${n.toLocaleString()} ${n === 1 ? one : many}`;
 
@@ -43,7 +43,7 @@ function nodesAway(cluster) {
   ];
 }
 
-// [tone, what is, what to do, what the button does]
+// Return [severity, status, remedy, button action].
 export function verdict({ link, cluster, slow, reading, n, asOf, refusal, unreadable }) {
   if (link === "lost")
     return [
@@ -112,7 +112,7 @@ export function drawHealth(state, onAct) {
   return tone;
 }
 
-// A dot for each node; who can't see it reads the words.
+// Draw a status dot for each node, with a text alternative.
 function drawNodes(cluster, live) {
   const place = find("nodes");
   const text = JSON.stringify([cluster?.nodes, cluster?.leader, live]);

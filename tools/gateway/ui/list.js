@@ -1,10 +1,10 @@
-// The table of locks.  However many there are, only the rows in view exist; they are used again as one scrolls.
+// The virtualized table of locks.  Only the visible rows exist, and scrolling reuses them.
 import { find, make, say } from "./dom.js";
 import { addressOf, plainText, writeName, writeText } from "./names.js";
 import { fullTime, shownNow, span } from "./times.js";
 
-const HEIGHT_MAX = 8e6; // Browsers place nothing reliably beyond some ten million pixels.
-const SPARE = 4; // Rows above and below the view.
+const HEIGHT_MAX = 8e6; // Browser layout is unreliable beyond about ten million pixels.
+const SPARE = 4; // Extra rows above and below the viewport.
 
 const columns = [
   ["name", "Lock"],
@@ -22,7 +22,7 @@ export class List {
   #scroller = find("scroller");
   #spacer = find("spacer");
   #slots = [];
-  #active = 0; // The row that the keyboard is on, by its index.
+  #active = 0; // Index of the row with keyboard focus.
   #stop = 0;
   #height = 44;
 
@@ -55,7 +55,7 @@ export class List {
     this.#scroller.scrollTop = 0;
   }
 
-  // The locks in view.
+  // The locks in the visible rows.
   get inView() {
     return this.#slots
       .filter((slot) => !slot.row.hidden)
@@ -66,14 +66,14 @@ export class List {
   draw() {
     const { shown, order } = this.#locks;
     const view = this.#scroller.clientHeight;
-    if (view === 0) return; // Another view is open.
+    if (view === 0) return; // The table is hidden.
     const bar = this.#scroller.offsetWidth - this.#scroller.clientWidth;
     find("columns").style.setProperty("--bar-px", bar);
     this.#height = parseFloat(getComputedStyle(this.#scroller).getPropertyValue("--row-px"));
     const full = shown.length * this.#height,
       height = Math.min(full, HEIGHT_MAX);
     if (this.#spacer.offsetHeight !== Math.round(height)) this.#spacer.style.height = `${height}px`;
-    // Of a list that is too high, the scroll bar goes through all of it in larger steps.
+    // If the list exceeds HEIGHT_MAX, scale the scroll position.
     const top = Math.min(this.#scroller.scrollTop, Math.max(0, height - view));
     const passed = height > view ? (top * (full - view)) / (height - view) : 0;
     const first = Math.max(0, Math.floor(passed / this.#height) - SPARE);
@@ -83,7 +83,7 @@ export class List {
     const moment = shownNow(),
       focused = this.#slots.find((slot) => slot.row.contains(document.activeElement));
     const used = new Set();
-    // The row that Tab leads to is one in view.
+    // Keep the tab stop on a visible row.
     const isNear = this.#active >= first && this.#active < first + n;
     this.#stop = isNear ? this.#active : Math.min(Math.ceil(passed / this.#height), shown.length - 1);
     for (let index = first; index < first + n; index++) {
@@ -93,7 +93,7 @@ export class List {
       slot.row.style.transform = `translateY(${Math.round(index * this.#height - passed + top)}px)`;
     }
     for (const slot of this.#slots) if (!used.has(slot)) slot.row.hidden = true;
-    // Who moved the list away from the row that the keyboard was on goes on from there with the next key.
+    // If the focused row was scrolled away, keyboard navigation continues from the visible rows.
     if (focused && (focused.row.hidden || focused.index !== this.#active))
       this.#scroller.focus({ preventScroll: true });
     const grid = find("grid");
@@ -136,7 +136,7 @@ export class List {
       slot.lock = lock;
       slot.link.href = addressOf(lock.id);
       slot.link.title = plainText(lock.id);
-      slot.link.setAttribute("aria-label", slot.link.title); // Its parts would be read as two words.
+      slot.link.setAttribute("aria-label", slot.link.title); // Otherwise read as two words.
       writeName(slot.link, lock.id);
     }
     writeText(slot.holder, lock.who);
@@ -160,7 +160,7 @@ export class List {
     this.#go(Math.max(0, Math.min(this.#active + steps[event.key], this.#locks.shown.length - 1)));
   }
 
-  // Put the keyboard on a row, and the row into view.
+  // Focus a row and scroll it into view.
   #go(index) {
     const view = this.#scroller.clientHeight,
       full = this.#locks.shown.length * this.#height;
@@ -180,7 +180,7 @@ export class List {
   }
 }
 
-// What a single holder's row would not say.
+// Return the badge for a lock that is more than a single exclusive hold.
 export function badgeOf(lock) {
   if (lock.limit) return `${lock.n} of ${lock.limit}`;
   if (lock.mode === "shared") return lock.n > 1 ? `shared by ${lock.n}` : "shared";

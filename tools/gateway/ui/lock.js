@@ -1,14 +1,14 @@
-// One lock: all who hold it, who waits, what happened to it, and how to take it away.
+// The detail view of one lock: its holders, waiters and recent events, and the dialog to break it.
 import { Problem, breakHold, show } from "./api.js";
 import { itemOf } from "./changes.js";
 import { copy, copyButton, find, make, say, toast } from "./dom.js";
 import { addressOf, hostOf, isPlain, plainText, quoted, whoOf, writeText } from "./names.js";
 import { fullTime, instant, shownNow, span } from "./times.js";
 
-const AGAIN_MS = 300; // Of many events at once, one is enough to ask anew.
-const BLOCKED_MS = 5000; // No events tell of a lock that is in the way.
+const AGAIN_MS = 300; // Coalesces a burst of events into one refresh.
+const BLOCKED_MS = 5000; // Poll interval: a blocking lock produces no events for this one.
 const REASON_BYTES_MAX = 256;
-const TREE = "/.holdfast"; // The end of the name of a directory's own lock.
+const TREE = "/.holdfast"; // Name suffix of a tree lock.
 
 const how = {
   api: "over HTTP or with “holdfast”",
@@ -37,7 +37,7 @@ export class LockView {
   name = null;
   #changes;
   #onProblem;
-  #told = null; // What the gateway said last.
+  #told = null; // The gateway's last response.
   #timer = 0;
   #written = "";
 
@@ -88,7 +88,7 @@ export class LockView {
     if (find("break").open) find("break").close();
   }
 
-  // Something happened to it.
+  // Schedule a refresh after an event for this lock.
   touch() {
     if (this.name !== null && !this.#timer) this.#timer = setTimeout(() => this.#ask(), AGAIN_MS);
   }
@@ -115,7 +115,7 @@ export class LockView {
     this.draw();
   }
 
-  // Spans go on by themselves; all else only changes with what was told.
+  // Durations update on every draw; everything else changes only with a new response.
   draw() {
     if (this.name === null) return;
     this.#drawEvents();

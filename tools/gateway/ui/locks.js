@@ -1,15 +1,14 @@
-// The locks that are held, as one list and the events behind it tell, and those of them that are to be seen, in order.
-//
-// An event knows less of a hold than the list does (it has no note), and of several holds of one lock the list tells
-// the first only.  Such a lock is `vague` until it is asked for by itself, which happens when it comes into view.
+// The model of held locks, built from a listing and the events after it, and its filtered, sorted view.  Events omit a
+// hold's note, and a listing has only the first hold of each lock.  A lock with incomplete data is `vague` until it is
+// fetched individually, which happens when it scrolls into view.
 import { hostOf, whoOf } from "./names.js";
 import { instant } from "./times.js";
 
-const REBUILD_MIN = 400; // So many changes at once are sooner sorted anew than put in one by one.
+const REBUILD_MIN = 400; // From this many changes, sorting again is faster than inserting each one.
 
 const text = (lock) => `${lock.id}\n${lock.who}\n${lock.host}\n${lock.note}\n${lock.owner}`.toLowerCase();
 
-// What a list's order goes by; equal ones are ordered by name.
+// Sort keys.  Ties are ordered by name.
 const keys = {
   name: () => 0,
   holder: (lock) => lock.who.toLowerCase(),
@@ -20,16 +19,16 @@ const keys = {
 };
 
 export class Locks {
-  all = new Map(); // By name; also those that are free while somebody waits.
-  shown = []; // In order.
+  all = new Map(); // By name; includes free locks that have waiters.
+  shown = []; // The filtered locks, sorted.
   order = "name";
   words = [];
   prefix = "";
   #changed = new Set();
-  #ended = null; // Tokens of holds that ended while a list is read, which may tell of them still.
+  #ended = null; // Tokens of holds that ended during a listing, which may still include them.
   #generation = 0;
 
-  // A list begins: what it does not tell of, and no event either, is gone at its end.
+  // Start a listing.  Locks that appear in neither the listing nor an event are removed when it ends.
   begin() {
     this.#generation++;
     this.#ended = new Set();
@@ -46,7 +45,7 @@ export class Locks {
     this.#changed.clear();
   }
 
-  // Of a list, or of a lock by itself.
+  // Merge a lock from a listing or from a single-lock response.
   take(told) {
     if (this.#ended?.has(told.version)) return;
     const lock = this.#need(told.lock_id);
@@ -62,7 +61,7 @@ export class Locks {
     });
   }
 
-  // It is free, says the gateway.
+  // Remove a lock that the gateway reports as free.
   forget(name) {
     const lock = this.all.get(name);
     if (lock) this.#drop(lock);
@@ -82,7 +81,7 @@ export class Locks {
     change?.call(this, event);
   }
 
-  // What is in front of a name's last part may be limited (`prefix`); `words` must all be found, anywhere.
+  // Set the sort order and filter.  Names must start with `prefix`, and every word of `find` must match.
   select({ order = "name", find = "", prefix = "" }) {
     this.order = order in keys ? order : "name";
     this.words = find.toLowerCase().split(/\s+/).filter(Boolean);
@@ -90,7 +89,7 @@ export class Locks {
     this.#rebuild();
   }
 
-  // Put what has changed where it belongs.  Returns whether anything had.
+  // Apply pending changes to the sorted view.  Returns true if there were any.
   settle() {
     const changed = [...this.#changed];
     this.#changed.clear();
@@ -143,7 +142,7 @@ export class Locks {
     this.#touch(lock);
   }
 
-  // An answer that was asked for before this is out of date.
+  // Mark the lock as changed, so that responses to earlier requests are stale.
   #touch(lock) {
     lock.touched++;
     lock.text = "";
@@ -167,7 +166,7 @@ export class Locks {
     const isShown = lock.n > 0 && lock.token === event.version;
     if (event.waited && !isShown && !lock.others?.has(event.version)) lock.waiters = Math.max(0, lock.waiters - 1);
     if (lock.n > 0 && !isShown) {
-      lock.others ??= new Set(); // Tokens of the holds that are not shown.
+      lock.others ??= new Set(); // Tokens of the holds that are not displayed.
       if (!lock.others.has(event.version)) lock.n++;
       lock.others.add(event.version);
       return;
@@ -183,7 +182,7 @@ export class Locks {
     if (!lock || lock.n === 0) return;
     this.#touch(lock);
     lock.n--;
-    if (!lock.others?.delete(event.version)) lock.vague = true; // Perhaps the one that was shown.
+    if (!lock.others?.delete(event.version)) lock.vague = true; // The displayed hold may have ended.
     if (lock.n === 0 && lock.waiters === 0) this.#drop(lock);
   }
 
@@ -216,7 +215,7 @@ export class Locks {
     this.#touch(lock);
   }
 
-  // Of a name that may not be read, nothing is told.
+  // Apply a rename.  The event omits a name that the user may not read.
   #renamed(event) {
     const old = event.lock_id !== undefined ? this.all.get(event.lock_id) : undefined;
     if (old) this.#drop(old);
@@ -253,7 +252,7 @@ export class Locks {
     this.shown.sort(compare);
   }
 
-  // Where it stands, or would.
+  // Return the lock's position, or insertion point, in the sorted view.
   #search(lock) {
     let low = 0,
       high = this.shown.length;

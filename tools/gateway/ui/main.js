@@ -1,4 +1,4 @@
-// Holdfast's page: one list and one stream of events, and what is made of them.
+// Entry point of the web UI: loads the lock listing, follows the event stream, and draws the views.
 import { Problem, events, hasToken, page, setToken, show, watchSlowness } from "./api.js";
 import { Changes } from "./changes.js";
 import { find, say } from "./dom.js";
@@ -15,15 +15,15 @@ const DRAW_MS = 100,
   ASK_AT_ONCE = 4,
   ASK_AGAIN_MS = 1000;
 
-// `unreadable`: there are locks, but none that the token's subject may see.
+// `unreadable` means that locks exist, but the token's subject may not read any of them.
 const state = {
   link: "connecting",
   cluster: null,
   slow: false,
   reading: false,
   n: 0,
-  seenAt: null, // The last sign of life of the gateway.
-  asOf: null, // Since when what is shown stands still.
+  seenAt: null, // Time of the last message from the gateway.
+  asOf: null, // Time since which the displayed data is stale; null if live.
   refusal: "",
   unreadable: false,
   any: false,
@@ -34,7 +34,7 @@ const lockView = new LockView(changes, onProblem);
 const list = new List(locks, (order) => go({ order }));
 
 let route = {},
-  scope = null; // What is read and followed: names that begin so.
+  scope = null; // Name prefix that is listed and watched.
 let following = new AbortController(),
   reading = new AbortController();
 let wake = () => {};
@@ -43,7 +43,7 @@ let paused = false,
   drawnMs = 0,
   nAsked = 0;
 
-// ---- The address: #/FOLDER/?find=&order= or #/LOCK ----------------------------------------
+// ---- URL routing: #/FOLDER/?find=&order= or #/LOCK ----------------------------------------
 
 function readAddress() {
   const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
@@ -52,7 +52,7 @@ function readAddress() {
   try {
     name = path.split("/").map(decodeURIComponent).join("/");
   } catch {
-    /* Cut off in the middle: all locks. */
+    /* The URL has a truncated escape: show all locks. */
   }
   const isLock = name !== "" && !name.endsWith("/");
   return {
@@ -63,7 +63,7 @@ function readAddress() {
   };
 }
 
-// Another search or order of the list: the address tells of it, but the way back leads past it.
+// Change the search or sort order in the URL without adding a history entry.
 function go(change) {
   const { prefix, find: words, order } = { ...route, ...change };
   const query = new URLSearchParams({ ...(words && { find: words }), ...(order !== "name" && { order }) }).toString();
@@ -126,12 +126,12 @@ function draw() {
   drawnMs = performance.now() - began;
 }
 
-// However much happens, most of the time is left for who uses the page.
+// Throttle redraws so that the page stays responsive under a high event rate.
 function drawSoon() {
   if (!drawTimer) drawTimer = setTimeout(draw, Math.max(DRAW_MS, 4 * drawnMs));
 }
 
-// Is all that is held known?
+// Return true if the list of held locks is complete and current.
 const isSettled = () => state.link === "live" && !state.reading && state.asOf === null;
 
 function drawCounts() {
@@ -150,9 +150,9 @@ function drawCounts() {
   find("grid").hidden = n === 0 && (empty || state.asOf !== null);
 }
 
-// ---- Following ------------------------------------------------------------------------------
+// ---- Event stream ------------------------------------------------------------------------------
 
-// What the page can't mend by itself: who looks at it must do something.
+// Handle an error that needs action from the user.
 function onProblem(problem) {
   if (problem.type === "unauthorized") {
     const had = hasToken();
@@ -191,7 +191,7 @@ const pause = (milliseconds) =>
     };
   });
 
-// All that is held now.  The events that come meanwhile are newer, and are not forgotten.
+// List all held locks.  Events that arrive meanwhile are newer and take precedence.
 async function readList() {
   reading.abort();
   const { signal } = (reading = new AbortController());
@@ -227,13 +227,13 @@ async function follow() {
     const began = performance.now();
     following = new AbortController();
     const { signal } = following;
-    state.reading = true; // Until a list has been read behind the stream's beginning.
+    state.reading = true; // Until a listing completes after the stream starts.
     try {
       for await (const [type, event] of events(scope, signal)) {
         if (signal.aborted) break;
         onEvent(type, event);
       }
-      if (!signal.aborted) await pause(TRY_MS[0]); // The token has ended, or the gateway stops.
+      if (!signal.aborted) await pause(TRY_MS[0]); // The token expired, or the gateway is stopping.
     } catch (problem) {
       if (!signal.aborted) {
         if (!(problem instanceof Problem)) throw problem;
@@ -243,8 +243,8 @@ async function follow() {
       }
     }
     reading.abort();
-    if (signal.aborted && !find("sign-in").hidden) await pause(2 ** 31 - 1); // Until there is a token.
-    // A link that is too slow for so many events ends each stream soon, and each one costs a list.
+    if (signal.aborted && !find("sign-in").hidden) await pause(2 ** 31 - 1); // Wait for sign-in.
+    // Back off: on a link too slow for the events, streams end early and each restart costs a listing.
     if (signal.aborted || performance.now() - began > STEADY_MS) failures = 0;
     if (!signal.aborted) {
       draw();
@@ -253,7 +253,7 @@ async function follow() {
   }
 }
 
-// Rows in view of which the events did not tell all.
+// Fetch the visible locks whose data is incomplete.
 function askVague() {
   const moment = Date.now();
   if (state.link !== "live" || state.reading || route.lock !== null) return;
@@ -279,7 +279,7 @@ function askVague() {
 // ---- Tokens -----------------------------------------------------------------------------------
 
 function askToken(why) {
-  if (!find("sign-in").hidden) return; // Several calls were refused.
+  if (!find("sign-in").hidden) return; // Several requests can be rejected together.
   Object.assign(state, { any: false, cluster: null });
   find("sign-in").hidden = false;
   find("main").hidden = true;
@@ -314,10 +314,10 @@ find("sign-in-go").addEventListener("click", takeToken);
 find("token").addEventListener("keydown", (event) => event.key === "Enter" && takeToken());
 find("sign-out").addEventListener("click", () => {
   setToken("");
-  location.reload(); // With all that it had shown.
+  location.reload(); // Discards all displayed data.
 });
 
-// ---- The rest ---------------------------------------------------------------------------------
+// ---- Event listeners ---------------------------------------------------------------------------------
 
 find("find").addEventListener("input", (event) => {
   if (route.lock !== null) location.hash = `#/?${new URLSearchParams({ find: event.target.value })}`;
@@ -333,7 +333,7 @@ find("pause").addEventListener("click", () => {
   find("pause").setAttribute("aria-pressed", String(paused));
   draw();
 });
-// On narrow screens they take the place of the rest.
+// Show or hide the recent events, which replace the other views on narrow screens.
 function showChanges(open) {
   document.body.classList.toggle("changes-open", open);
   find("changes-toggle").setAttribute("aria-expanded", String(open));

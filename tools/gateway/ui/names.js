@@ -1,8 +1,8 @@
-// Names, notes and holders are written by others, who may want one to pass for another.  They are shown as text, in
-// which what has no shape of its own, or changes the order of what stands beside it, appears as its number.
+// Safe display of untrusted lock names, notes and owners.  To prevent spoofing, invisible and bidirectional control
+// characters are shown as code points.
 
-// Controls, format characters (those of Arabic that are visible excepted), fillers, odd spaces, variation selectors,
-// and spaces where they can't be seen.
+// Matches controls, format characters (except visible Arabic ones), fillers, unusual spaces, variation selectors, and
+// spaces in positions where they are invisible.
 const odd = new RegExp(
   "(?![\\u0600-\\u0605\\u06DD\\u070F\\u0890\\u0891\\u08E2\\u{110BD}\\u{110CD}])" +
     "(?:[\\p{Cc}\\p{Cf}\\p{Cs}\\p{Co}\\p{Zl}\\p{Zp}\\u034F\\u115F\\u1160\\u17B4\\u17B5\\u180B-\\u180F\\u2800\\u3164" +
@@ -10,7 +10,7 @@ const odd = new RegExp(
   "gu",
 );
 
-// Between these letters a joiner belongs to the spelling; between pictures it makes one of two.
+// In these scripts a joiner is part of normal spelling.  Between emoji it forms a single glyph.
 const scripts = ["Arabic", "Syriac", "Mongolian", "Devanagari", "Bengali", "Gurmukhi", "Gujarati", "Oriya", "Tamil"]
   .concat(["Telugu", "Kannada", "Malayalam", "Sinhala", "Khmer"])
   .map((script) => `\\p{Script=${script}}`);
@@ -19,7 +19,7 @@ const picture = /[\p{Emoji_Presentation}\p{Extended_Pictographic}\p{Emoji_Modifi
 const backwards = /[\u0590-\u08FF\uFB1D-\uFDFF\uFE70-\uFEFC\u{10800}-\u{10FFF}\u{1E800}-\u{1EFFF}]/u;
 
 function isSpelling(text, at, character) {
-  // By itself, since Chromium 156 does not find [\u{1F469}]$ at a text's end.
+  // Extract the character first: Chromium 156 does not match [\u{1F469}]$ at the end of a string.
   const before = [...text.slice(Math.max(0, at - 2), at)].at(-1) ?? "";
   const after = text.slice(at + character.length);
   const isJoiner = character === "\u200C" || character === "\u200D";
@@ -31,7 +31,7 @@ function isSpelling(text, at, character) {
 
 const number = (character) => `U+${character.codePointAt(0).toString(16).toUpperCase().padStart(4, "0")}`;
 
-// [text, is it a number of a character?], ...
+// Split a string into [text, isCodePoint] pairs.
 function pieces(text) {
   const found = [];
   let end = 0;
@@ -47,7 +47,7 @@ function pieces(text) {
 
 export const isPlain = (text) => !pieces(text).some(([, isNumber]) => isNumber);
 
-// For titles and labels, which have no elements.
+// Return the escaped text as a plain string, for titles and labels.
 export const plainText = (text) =>
   pieces(text)
     .map(([piece, isNumber]) => (isNumber ? `<${piece}>` : piece))
@@ -66,7 +66,7 @@ function fill(element, text) {
   }
 }
 
-// Let the element show this text and nothing else.
+// Replace the element's content with the escaped text.
 export function writeText(element, text) {
   if (element.written === text) return;
   element.written = text;
@@ -78,7 +78,7 @@ export function writeText(element, text) {
   fill(element, text);
 }
 
-// The parts of a name keep their order, also when a part is written from right to left.
+// Write a path so that its components keep their order even if one is right-to-left.
 function writePath(element, text) {
   if (!backwards.test(text)) {
     writeText(element, text);
@@ -95,14 +95,14 @@ function writePath(element, text) {
   });
 }
 
-// A lock's name, of which the last part is the last to be cut for want of room: the element has two children.
+// Write a lock name into the element's two children, so that the last component is truncated last.
 export function writeName(element, name) {
   const slash = name.lastIndexOf("/") + 1;
   writePath(element.firstElementChild, name.slice(0, slash));
   writePath(element.lastElementChild, name.slice(slash));
 }
 
-// As a word for a shell: what is pasted there runs nothing.
+// Quote text as one shell word, so that pasting it cannot run a command.
 export function quoted(text) {
   if (/^[\w@%+=:,./-]+$/.test(text)) return text;
   if (isPlain(text)) return `'${text.replaceAll("'", "'\\''")}'`;
@@ -116,13 +116,13 @@ export function quoted(text) {
     .join("")}'`;
 }
 
-// Who holds or waits, in words: a process has no name of its own that says anything.
+// Return a label for a holder or waiter.  The owner string of a process is not meaningful to users.
 export function whoOf({ kind, pid, owner_id: owner }) {
   if (pid && kind !== "api") return `process ${pid}`;
   return owner ?? "nobody that is known";
 }
 
-// The owner text of a mount begins with its host; events tell no other.
+// Return the host of a holder.  Events have no host, but a mount's owner string starts with it.
 export function hostOf({ kind, host, owner_id: owner }) {
   return host ?? (kind && kind !== "api" && owner?.includes("/") ? owner.slice(0, owner.indexOf("/")) : "");
 }

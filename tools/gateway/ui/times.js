@@ -1,8 +1,8 @@
-// Instants and spans.  All instants of the API are on the gateway's clock; this machine's may be another.
+// Formats timestamps and durations.  API timestamps use the gateway's clock, which may differ from the browser's.
 let offset = 0,
   measured = -Infinity;
 
-// Of an answer: its header Date has whole seconds, so the largest difference comes closest.
+// Estimate the clock offset from a Date header.  Date is truncated to seconds, so the largest offset is the best.
 export function setClock(date) {
   const difference = Date.parse(date) - Date.now();
   if (Number.isNaN(difference) || difference <= measured) return;
@@ -10,7 +10,7 @@ export function setClock(date) {
   offset = Math.abs(difference) < 2000 ? 0 : difference;
 }
 
-// The machine slept, or its clock was set.
+// Discard the clock offset after a suspend or a clock change.
 export function forgetClock() {
   measured = -Infinity;
 }
@@ -19,12 +19,12 @@ export const now = () => Date.now() + offset;
 
 let stopped = null;
 
-// What is shown is as of then, and no span goes on; null: it is live.
+// Freeze the displayed time at `at`, or resume live time if `at` is null.
 export function standStill(at) {
   stopped = at;
 }
 
-// The instant that is shown.
+// Return the displayed time, frozen or live.
 export const shownNow = () => stopped ?? now();
 
 export const instant = (text) => (text ? Date.parse(text) : null);
@@ -36,7 +36,7 @@ const units = [
   [1, "s"],
 ];
 
-// "2 h 5 min"
+// Format a duration, such as "2 h 5 min".
 export function span(milliseconds) {
   const seconds = Math.max(0, Math.floor(milliseconds / 1000));
   const i = units.findIndex(([size]) => seconds >= size);
