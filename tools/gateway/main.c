@@ -70,14 +70,14 @@ static void raise_descriptor_limit(void)
 int main(int argc, char **argv)
 {
     static struct process p;
-    char *sentence = NULL;
+    char *message = NULL;
     standard_files_fill();
     memory_init();
     int code = options_parse(argc, argv, &p.options);
     if (code >= 0)
         return code;
     if (option_is_checking()) {
-        check_gateway(&p.options);
+        check_gateway_config(&p.options);
         return option_check_end(OPTIONS_EXIT_USAGE);
     }
     (void)signal(SIGPIPE, SIG_IGN); /* Writes report EPIPE instead. */
@@ -92,11 +92,11 @@ int main(int argc, char **argv)
     p.gateway.on_stopped = on_stopped;
     p.gateway.arg = &p;
     start_signals(&p);
-    rv = gateway_start(&p.gateway, &sentence);
+    rv = gateway_start(&p.gateway, &message);
     if (rv < 0) {
         LOG_ERROR("can't start", "why=%s",
-                  log_quote(bytes_str(sentence != NULL ? sentence : uv_strerror(rv))));
-        free(sentence);
+                  log_quote(bytes_str(message != NULL ? message : uv_strerror(rv))));
+        free(message);
         code = OPTIONS_EXIT_START;
         gateway_stop(&p.gateway);
     } else {

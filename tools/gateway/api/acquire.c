@@ -42,16 +42,16 @@
 
 struct acquire {
     struct gateway *gw;
-    struct call *call; /* NULL once abandoned. */
+    struct call *request; /* NULL once abandoned. */
     TAILQ_ENTRY(acquire) link;
-    struct boot_timer give_up; /* Fires if the cluster's response is overdue. */
+    struct boot_timer overdue; /* Fires if the cluster's response is overdue. */
     uint64_t handle;           /* Identifies the command for client_cancel(). */
     uint64_t wait_end_ns;      /* 0 if the request does not wait. */
     struct buf owner, note;
-    struct acquire_terms terms; /* terms.note points into `note`. */
-    acquire_refuse refuse;      /* NULL for the standard API error response. */
-    bool renews;                /* Renew instead: the owner holds the lock with another limit. */
-    unsigned n_asked;
+    struct acquire_params params; /* terms.note points into `note`. */
+    acquire_error_cb refuse;      /* NULL for the standard API error response. */
+    bool renews;                  /* Renew instead: the owner holds the lock with another limit. */
+    unsigned n_attempts;
     bool is_pool;    /* The request is acquire-any, and its response names the lock. */
     unsigned chosen; /* Index of the path that the last result refers to. */
     unsigned n_paths;
@@ -68,7 +68,7 @@ static void on_result(void *arg, const struct client_result *r);
 static void acquire_free(struct acquire *a)
 {
     struct gateway *gw = a->gw;
-    boot_timer_stop(&gw->timers, &a->give_up);
+    boot_timer_stop(&gw->timers, &a->overdue);
     TAILQ_REMOVE(&gw->acquires, a, link);
     for (unsigned i = 0; i < a->n_paths; i++)
         buf_deinit(&a->paths[i]);
@@ -78,13 +78,13 @@ static void acquire_free(struct acquire *a)
 }
 
 /* Detach and return the HTTP request.  Any command in flight continues without it. */
-static struct call *take_call(struct acquire *a)
+static struct call *detach_request(struct acquire *a)
 {
-    struct call *call = a->call;
-    a->call = NULL;
+    struct call *request = a->request;
+    a->request = NULL;
     a->gw->metrics->waiting -= a->wait_end_ns != 0;
-    boot_timer_stop(&a->gw->timers, &a->give_up);
-    return call;
+    boot_timer_stop(&a->gw->timers, &a->overdue);
+    return request;
 }
 
 static void abandon(struct acquire *a)
@@ -93,17 +93,17 @@ static void abandon(struct acquire *a)
     client_cancel(a->gw->client, a->handle);
 }
 
-static void on_gone(struct call *call)
+static void on_gone(struct call *request)
 {
-    struct acquire *a = call->op;
-    (void)take_call(a);
+    struct acquire *a = request->op;
+    (void)detach_request(a);
     abandon(a);
 }
 
-static void on_give_up(struct boot_timer *t)
+static void on_overdue(struct boot_timer *t)
 {
     struct acquire *a = t->arg;
-    call_problem_status(take_call(a), -ETIMEDOUT);
+    problem_respond_errno(detach_request(a), -ETIMEDOUT);
     abandon(a);
 }
 
@@ -112,10 +112,10 @@ void acquire_stop_all(struct gateway *gw)
     struct acquire *a;
     TAILQ_FOREACH(a, &gw->acquires, link)
     {
-        if (a->call == NULL || a->wait_end_ns == 0)
+        if (a->request == NULL || a->wait_end_ns == 0)
             continue;
-        call_problem(take_call(a), &PROBLEM_STOPPING,
-                     "this gateway stops; the request does not wait any more: ask another one");
+        problem_respond(detach_request(a), &PROBLEM_STOPPING,
+                        "this gateway stops; the request does not wait any more: ask another one");
         abandon(a);
     }
 }
@@ -151,17 +151,17 @@ static void undo(const struct acquire *a, uint64_t token)
 
 /* ---- Sending commands -------------------------------------------------------------------- */
 
-int acquire_send(const struct call *call,
+int acquire_send(const struct call *request,
                  const struct buf *paths,
                  unsigned n_paths,
                  struct bytes owner,
-                 const struct acquire_terms *terms,
+                 const struct acquire_params *params,
                  uint64_t wait_ms,
                  client_result_cb cb,
                  void *arg,
                  uint64_t *ret_handle)
 {
-    struct gateway *gw = call->gw;
+    struct gateway *gw = request->gw;
     Hf__Command c = HF__COMMAND__INIT;
     ProtobufCBinaryData packed[WIRE_POOL_MAX];
     struct buf subject = BUF_INIT;
@@ -169,25 +169,25 @@ int acquire_send(const struct call *call,
     for (unsigned i = 0; i < n_paths; i++)
         packed[i] = pack_binary(buf_bytes(&paths[i]));
     if (client_level(gw->client) >= WIRE_LEVEL_FAIRNESS)
-        owner_subject(call_subject(call), &subject);
+        owner_subject(request_subject(request), &subject);
     c.op = WIRE_OP_ACQUIRE;
     c.flags = WIRE_F_PARENTS | WIRE_F_NO_LESS | (n_paths > 1 ? WIRE_F_ANY : 0);
     c.paths = packed;
     c.n_paths = n_paths;
     c.subject = pack_binary(buf_bytes(&subject));
     c.owner = pack_binary(owner);
-    c.note = pack_binary(terms->note);
-    c.mode = terms->mode;
-    c.limit = terms->limit;
+    c.note = pack_binary(params->note);
+    c.mode = params->mode;
+    c.limit = params->limit;
     c.kind = WIRE_KIND_API;
-    c.ttl_ms = terms->ttl_ms;
+    c.ttl_ms = params->ttl_ms;
     c.wait_ms = wait_ms;
-    c.lock_delay_ms = terms->lock_delay_ms;
+    c.lock_delay_ms = params->lock_delay_ms;
     c.uid = gw->uid;
     c.gid = gw->gid;
     c.perm = LOCK_PERM;
-    int rv = client_command_traced(gw->client, &c, &call->trace, gw->options->timeout_ms, cb, arg,
-                                   ret_handle);
+    int rv = client_command_traced(gw->client, &c, &request->trace, gw->options->timeout_ms, cb,
+                                   arg, ret_handle);
     buf_deinit(&subject);
     return rv;
 }
@@ -201,35 +201,35 @@ static int send_renewal(struct acquire *a)
     c.paths = &path;
     c.n_paths = 1;
     c.owner = pack_binary(buf_bytes(&a->owner));
-    c.ttl_ms = a->terms.ttl_ms;
-    return client_command_traced(a->gw->client, &c, &a->call->trace, a->gw->options->timeout_ms,
+    c.ttl_ms = a->params.ttl_ms;
+    return client_command_traced(a->gw->client, &c, &a->request->trace, a->gw->options->timeout_ms,
                                  on_result, a, &a->handle);
 }
 
 /* Send the acquire or renew command.  Returns the result of client_command(). */
-static int ask(struct acquire *a)
+static int send_command(struct acquire *a)
 {
     struct gateway *gw = a->gw;
     uint64_t wait_ms = wait_left_ms(a->wait_end_ns);
-    a->n_asked++;
+    a->n_attempts++;
     if (a->renews)
         return send_renewal(a);
-    int rv = acquire_send(a->call, a->paths, a->n_paths, buf_bytes(&a->owner), &a->terms, wait_ms,
-                          on_result, a, &a->handle);
+    int rv = acquire_send(a->request, a->paths, a->n_paths, buf_bytes(&a->owner), &a->params,
+                          wait_ms, on_result, a, &a->handle);
     /* A queued command gets no response until the wait ends, so allow the wait plus the timeout. */
     if (rv == 0 && a->wait_end_ns != 0)
-        boot_timer_set(&gw->timers, &a->give_up,
+        boot_timer_set(&gw->timers, &a->overdue,
                        clock_boot_ns(clock_system()) +
                            (wait_ms + gw->options->timeout_ms) * NS_PER_MS);
     return rv;
 }
 
-struct acquire_terms acquire_terms_of(const struct fields *f, struct bytes note)
+struct acquire_params acquire_params_of(const struct request_body *f, struct bytes note)
 {
-    return (struct acquire_terms){f->ttl_ms, f->lock_delay_ms, f->mode, f->limit, note};
+    return (struct acquire_params){f->ttl_ms, f->lock_delay_ms, f->mode, f->limit, note};
 }
 
-static bool names_tree(const struct fields *f)
+static bool names_tree(const struct request_body *f)
 {
     bool any = lock_name_is_tree(f->lock_id);
     for (unsigned i = 0; i < f->n_lock_ids; i++)
@@ -237,15 +237,15 @@ static bool names_tree(const struct fields *f)
     return any;
 }
 
-bool acquire_check(struct call *call, const struct fields *f)
+bool acquire_check(struct call *request, const struct request_body *f)
 {
     if (f->limit != 0 && f->mode != WIRE_MODE_EXCLUSIVE)
-        call_problem(call, &PROBLEM_BAD_REQUEST, "limit goes with mode exclusive only");
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "limit goes with mode exclusive only");
     else if (f->limit != 0 && names_tree(f))
-        call_problem(call, &PROBLEM_BAD_REQUEST,
-                     "the lock of a whole directory is no semaphore: leave out limit");
-    else if (f->wait_ms != 0 && call->gw->draining)
-        call_problem(call, &PROBLEM_STOPPING, "this gateway stops; ask another one to wait");
+        problem_respond(request, &PROBLEM_BAD_REQUEST,
+                        "the lock of a whole directory is no semaphore: leave out limit");
+    else if (f->wait_ms != 0 && request->gw->draining)
+        problem_respond(request, &PROBLEM_STOPPING, "this gateway stops; ask another one to wait");
     else
         return true;
     return false;
@@ -254,144 +254,144 @@ bool acquire_check(struct call *call, const struct fields *f)
 /* The request could not be sent, or got no result.  The caller frees `a`. */
 static void fail(struct acquire *a, int status)
 {
-    struct call *call = take_call(a);
+    struct call *request = detach_request(a);
     if (a->n_paths > 1 && (status == -EOPNOTSUPP || status == -EMSGSIZE))
-        acquire_any_compat(call, a->paths, a->n_paths, buf_bytes(&a->owner), &a->terms,
-                           a->wait_end_ns);
+        acquire_any_fallback(request, a->paths, a->n_paths, buf_bytes(&a->owner), &a->params,
+                             a->wait_end_ns);
     else
-        call_problem_status(call, status);
+        problem_respond_errno(request, status);
 }
 
 /* Start an acquire operation.
  *
  * @lock_ids: one lock or, with `is_pool`, the locks to choose from.
  * @wait_ms: 0 to fail immediately on a conflict. */
-static void begin(struct call *call,
+static void begin(struct call *request,
                   const struct bytes *lock_ids,
                   unsigned n_lock_ids,
                   bool is_pool,
                   struct bytes owner_id,
-                  const struct acquire_terms *terms,
+                  const struct acquire_params *params,
                   uint64_t wait_ms,
-                  acquire_refuse refuse)
+                  acquire_error_cb refuse)
 {
-    struct gateway *gw = call->gw;
+    struct gateway *gw = request->gw;
     struct acquire *a = xcalloc(1, sizeof *a + n_lock_ids * sizeof a->paths[0]);
     a->gw = gw;
-    a->call = call;
-    a->give_up = (struct boot_timer){.cb = on_give_up, .arg = a};
-    a->wait_end_ns = wait_ms != 0 ? call->boot_ns + wait_ms * NS_PER_MS : 0;
+    a->request = request;
+    a->overdue = (struct boot_timer){.cb = on_overdue, .arg = a};
+    a->wait_end_ns = wait_ms != 0 ? request->boot_ns + wait_ms * NS_PER_MS : 0;
     a->refuse = refuse;
     a->is_pool = is_pool;
     a->n_paths = n_lock_ids;
     for (unsigned i = 0; i < n_lock_ids; i++)
         buf_set(&a->paths[i], lock_ids[i]);
-    buf_set(&a->note, terms->note);
-    a->terms = *terms;
-    a->terms.note = buf_bytes(&a->note);
-    owner_make(call_subject(call), owner_id, &a->owner);
+    buf_set(&a->note, params->note);
+    a->params = *params;
+    a->params.note = buf_bytes(&a->note);
+    owner_make(request_subject(request), owner_id, &a->owner);
     TAILQ_INSERT_TAIL(&gw->acquires, a, link);
     gw->metrics->waiting += a->wait_end_ns != 0;
-    int rv = ask(a);
+    int rv = send_command(a);
     if (rv < 0) {
         fail(a, rv);
         acquire_free(a);
         return;
     }
-    call->op = a;
-    call->on_gone = on_gone;
+    request->op = a;
+    request->on_gone = on_gone;
 }
 
-void acquire_begin(struct call *call,
+void acquire_begin(struct call *request,
                    struct bytes lock_id,
                    struct bytes owner_id,
-                   const struct acquire_terms *terms,
-                   acquire_refuse refuse)
+                   const struct acquire_params *params,
+                   acquire_error_cb refuse)
 {
-    begin(call, &lock_id, 1, false, owner_id, terms, 0, refuse);
+    begin(request, &lock_id, 1, false, owner_id, params, 0, refuse);
 }
 
-void acquire_pool_begin(struct call *call, const struct fields *f)
+void acquire_pool_begin(struct call *request, const struct request_body *f)
 {
-    const struct acquire_terms terms = acquire_terms_of(f, f->note);
-    begin(call, f->lock_ids, f->n_lock_ids, true, f->owner_id, &terms, f->wait_ms, NULL);
+    const struct acquire_params params = acquire_params_of(f, f->note);
+    begin(request, f->lock_ids, f->n_lock_ids, true, f->owner_id, &params, f->wait_ms, NULL);
 }
 
-void handle_acquire(struct call *call)
+void handle_acquire(struct call *request)
 {
-    struct fields f;
+    struct request_body f;
     const unsigned required =
         FIELD_BIT(FIELD_LOCK_ID) | FIELD_BIT(FIELD_OWNER_ID) | FIELD_BIT(FIELD_TTL);
-    if (!fields_parse(call, required, ACQUIRE_FIELDS, &f))
+    if (!request_body_parse(request, required, ACQUIRE_FIELDS, &f))
         return;
-    if (acquire_check(call, &f) && access_may_change(call, f.lock_id, f.owner_id)) {
-        const struct acquire_terms terms = acquire_terms_of(&f, f.note);
-        begin(call, &f.lock_id, 1, false, f.owner_id, &terms, f.wait_ms, NULL);
+    if (acquire_check(request, &f) && auth_require_change(request, f.lock_id, f.owner_id)) {
+        const struct acquire_params params = acquire_params_of(&f, f.note);
+        begin(request, &f.lock_id, 1, false, f.owner_id, &params, f.wait_ms, NULL);
     }
-    fields_deinit(&f);
+    request_body_deinit(&f);
 }
 
 /* ---- Responses --------------------------------------------------------------------------- */
 
-static void answer_granted(struct acquire *a, const struct client_result *r)
+static void respond_granted(struct acquire *a, const struct client_result *r)
 {
     struct buf o = json_begin();
     json_add_bool(&o, "lock_acquired", true);
     if (a->is_pool)
         (void)json_add_bytes(&o, "lock_id", path_of(a));
     json_add_u64(&o, "token", r->result->token);
-    if (add_validity(&o, a->call, r->deadline_boot_ns)) {
+    if (add_validity(&o, a->request, r->deadline_boot_ns)) {
         grants_add(&a->gw->grants, path_of(a), buf_bytes(&a->owner), r->result->token);
-        call_answer_json(take_call(a), 200, &o);
+        request_respond_json(detach_request(a), 200, &o);
         return;
     }
     buf_deinit(&o);
     /* The lease may last longer in the cluster than the local deadline. */
     undo(a, r->result->token);
-    answer_too_late(take_call(a));
+    respond_lease_expired(detach_request(a));
 }
 
 /* Send the conflict response, naming the holder that the query found. */
-static void answer_holder(struct acquire *a, const Hf__QueryReply *q, const Hf__Node *n)
+static void respond_holder(struct acquire *a, const Hf__QueryReply *q, const Hf__Node *n)
 {
-    const Hf__Node *blocker = blocker_of(q, buf_bytes(&a->owner), a->terms.mode);
+    const Hf__Node *blocker = blocker_of(q, buf_bytes(&a->owner), a->params.mode);
     const Hf__Hold *h = NULL;
     for (size_t i = 0; n != NULL && h == NULL && i < n->n_holds; i++)
         if (!bytes_equal(pack_bytes(n->holds[i]->owner), buf_bytes(&a->owner)))
             h = n->holds[i];
     if (a->refuse != NULL) {
-        char *why = h == NULL && blocker != NULL ? blocker_tell(blocker) : NULL;
-        a->refuse(take_call(a), h, why);
+        char *why = h == NULL && blocker != NULL ? blocker_message(blocker) : NULL;
+        a->refuse(detach_request(a), h, why);
         free(why);
         return;
     }
-    struct taken taken = {.lock_id = path_of(a), .names_lock = a->is_pool};
+    struct conflict conflict = {.lock_id = path_of(a), .names_lock = a->is_pool};
     if (h == NULL && blocker != NULL) {
         h = blocker->holds[0];
-        taken.blocker = pack_bytes(blocker->path);
+        conflict.blocker = pack_bytes(blocker->path);
     }
     if (h != NULL) {
-        taken.holder = pack_bytes(h->owner);
-        taken.holder_deadline_ns = hold_deadline_ns(h);
+        conflict.holder = pack_bytes(h->owner);
+        conflict.holder_deadline_ns = hold_deadline_ns(h);
     }
-    taken_answer(take_call(a), &taken);
+    conflict_respond(detach_request(a), &conflict);
 }
 
-static void on_explained(void *arg, const struct client_reply *reply)
+static void on_holder_queried(void *arg, const struct client_reply *reply)
 {
     struct acquire *a = arg;
-    if (a->call == NULL)
+    if (a->request == NULL)
         a->gw->n_commands--;
     else if (reply->status < 0)
-        call_problem_status(take_call(a), reply->status);
+        problem_respond_errno(detach_request(a), reply->status);
     else
-        answer_holder(a, reply->query, reply_lock(reply));
+        respond_holder(a, reply->query, reply_lock(reply));
     acquire_free(a);
 }
 
 /* Return the error message for a refusal that is not a conflict with a holder, or NULL for any
  * other result code. */
-static const char *why_not(uint32_t code)
+static const char *refusal_message(uint32_t code)
 {
     switch (code) {
     case WIRE_CODE_DELAYED:
@@ -415,54 +415,55 @@ static const char *why_not(uint32_t code)
 }
 
 /* Send the 409 response for a refusal that is not a conflict with a holder. */
-static void answer_not(struct call *call, uint32_t code, struct bytes lock_id, bool names_lock)
+static void
+respond_refused(struct call *request, uint32_t code, struct bytes lock_id, bool names_lock)
 {
     const struct problem *p = code == WIRE_CODE_DEADLOCK ? &PROBLEM_DEADLOCK : &PROBLEM_HELD;
-    struct buf o = problem_begin(p, "%s", why_not(code));
+    struct buf o = problem_begin(p, "%s", refusal_message(code));
     json_add_bool(&o, "lock_acquired", false);
     if (names_lock)
         (void)json_add_bytes(&o, "lock_id", lock_id);
     json_add_null(&o, "owner_id");
     json_add_null(&o, "expires_at");
-    call_problem_json(call, p, &o);
+    problem_respond_json(request, p, &o);
 }
 
 /* Return the error message for WIRE_CODE_INVALID.  The gateway validates requests, so the only
  * expected cause is a tree lock at too low a feature level. */
-static const char *why_invalid(struct bytes lock_id)
+static const char *invalid_message(struct bytes lock_id)
 {
     return lock_name_is_tree(lock_id) ? "the locks of whole directories need level 3 of the "
                                         "cluster: upgrade all nodes first"
                                       : "the cluster calls it malformed";
 }
 
-void acquire_answer_code(struct call *call,
-                         const Hf__Result *result,
-                         struct bytes lock_id,
-                         bool names_lock)
+void acquire_respond_code(struct call *request,
+                          const Hf__Result *result,
+                          struct bytes lock_id,
+                          bool names_lock)
 {
     char message[QUOTA_MESSAGE_BYTES];
     uint32_t code = result->code;
-    if (why_not(code) != NULL) {
-        answer_not(call, code, lock_id, names_lock);
+    if (refusal_message(code) != NULL) {
+        respond_refused(request, code, lock_id, names_lock);
         return;
     }
     switch (code) {
     case WIRE_CODE_INVALID:
-        call_problem(call, &PROBLEM_BAD_REQUEST, "%s", why_invalid(lock_id));
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "%s", invalid_message(lock_id));
         break;
     case WIRE_CODE_LIMIT:
         quota_message(result, message);
-        call_problem(call, &PROBLEM_LIMIT, "%s", message);
+        problem_respond(request, &PROBLEM_LIMIT, "%s", message);
         break;
     case WIRE_CODE_NO_SESSION:
     case WIRE_CODE_SESSION_ENDED:
-        call_problem_status(call, -ETIMEDOUT);
+        problem_respond_errno(request, -ETIMEDOUT);
         break;
     default:
         LOG_ERROR("unexpected answer to an acquire", "code=%s", wire_code_name(code));
-        call_problem(call, &PROBLEM_INTERNAL, "unexpected answer of the cluster: %s",
-                     wire_code_name(code));
+        problem_respond(request, &PROBLEM_INTERNAL, "unexpected answer of the cluster: %s",
+                        wire_code_name(code));
         break;
     }
 }
@@ -470,7 +471,7 @@ void acquire_answer_code(struct call *call,
 /* Switch between acquiring and renewing, and return true if the command must be resent.  A lock
  * that the owner holds with another limit is renewed.  If that hold has ended, or a shared hold
  * ended while waiting to become exclusive, the lock is acquired normally. */
-static bool turns(struct acquire *a, uint32_t code)
+static bool switch_operation(struct acquire *a, uint32_t code)
 {
     bool exists = !a->renews && code == WIRE_CODE_EXISTS && a->refuse != NULL;
     bool ended = code == WIRE_CODE_NOT_HELD || (a->renews && code == WIRE_CODE_NOT_OWNER);
@@ -493,44 +494,44 @@ static void on_result(void *arg, const struct client_result *r)
     struct acquire *a = arg;
     if (r->status == 0 && r->result->path_index < a->n_paths)
         a->chosen = r->result->path_index;
-    if (a->call == NULL) {
+    if (a->request == NULL) {
         on_abandoned(a, r);
         return;
     }
-    boot_timer_stop(&a->gw->timers, &a->give_up);
+    boot_timer_stop(&a->gw->timers, &a->overdue);
     if (r->status == 0 && r->result->code == WIRE_CODE_TIMEOUT && a->n_paths > 1) {
         a->gw->metrics->waiting--; /* One last attempt finds the lock that expires first. */
         a->wait_end_ns = 0;
-        int rv = ask(a);
+        int rv = send_command(a);
         if (rv == 0)
             return;
         fail(a, rv);
     } else if (r->status < 0) {
         fail(a, r->status);
     } else if (r->result->code == WIRE_CODE_OK) {
-        answer_granted(a, r);
+        respond_granted(a, r);
     } else if (r->result->code == WIRE_CODE_CONFLICT && r->result->holder.len > 0 &&
                a->refuse == NULL) {
-        const struct taken taken = {
+        const struct conflict conflict = {
             .lock_id = path_of(a),
             .holder = pack_bytes(r->result->holder),
             .holder_deadline_ns = r->result->holder_deadline_ns,
             .blocker = pack_bytes(r->result->holder_path),
             .names_lock = a->is_pool,
         };
-        taken_answer(take_call(a), &taken);
+        conflict_respond(detach_request(a), &conflict);
     } else if (r->result->code == WIRE_CODE_TIMEOUT || r->result->code == WIRE_CODE_CONFLICT) {
-        int rv = query_lock(a->call, path_of(a), on_explained, a);
+        int rv = query_lock(a->request, path_of(a), on_holder_queried, a);
         if (rv == 0)
             return;
-        call_problem_status(take_call(a), rv);
-    } else if ((client_is_session_loss(r->result->code) || turns(a, r->result->code)) &&
-               a->n_asked < CLIENT_ATTEMPTS_MAX && ask(a) == 0) {
+        problem_respond_errno(detach_request(a), rv);
+    } else if ((client_is_session_loss(r->result->code) || switch_operation(a, r->result->code)) &&
+               a->n_attempts < CLIENT_ATTEMPTS_MAX && send_command(a) == 0) {
         return;
-    } else if (a->refuse != NULL && why_not(r->result->code) != NULL) {
-        a->refuse(take_call(a), NULL, why_not(r->result->code));
+    } else if (a->refuse != NULL && refusal_message(r->result->code) != NULL) {
+        a->refuse(detach_request(a), NULL, refusal_message(r->result->code));
     } else {
-        acquire_answer_code(take_call(a), r->result, path_of(a), a->is_pool);
+        acquire_respond_code(detach_request(a), r->result, path_of(a), a->is_pool);
     }
     acquire_free(a);
 }

@@ -12,55 +12,55 @@
      FIELD_BIT(FIELD_LOCK_DELAY) | FIELD_BIT(FIELD_NOTE))
 
 /* Parameters of the requested hold. */
-struct acquire_terms {
+struct acquire_params {
     uint64_t ttl_ms, lock_delay_ms;
     uint32_t mode, limit;
     struct bytes note; /* Borrowed; the buffer must outlive this struct. */
 };
 
 /* Build the hold parameters from a request body.  `note` is the body's note or a copy of it. */
-struct acquire_terms acquire_terms_of(const struct fields *f, struct bytes note);
+struct acquire_params acquire_params_of(const struct request_body *f, struct bytes note);
 
 /* Reject invalid parameter combinations, and waiting during shutdown.  Returns false after sending
  * an error response. */
-bool acquire_check(struct call *call, const struct fields *f);
+bool acquire_check(struct call *request, const struct request_body *f);
 
 /* Callback that sends a protocol-specific response when a lock cannot be acquired.
  *
  * @holder: the conflicting hold; NULL if it has ended or `why` is set.
  * @why: error message if the cause is not a holder of this lock; otherwise NULL. */
-typedef void (*acquire_refuse)(struct call *call, const Hf__Hold *holder, const char *why);
+typedef void (*acquire_error_cb)(struct call *request, const Hf__Hold *holder, const char *why);
 
 /* Acquire a lock without waiting, and respond with 200 and the fencing token, through `refuse`, or
  * with a problem document.  The caller must have authorized the request.  If the owner already
  * holds the lock with another limit, the hold keeps that limit and its lease is renewed. */
-void acquire_begin(struct call *call,
+void acquire_begin(struct call *request,
                    struct bytes lock_id,
                    struct bytes owner_id,
-                   const struct acquire_terms *terms,
-                   acquire_refuse refuse);
+                   const struct acquire_params *params,
+                   acquire_error_cb refuse);
 
 /* Acquire one of `f->lock_ids` and send the response.  The caller must have authorized the request.
  */
-void acquire_pool_begin(struct call *call, const struct fields *f);
+void acquire_pool_begin(struct call *request, const struct request_body *f);
 
 /* Acquire one lock of a pool with a separate command per lock, for clusters below feature level 5.
  *
  * @wait_end_ns: 0 if the request does not wait. */
-void acquire_any_compat(struct call *call,
-                        const struct buf *pool,
-                        unsigned n,
-                        struct bytes owner,
-                        const struct acquire_terms *terms,
-                        uint64_t wait_end_ns);
+void acquire_any_fallback(struct call *request,
+                          const struct buf *pool,
+                          unsigned n,
+                          struct bytes owner,
+                          const struct acquire_params *params,
+                          uint64_t wait_end_ns);
 
 /* Send the command to acquire one lock, or any one of several.  Returns the result of
  * client_command(). */
-int acquire_send(const struct call *call,
+int acquire_send(const struct call *request,
                  const struct buf *paths,
                  unsigned n_paths,
                  struct bytes owner,
-                 const struct acquire_terms *terms,
+                 const struct acquire_params *params,
                  uint64_t wait_ms,
                  client_result_cb cb,
                  void *arg,
@@ -73,10 +73,10 @@ void acquire_undo(struct gateway *gw, struct bytes path, uint64_t token);
 /* Send the error response for an acquire result other than a conflict with a holder.
  *
  * @names_lock: include `lock_id` in the response. */
-void acquire_answer_code(struct call *call,
-                         const Hf__Result *result,
-                         struct bytes lock_id,
-                         bool names_lock);
+void acquire_respond_code(struct call *request,
+                          const Hf__Result *result,
+                          struct bytes lock_id,
+                          bool names_lock);
 
 /* At shutdown, respond with 503 to all requests that wait for a lock, and cancel their commands. */
 void acquire_stop_all(struct gateway *gw);

@@ -9,25 +9,25 @@
 
 /* Authorize the request for every lock in the pool, because the client does not choose which one it
  * gets.  Returns false after sending an error response. */
-static bool may_have_all(struct call *call, const struct fields *f)
+static bool authorize_pool(struct call *request, const struct request_body *f)
 {
-    if (!access_may_change(call, f->lock_ids[0], f->owner_id))
+    if (!auth_require_change(request, f->lock_ids[0], f->owner_id))
         return false;
-    access_charge(call, f->owner_id, f->n_lock_ids - 1);
+    auth_charge(request, f->owner_id, f->n_lock_ids - 1);
     for (unsigned i = 1; i < f->n_lock_ids; i++)
-        if (!access_may(call, POLICY_ACQUIRE, f->lock_ids[i]))
+        if (!auth_require(request, POLICY_ACQUIRE, f->lock_ids[i]))
             return false;
     return true;
 }
 
-void handle_acquire_any(struct call *call)
+void handle_acquire_any(struct call *request)
 {
-    struct fields f;
+    struct request_body f;
     const unsigned required =
         FIELD_BIT(FIELD_LOCK_IDS) | FIELD_BIT(FIELD_OWNER_ID) | FIELD_BIT(FIELD_TTL);
-    if (!fields_parse(call, required, ACQUIRE_FIELDS, &f))
+    if (!request_body_parse(request, required, ACQUIRE_FIELDS, &f))
         return;
-    if (acquire_check(call, &f) && may_have_all(call, &f))
-        acquire_pool_begin(call, &f);
-    fields_deinit(&f);
+    if (acquire_check(request, &f) && authorize_pool(request, &f))
+        acquire_pool_begin(request, &f);
+    request_body_deinit(&f);
 }

@@ -38,18 +38,19 @@
 
 /* Maximum checks for an older hold.  The check repeats if that hold ends meanwhile. */
 #define CHECKED_MAX 3u
-#define BRIEF_MS    UINT64_C(10000) /* Lease for queued commands: long enough to choose a lock. */
+#define SHORT_LEASE_MS                                                                             \
+    UINT64_C(10000) /* Lease for queued commands: long enough to choose a lock. */
 
-enum any_phase { LOOKING, TRYING, WAITING, LEAVING, CHECKING, RENEWING };
+enum any_phase { QUERYING, TRYING, WAITING, LEAVING, CHECKING, RENEWING };
 
 /* One lock of the pool. */
 struct candidate {
     struct acquire_any *of;
     struct buf path;
     uint64_t handle; /* Identifies the command for client_cancel(). */
-    bool under_way;
+    bool in_flight;
     uint64_t own_token;          /* Token of the owner's hold at the last query, or 0. */
-    bool is_taken;               /* Another owner had a conflicting hold at the last query. */
+    bool has_conflict;           /* Another owner had a conflicting hold at the last query. */
     struct buf holder;           /* Conflicting owner; empty if unknown. */
     uint64_t holder_deadline_ns; /* 0 if the conflicting hold has no known deadline. */
     struct buf blocker;          /* Path of the conflicting lock, if it is a different one. */
@@ -57,46 +58,47 @@ struct candidate {
 
 struct acquire_any {
     struct gateway *gw;
-    struct call *call; /* NULL once abandoned or responded to. */
+    struct call *request; /* NULL once abandoned or responded to. */
     TAILQ_ENTRY(acquire_any) link;
-    struct boot_timer give_up; /* Fires if the cluster's response is overdue. */
+    struct boot_timer overdue; /* Fires if the cluster's response is overdue. */
     uint64_t wait_end_ns;      /* 0 if the request does not wait. */
     struct buf owner;
-    struct acquire_terms terms;
+    struct acquire_params params;
     struct buf note; /* Storage for terms.note. */
     enum any_phase phase;
     bool has_waited;      /* The wait is over; do not queue again. */
-    unsigned n_asked;     /* Number of times the operation has started. */
+    unsigned n_attempts;  /* Number of times the operation has started. */
     unsigned n_checked;   /* Number of checks for older holds. */
-    unsigned n_under_way; /* Queries or commands in flight. */
+    unsigned n_in_flight; /* Queries or commands in flight. */
     unsigned next;        /* Index of the next candidate to try. */
     /* The grant that has not yet been reported to the client. */
     struct candidate *granted; /* NULL if there is no grant. */
     uint64_t token, deadline_boot_ns;
-    bool is_brief;   /* The grant has a short lease, to be extended before responding. */
-    unsigned n_open; /* Eligible candidates: only the first if the owner holds it, otherwise all. */
+    bool has_short_lease; /* The grant has a short lease, to be extended before responding. */
+    unsigned
+        n_eligible; /* Eligible candidates: only the first if the owner holds it, otherwise all. */
     unsigned n;
     struct candidate candidates[];
 };
 
-static void look(struct acquire_any *a);
+static void query_pool(struct acquire_any *a);
 static void begin(struct acquire_any *a);
 static void check(struct acquire_any *a);
 
 /* ---- Request lifetime -------------------------------------------------------------------- */
 
-static struct call *take_call(struct acquire_any *a)
+static struct call *detach_request(struct acquire_any *a)
 {
-    struct call *call = a->call;
-    a->call = NULL;
+    struct call *request = a->request;
+    a->request = NULL;
     a->gw->metrics->waiting -= a->wait_end_ns != 0;
-    boot_timer_stop(&a->gw->timers, &a->give_up);
-    return call;
+    boot_timer_stop(&a->gw->timers, &a->overdue);
+    return request;
 }
 
-static void free_if_over(struct acquire_any *a)
+static void free_if_done(struct acquire_any *a)
 {
-    if (a->call != NULL || a->n_under_way > 0)
+    if (a->request != NULL || a->n_in_flight > 0)
         return;
     TAILQ_REMOVE(&a->gw->any_acquires, a, link);
     for (unsigned i = 0; i < a->n; i++) {
@@ -113,7 +115,7 @@ static void free_if_over(struct acquire_any *a)
 static void cancel_all(struct acquire_any *a)
 {
     for (unsigned i = 0; i < a->n; i++)
-        if (a->candidates[i].under_way)
+        if (a->candidates[i].in_flight)
             client_cancel(a->gw->client, a->candidates[i].handle);
 }
 
@@ -121,25 +123,25 @@ static void cancel_all(struct acquire_any *a)
  * grants are undone too.  Frees `a` now or when the last command completes. */
 static void abandon(struct acquire_any *a)
 {
-    a->gw->n_commands += a->n_under_way;
+    a->gw->n_commands += a->n_in_flight;
     if (a->granted != NULL)
         acquire_undo(a->gw, buf_bytes(&a->granted->path), a->token);
     a->granted = NULL;
     if (a->phase == TRYING || a->phase == WAITING)
         cancel_all(a);
-    free_if_over(a);
+    free_if_done(a);
 }
 
-static void on_gone(struct call *call)
+static void on_gone(struct call *request)
 {
-    struct acquire_any *a = call->op;
-    (void)take_call(a);
+    struct acquire_any *a = request->op;
+    (void)detach_request(a);
     abandon(a);
 }
 
 static void fail(struct acquire_any *a, int status)
 {
-    call_problem_status(take_call(a), status);
+    problem_respond_errno(detach_request(a), status);
     abandon(a);
 }
 
@@ -148,30 +150,30 @@ void acquire_any_stop_all(struct gateway *gw)
     struct acquire_any *a, *next;
     TAILQ_FOREACH_SAFE(a, &gw->any_acquires, link, next)
     {
-        if (a->call == NULL || a->wait_end_ns == 0 || a->granted != NULL)
+        if (a->request == NULL || a->wait_end_ns == 0 || a->granted != NULL)
             continue;
-        call_problem(take_call(a), &PROBLEM_STOPPING,
-                     "this gateway stops; the request does not wait any more: ask another one");
+        problem_respond(detach_request(a), &PROBLEM_STOPPING,
+                        "this gateway stops; the request does not wait any more: ask another one");
         abandon(a);
     }
 }
 
 /* ---- Responses --------------------------------------------------------------------------- */
 
-static void answer_granted(struct acquire_any *a)
+static void respond_granted(struct acquire_any *a)
 {
     struct bytes lock_id = buf_bytes(&a->granted->path);
     struct buf o = json_begin();
     json_add_bool(&o, "lock_acquired", true);
     (void)json_add_bytes(&o, "lock_id", lock_id);
     json_add_u64(&o, "token", a->token);
-    if (add_validity(&o, a->call, a->deadline_boot_ns)) {
+    if (add_validity(&o, a->request, a->deadline_boot_ns)) {
         grants_add(&a->gw->grants, lock_id, buf_bytes(&a->owner), a->token);
         a->granted = NULL; /* The client now owns the hold, so abandon() must not undo it. */
-        call_answer_json(take_call(a), 200, &o);
+        request_respond_json(detach_request(a), 200, &o);
     } else {
         buf_deinit(&o);
-        answer_too_late(take_call(a));
+        respond_lease_expired(detach_request(a));
     }
     abandon(a);
 }
@@ -180,13 +182,13 @@ static void answer_granted(struct acquire_any *a)
  * otherwise fail. */
 static void end_unchecked(struct acquire_any *a, int status)
 {
-    if (a->granted != NULL && !a->is_brief)
-        answer_granted(a);
+    if (a->granted != NULL && !a->has_short_lease)
+        respond_granted(a);
     else
         fail(a, status);
 }
 
-static void on_give_up(struct boot_timer *t)
+static void on_overdue(struct boot_timer *t)
 {
     end_unchecked(t->arg, -ETIMEDOUT);
 }
@@ -196,7 +198,7 @@ static void on_give_up(struct boot_timer *t)
 static const struct candidate *soonest(const struct acquire_any *a)
 {
     const struct candidate *best = &a->candidates[0];
-    for (unsigned i = 1; i < a->n_open; i++) {
+    for (unsigned i = 1; i < a->n_eligible; i++) {
         const struct candidate *c = &a->candidates[i];
         bool sooner =
             c->holder_deadline_ns != 0 &&
@@ -207,17 +209,17 @@ static const struct candidate *soonest(const struct acquire_any *a)
     return best;
 }
 
-static void answer_taken(struct acquire_any *a)
+static void respond_conflict(struct acquire_any *a)
 {
     const struct candidate *c = soonest(a);
-    const struct taken taken = {
+    const struct conflict conflict = {
         .lock_id = buf_bytes(&c->path),
         .holder = buf_bytes(&c->holder),
         .holder_deadline_ns = c->holder_deadline_ns,
         .blocker = buf_bytes(&c->blocker),
         .names_lock = true,
     };
-    taken_answer(take_call(a), &taken);
+    conflict_respond(detach_request(a), &conflict);
     abandon(a);
 }
 
@@ -233,30 +235,30 @@ note_holder(struct candidate *c, struct bytes owner, uint64_t deadline_ns, struc
 
 /* ---- Sending commands -------------------------------------------------------------------- */
 
-static void give_up_after(struct acquire_any *a, uint64_t ms)
+static void set_timeout(struct acquire_any *a, uint64_t ms)
 {
-    boot_timer_set(&a->gw->timers, &a->give_up, clock_boot_ns(clock_system()) + ms * NS_PER_MS);
+    boot_timer_set(&a->gw->timers, &a->overdue, clock_boot_ns(clock_system()) + ms * NS_PER_MS);
 }
 
 static void on_result(void *arg, const struct client_result *r);
 
 /* Return true if queued commands use a shorter lease than the client requested. */
-static bool waits_for_brief(const struct acquire_any *a)
+static bool uses_short_lease(const struct acquire_any *a)
 {
-    return a->n_open > 1 && a->terms.ttl_ms > BRIEF_MS;
+    return a->n_eligible > 1 && a->params.ttl_ms > SHORT_LEASE_MS;
 }
 
 /* Send the acquire command for one candidate.  Returns the result of client_command(). */
-static int ask(struct candidate *c, uint64_t wait_ms)
+static int send_command(struct candidate *c, uint64_t wait_ms)
 {
     struct acquire_any *a = c->of;
-    struct acquire_terms terms = a->terms;
-    if (wait_ms > 0 && waits_for_brief(a))
-        terms.ttl_ms = BRIEF_MS;
-    int rv = acquire_send(a->call, &c->path, 1, buf_bytes(&a->owner), &terms, wait_ms, on_result, c,
-                          &c->handle);
-    c->under_way = rv == 0;
-    a->n_under_way += rv == 0;
+    struct acquire_params params = a->params;
+    if (wait_ms > 0 && uses_short_lease(a))
+        params.ttl_ms = SHORT_LEASE_MS;
+    int rv = acquire_send(a->request, &c->path, 1, buf_bytes(&a->owner), &params, wait_ms,
+                          on_result, c, &c->handle);
+    c->in_flight = rv == 0;
+    a->n_in_flight += rv == 0;
     return rv;
 }
 
@@ -264,9 +266,9 @@ static void wait_for_all(struct acquire_any *a, uint64_t wait_ms)
 {
     a->phase = WAITING;
     a->has_waited = true;
-    give_up_after(a, wait_ms + a->gw->options->timeout_ms);
-    for (unsigned i = 0; i < a->n_open; i++) {
-        int rv = ask(&a->candidates[i], wait_ms);
+    set_timeout(a, wait_ms + a->gw->options->timeout_ms);
+    for (unsigned i = 0; i < a->n_eligible; i++) {
+        int rv = send_command(&a->candidates[i], wait_ms);
         if (rv < 0) {
             fail(a, rv);
             return;
@@ -279,10 +281,10 @@ static void wait_for_all(struct acquire_any *a, uint64_t wait_ms)
 static void try_next(struct acquire_any *a)
 {
     a->phase = TRYING;
-    while (a->next < a->n_open && a->candidates[a->next].is_taken)
+    while (a->next < a->n_eligible && a->candidates[a->next].has_conflict)
         a->next++;
-    if (a->next < a->n_open) {
-        int rv = ask(&a->candidates[a->next++], 0);
+    if (a->next < a->n_eligible) {
+        int rv = send_command(&a->candidates[a->next++], 0);
         if (rv < 0)
             fail(a, rv);
         return;
@@ -291,7 +293,7 @@ static void try_next(struct acquire_any *a)
     if (wait_ms > 0)
         wait_for_all(a, wait_ms);
     else
-        answer_taken(a);
+        respond_conflict(a);
 }
 
 /* ---- Grants ------------------------------------------------------------------------------ */
@@ -309,19 +311,19 @@ static void keep(struct candidate *c, const struct client_result *r)
     a->granted = c;
     a->token = r->result->token;
     a->deadline_boot_ns = r->deadline_boot_ns;
-    a->is_brief = a->phase != TRYING && waits_for_brief(a);
+    a->has_short_lease = a->phase != TRYING && uses_short_lease(a);
 }
 
 /* Finish with the chosen grant, first extending its lease if it is short. */
-static void settle(struct acquire_any *a)
+static void finish_grant(struct acquire_any *a)
 {
-    if (!a->is_brief) {
-        answer_granted(a);
+    if (!a->has_short_lease) {
+        respond_granted(a);
         return;
     }
     a->phase = RENEWING;
-    give_up_after(a, a->gw->options->timeout_ms);
-    int rv = ask(a->granted, 0);
+    set_timeout(a, a->gw->options->timeout_ms);
+    int rv = send_command(a->granted, 0);
     if (rv < 0)
         fail(a, rv);
 }
@@ -333,19 +335,19 @@ static void on_renewed(struct acquire_any *a, const struct client_result *r)
         fail(a, r->status);
         /* The short lease expired and another owner has the lock. */
     } else if (r->result->code != WIRE_CODE_OK) {
-        boot_timer_stop(&a->gw->timers, &a->give_up);
+        boot_timer_stop(&a->gw->timers, &a->overdue);
         a->granted = NULL;
-        if (a->n_asked < CLIENT_ATTEMPTS_MAX)
+        if (a->n_attempts < CLIENT_ATTEMPTS_MAX)
             begin(a);
         else
-            look(a);
+            query_pool(a);
     } else {
         a->token = r->result->token;
         a->deadline_boot_ns = r->deadline_boot_ns;
-        a->is_brief = false;
+        a->has_short_lease = false;
         grants_add(&a->gw->grants, buf_bytes(&a->granted->path), buf_bytes(&a->owner), token);
         if (a->token == token)
-            answer_granted(a);
+            respond_granted(a);
         else
             check(a); /* The short lease expired, so this is a new hold. */
     }
@@ -360,12 +362,12 @@ static void on_granted(struct candidate *c, const struct client_result *r)
         keep(c, r);
     if (a->phase == WAITING) {
         a->phase = LEAVING;
-        give_up_after(a, a->gw->options->timeout_ms);
+        set_timeout(a, a->gw->options->timeout_ms);
         cancel_all(a);
     }
     if (a->phase == TRYING && before != NULL && a->granted != before)
-        answer_granted(a); /* The owner's older hold was reacquired. */
-    else if (a->n_under_way == 0)
+        respond_granted(a); /* The owner's older hold was reacquired. */
+    else if (a->n_in_flight == 0)
         check(a);
 }
 
@@ -374,12 +376,12 @@ static void on_granted(struct candidate *c, const struct client_result *r)
 static bool read_done(struct candidate *c)
 {
     struct acquire_any *a = c->of;
-    c->under_way = false;
-    a->n_under_way--;
-    if (a->call != NULL)
+    c->in_flight = false;
+    a->n_in_flight--;
+    if (a->request != NULL)
         return true;
     a->gw->n_commands--;
-    free_if_over(a);
+    free_if_done(a);
     return false;
 }
 
@@ -391,7 +393,7 @@ static void on_checked(void *arg, const struct client_reply *reply)
         return;
     const Hf__Node *n = reply->status == 0 ? reply_lock(reply) : NULL;
     c->own_token = n != NULL ? n->holds[0]->token : 0;
-    if (a->n_under_way > 0)
+    if (a->n_in_flight > 0)
         return;
     struct candidate *oldest = NULL;
     for (unsigned i = 0; i < a->n; i++) {
@@ -401,8 +403,8 @@ static void on_checked(void *arg, const struct client_reply *reply)
             oldest = other;
     }
     a->phase = TRYING;
-    if (oldest == NULL || ask(oldest, 0) < 0)
-        settle(a);
+    if (oldest == NULL || send_command(oldest, 0) < 0)
+        finish_grant(a);
 }
 
 /* Query the other locks of the pool for an older hold by the same owner. */
@@ -410,22 +412,22 @@ static void check(struct acquire_any *a)
 {
     a->phase = CHECKING;
     if (a->n == 1 || a->n_checked++ == CHECKED_MAX) {
-        settle(a);
+        finish_grant(a);
         return;
     }
-    give_up_after(a, a->gw->options->timeout_ms);
+    set_timeout(a, a->gw->options->timeout_ms);
     for (unsigned i = 0; i < a->n; i++) {
         struct candidate *c = &a->candidates[i];
         c->own_token = 0;
         if (c == a->granted)
             continue;
-        int rv = query_own(a->call, buf_bytes(&c->path), buf_bytes(&a->owner), on_checked, c);
+        int rv = query_own(a->request, buf_bytes(&c->path), buf_bytes(&a->owner), on_checked, c);
         if (rv < 0) {
             end_unchecked(a, rv);
             return;
         }
-        c->under_way = true;
-        a->n_under_way++;
+        c->in_flight = true;
+        a->n_in_flight++;
     }
 }
 
@@ -438,22 +440,22 @@ static void on_abandoned(struct candidate *c, const struct client_result *r)
     a->gw->n_commands--;
     if (r->status == 0 && r->result->code == WIRE_CODE_OK)
         acquire_undo(a->gw, buf_bytes(&c->path), r->result->token);
-    free_if_over(a);
+    free_if_done(a);
 }
 
-static void on_taken(struct candidate *c, const struct client_result *r)
+static void on_conflict(struct candidate *c, const struct client_result *r)
 {
     struct acquire_any *a = c->of;
     if (a->phase == TRYING) {
         note_holder(c, pack_bytes(r->result->holder), r->result->holder_deadline_ns,
                     pack_bytes(r->result->holder_path));
-        if (c->own_token != 0 && a->n_asked < CLIENT_ATTEMPTS_MAX)
+        if (c->own_token != 0 && a->n_attempts < CLIENT_ATTEMPTS_MAX)
             begin(a); /* The owner's hold has ended, so all locks are eligible again. */
         else
             try_next(a);
-    } else if (a->n_under_way == 0) {
-        boot_timer_stop(&a->gw->timers, &a->give_up);
-        look(a);
+    } else if (a->n_in_flight == 0) {
+        boot_timer_stop(&a->gw->timers, &a->overdue);
+        query_pool(a);
     }
 }
 
@@ -462,9 +464,9 @@ static void on_result(void *arg, const struct client_result *r)
     struct candidate *c = arg;
     struct acquire_any *a = c->of;
     uint32_t code = r->status == 0 ? r->result->code : WIRE_CODE_OK;
-    c->under_way = false;
-    a->n_under_way--;
-    if (a->call == NULL) {
+    c->in_flight = false;
+    a->n_in_flight--;
+    if (a->request == NULL) {
         on_abandoned(c, r);
     } else if (a->phase == RENEWING) {
         on_renewed(a, r);
@@ -474,28 +476,28 @@ static void on_result(void *arg, const struct client_result *r)
         fail(a, r->status);
     } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_TIMEOUT ||
                code == WIRE_CODE_DELAYED) {
-        on_taken(c, r);
+        on_conflict(c, r);
     } else if ((client_is_session_loss(code) || code == WIRE_CODE_NOT_HELD) &&
-               a->n_asked < CLIENT_ATTEMPTS_MAX) {
-        if (a->n_under_way == 0) /* Wait for the other commands, which fail in the same way. */
+               a->n_attempts < CLIENT_ATTEMPTS_MAX) {
+        if (a->n_in_flight == 0) /* Wait for the other commands, which fail in the same way. */
             begin(a);
     } else {
-        acquire_answer_code(take_call(a), r->result, buf_bytes(&c->path), true);
+        acquire_respond_code(detach_request(a), r->result, buf_bytes(&c->path), true);
         abandon(a);
     }
 }
 
 /* ---- Querying the pool ------------------------------------------------------------------- */
 
-static void look_at(struct candidate *c, const Hf__Node *n)
+static void record_holds(struct candidate *c, const Hf__Node *n)
 {
     const struct acquire_any *a = c->of;
     for (size_t i = 0; n != NULL && i < n->n_holds; i++) {
         const Hf__Hold *h = n->holds[i];
         if (bytes_equal(pack_bytes(h->owner), buf_bytes(&a->owner))) {
             c->own_token = h->token;
-        } else if (!c->is_taken && hold_excludes(h, a->terms.mode, a->terms.limit)) {
-            c->is_taken = true;
+        } else if (!c->has_conflict && hold_excludes(h, a->params.mode, a->params.limit)) {
+            c->has_conflict = true;
             note_holder(c, pack_bytes(h->owner), hold_deadline_ns(h), bytes_of(NULL, 0));
         }
     }
@@ -510,7 +512,7 @@ static void choose(struct acquire_any *a)
         if (c->own_token != 0 && (own == NULL || c->own_token < own->own_token))
             own = c;
     }
-    a->n_open = own != NULL ? 1 : a->n;
+    a->n_eligible = own != NULL ? 1 : a->n;
     if (own == NULL || own == first)
         return;
     struct candidate was = *first;
@@ -518,7 +520,7 @@ static void choose(struct acquire_any *a)
     *own = was;
 }
 
-static void on_looked(void *arg, const struct client_reply *reply)
+static void on_queried(void *arg, const struct client_reply *reply)
 {
     struct candidate *c = arg;
     struct acquire_any *a = c->of;
@@ -528,66 +530,66 @@ static void on_looked(void *arg, const struct client_reply *reply)
         fail(a, reply->status);
         return;
     }
-    look_at(c, reply_lock(reply));
-    if (a->n_under_way > 0)
+    record_holds(c, reply_lock(reply));
+    if (a->n_in_flight > 0)
         return;
     choose(a);
     a->next = 0;
     try_next(a);
 }
 
-static void look(struct acquire_any *a)
+static void query_pool(struct acquire_any *a)
 {
-    a->phase = LOOKING;
+    a->phase = QUERYING;
     for (unsigned i = 0; i < a->n; i++) {
         struct candidate *c = &a->candidates[i];
         c->own_token = 0;
-        c->is_taken = false;
+        c->has_conflict = false;
         note_holder(c, bytes_of(NULL, 0), 0, bytes_of(NULL, 0));
-        int rv = query_lock(a->call, buf_bytes(&c->path), on_looked, c);
+        int rv = query_lock(a->request, buf_bytes(&c->path), on_queried, c);
         if (rv < 0) {
             fail(a, rv);
             return;
         }
-        c->under_way = true;
-        a->n_under_way++;
+        c->in_flight = true;
+        a->n_in_flight++;
     }
 }
 
 static void begin(struct acquire_any *a)
 {
     a->has_waited = false;
-    a->n_asked++;
-    look(a);
+    a->n_attempts++;
+    query_pool(a);
 }
 
 /* ---- Entry point ------------------------------------------------------------------------- */
 
-void acquire_any_compat(struct call *call,
-                        const struct buf *pool,
-                        unsigned n,
-                        struct bytes owner,
-                        const struct acquire_terms *terms,
-                        uint64_t wait_end_ns)
+void acquire_any_fallback(struct call *request,
+                          const struct buf *pool,
+                          unsigned n,
+                          struct bytes owner,
+                          const struct acquire_params *params,
+                          uint64_t wait_end_ns)
 {
-    struct gateway *gw = call->gw;
+    struct gateway *gw = request->gw;
     struct acquire_any *a = xcalloc(1, sizeof *a + n * sizeof a->candidates[0]);
     a->gw = gw;
-    a->call = call;
-    a->give_up = (struct boot_timer){.cb = on_give_up, .arg = a};
+    a->request = request;
+    a->overdue = (struct boot_timer){.cb = on_overdue, .arg = a};
     a->wait_end_ns = wait_end_ns;
     a->n = n;
     for (unsigned i = 0; i < n; i++) {
         a->candidates[i].of = a;
         buf_set(&a->candidates[i].path, buf_bytes(&pool[i]));
     }
-    buf_set(&a->note, terms->note);
-    a->terms = *terms;
-    a->terms.note = buf_bytes(&a->note);
+    buf_set(&a->note, params->note);
+    a->params = *params;
+    a->params.note = buf_bytes(&a->note);
     buf_set(&a->owner, owner);
     TAILQ_INSERT_TAIL(&gw->any_acquires, a, link);
     gw->metrics->waiting += a->wait_end_ns != 0;
-    call->op = a;
-    call->on_gone = on_gone;
+    request->op = a;
+    request->on_gone = on_gone;
     begin(a);
 }

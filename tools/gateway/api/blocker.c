@@ -27,13 +27,16 @@ const Hf__Node *blocker_of(const Hf__QueryReply *q, struct bytes owner, uint32_t
     return is_own && is_above(pack_bytes(n->path), pack_bytes(q->nodes[0]->path)) ? NULL : n;
 }
 
-void blocker_add(struct buf *o, const struct call *call, struct bytes lock_id, struct bytes blocker)
+void blocker_add(struct buf *o,
+                 const struct call *request,
+                 struct bytes lock_id,
+                 struct bytes blocker)
 {
-    if (blocker.size > 0 && (is_above(blocker, lock_id) || access_sees(call, blocker)))
+    if (blocker.size > 0 && (is_above(blocker, lock_id) || auth_can_see(request, blocker)))
         (void)json_add_bytes(o, "blocked_by", blocker);
 }
 
-char *blocker_tell(const Hf__Node *blocker)
+char *blocker_message(const Hf__Node *blocker)
 {
     struct bytes path = pack_bytes(blocker->path);
     bool is_tree = lock_name_is_tree(path);

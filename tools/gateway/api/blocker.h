@@ -14,11 +14,11 @@ const Hf__Node *blocker_of(const Hf__QueryReply *q, struct bytes owner, uint32_t
 
 /* Add "blocked_by" to a response if `blocker` is not empty and the client may see that name. */
 void blocker_add(struct buf *o,
-                 const struct call *call,
+                 const struct call *request,
                  struct bytes lock_id,
                  struct bytes blocker);
 
 /* Return a message that names the blocking lock and its holder.  The caller frees it. */
-char *blocker_tell(const Hf__Node *blocker);
+char *blocker_message(const Hf__Node *blocker);
 
 #endif

@@ -24,50 +24,50 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define TOLD_MAX    1024u /* Maximum holds listed in a response, as for GET. */
-#define ORDERED_MAX 64u   /* Maximum commands in flight, to leave room for other requests. */
+#define LISTED_MAX    1024u /* Maximum holds listed in a response, as for GET. */
+#define IN_FLIGHT_MAX 64u   /* Maximum commands in flight, to leave room for other requests. */
 
-struct breaking;
+struct break_op;
 
 /* A hold to break. */
 struct target {
-    struct breaking *breaking;
+    struct break_op *break_op;
     uint64_t token;
     struct buf shown; /* The hold as JSON; empty if it is unknown or must not be reported. */
 };
 
-struct breaking {
+struct break_op {
     struct gateway *gw;
-    struct call *call; /* NULL after the client disconnects. */
+    struct call *request; /* NULL after the client disconnects. */
     struct buf path, owner, reason;
     uint64_t token; /* Fencing token of the hold to break, or 0 for all holds. */
     uint64_t end_ns;
     struct target *targets; /* Holds found by the last query. */
     size_t n_targets;
-    size_t n_ordered;
-    size_t n_answered;
+    size_t n_sent;
+    size_t n_completed;
     uint64_t n_wanted; /* Number of holds at the first query. */
     uint64_t n_ended;  /* Holds broken, or released by their owners meanwhile. */
     uint64_t n_broken;
     struct buf broken;          /* The broken holds, as JSON array elements. */
-    unsigned n_told;            /* Broken holds eligible for listing in `broken`. */
+    unsigned n_listed;          /* Broken holds eligible for listing in `broken`. */
     int status;                 /* The first error, which ends the operation. */
     uint32_t code;              /* Result code of the last BREAK that ended no hold. */
-    bool told;                  /* The audit record has been written. */
+    bool audited;               /* The audit record has been written. */
     char why[200];              /* The node's error message for a denial. */
     struct trace_context trace; /* A copy, because the HTTP request may be freed first. */
 };
 
-static void drop_targets(struct breaking *b)
+static void drop_targets(struct break_op *b)
 {
     for (size_t i = 0; i < b->n_targets; i++)
         buf_deinit(&b->targets[i].shown);
     free(b->targets);
     b->targets = NULL;
-    b->n_targets = b->n_ordered = b->n_answered = 0;
+    b->n_targets = b->n_sent = b->n_completed = 0;
 }
 
-static void breaking_free(struct breaking *b)
+static void break_op_free(struct break_op *b)
 {
     drop_targets(b);
     buf_deinit(&b->broken);
@@ -77,79 +77,79 @@ static void breaking_free(struct breaking *b)
     free(b);
 }
 
-static void on_gone(struct call *call)
+static void on_gone(struct call *request)
 {
-    struct breaking *b = call->op;
-    b->call = NULL;
+    struct break_op *b = request->op;
+    b->request = NULL;
     b->gw->n_commands++;
 }
 
 /* ---- Responses --------------------------------------------------------------------------- */
 
-static void answer_broken(struct breaking *b)
+static void respond_broken(struct break_op *b)
 {
     struct buf o = json_begin();
     json_add_bool(&o, "broken", true);
     json_add_u64(&o, "n_broken", b->n_broken);
-    if (access_sees(b->call, buf_bytes(&b->path)))
+    if (auth_can_see(b->request, buf_bytes(&b->path)))
         json_add_list(&o, "holds", buf_bytes(&b->broken));
-    call_answer_json(b->call, 200, &o);
+    request_respond_json(b->request, 200, &o);
 }
 
-static void refuse(struct breaking *b, const struct problem *p, const char *why)
+static void refuse(struct break_op *b, const struct problem *p, const char *why)
 {
     struct buf o = problem_begin(p, "%s", why);
     json_add_bool(&o, "broken", false);
-    call_problem_json(b->call, p, &o);
+    problem_respond_json(b->request, p, &o);
 }
 
-static void answer_failure(struct breaking *b)
+static void respond_failure(struct break_op *b)
 {
     if (b->status == -EBUSY && b->n_broken > 0)
         b->status = -ETIMEDOUT; /* -EBUSY would wrongly report that nothing was done. */
     if (b->status == -EPERM)
-        call_problem(
-            b->call, &PROBLEM_FORBIDDEN,
+        problem_respond(
+            b->request, &PROBLEM_FORBIDDEN,
             "the nodes do not let this gateway break locks: its certificate needs the verb "
             "'break' in the policy that they were started with (holdfastd --policy)%s%s",
             b->why[0] != '\0' ? "; they say: " : "", b->why);
     else
-        call_problem_status(b->call, b->status);
+        problem_respond_errno(b->request, b->status);
 }
 
-static void answer_unexpected(struct breaking *b)
+static void respond_unexpected(struct break_op *b)
 {
     LOG_ERROR("unexpected answer to a break", "code=%s", wire_code_name(b->code));
-    call_problem(b->call, &PROBLEM_INTERNAL, "unexpected answer of the cluster: %s",
-                 wire_code_name(b->code));
+    problem_respond(b->request, &PROBLEM_INTERNAL, "unexpected answer of the cluster: %s",
+                    wire_code_name(b->code));
 }
 
-static void answer(struct breaking *b)
+static void respond(struct break_op *b)
 {
-    if (b->call == NULL)
+    if (b->request == NULL)
         b->gw->n_commands--;
     else if (b->status < 0)
-        answer_failure(b);
+        respond_failure(b);
     else if (b->n_broken > 0)
-        answer_broken(b);
+        respond_broken(b);
     else if (b->code == WIRE_CODE_NOT_HELD)
         refuse(b, &PROBLEM_FREE, "nobody holds it");
     else if (b->code == WIRE_CODE_NOT_OWNER)
         refuse(b, &PROBLEM_NOT_HELD, "it is held, but not with this token: nothing was broken");
     else
-        answer_unexpected(b);
-    breaking_free(b);
+        respond_unexpected(b);
+    break_op_free(b);
 }
 
 /* ---- Breaking -------------------------------------------------------------------------- */
 
-static int read_holds(struct breaking *b);
+static int read_holds(struct break_op *b);
 
 static void on_result(void *arg, const struct client_result *r);
 
-static int order(struct target *t)
+static int send_break(struct target *t)
 {
-    struct breaking *b = t->breaking;
+    struct break_op *b = t->break_op;
     Hf__Command c = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(buf_bytes(&b->path));
     c.op = WIRE_OP_BREAK;
@@ -164,52 +164,52 @@ static int order(struct target *t)
 
 /* Called when all commands of a round have completed.  Starts another round if holds remain or the
  * gateway's session was lost; otherwise responds. */
-static void finish_round(struct breaking *b)
+static void finish_round(struct break_op *b)
 {
     bool all = b->token != 0 ? !client_is_session_loss(b->code)
                              : b->n_broken > 0 && b->n_ended >= b->n_wanted;
-    if (b->call != NULL && b->status == 0 && !all) {
+    if (b->request != NULL && b->status == 0 && !all) {
         /* Holds may remain at the timeout.  A retry of the request breaks the rest. */
         bool late = clock_boot_ns(clock_system()) >= b->end_ns;
         b->status = late ? -ETIMEDOUT : read_holds(b);
         if (b->status == 0)
             return;
     }
-    answer(b);
+    respond(b);
 }
 
-static void order_some(struct breaking *b)
+static void send_batch(struct break_op *b)
 {
-    while (b->status == 0 && b->n_ordered < b->n_targets &&
-           b->n_ordered - b->n_answered < ORDERED_MAX) {
-        int rv = order(&b->targets[b->n_ordered]);
-        if (rv == -EBUSY && b->n_ordered > b->n_answered)
+    while (b->status == 0 && b->n_sent < b->n_targets &&
+           b->n_sent - b->n_completed < IN_FLIGHT_MAX) {
+        int rv = send_break(&b->targets[b->n_sent]);
+        if (rv == -EBUSY && b->n_sent > b->n_completed)
             return; /* Retry when the next result frees a slot. */
         b->status = rv;
-        b->n_ordered += rv == 0;
+        b->n_sent += rv == 0;
     }
-    if (b->n_answered == b->n_ordered)
+    if (b->n_completed == b->n_sent)
         finish_round(b);
 }
 
 static void on_result(void *arg, const struct client_result *r)
 {
     struct target *t = arg;
-    struct breaking *b = t->breaking;
-    b->n_answered++;
+    struct break_op *b = t->break_op;
+    b->n_completed++;
     if (r->status < 0 && b->status == 0) {
         b->status = r->status;
         (void)snprintf(b->why, sizeof b->why, "%s", r->text != NULL ? r->text : "");
     } else if (r->status == 0 && r->result->code == WIRE_CODE_OK) {
         b->n_broken++;
         b->n_ended++;
-        if (t->shown.size > 0 && b->n_told++ < TOLD_MAX)
+        if (t->shown.size > 0 && b->n_listed++ < LISTED_MAX)
             json_add_raw(&b->broken, NULL, buf_bytes(&t->shown));
     } else if (r->status == 0) {
         b->code = r->result->code;
         b->n_ended += b->code == WIRE_CODE_NOT_HELD || b->code == WIRE_CODE_NOT_OWNER;
     }
-    order_some(b);
+    send_batch(b);
 }
 
 static struct buf hold_json(const struct gateway *gw, const Hf__Hold *h)
@@ -222,7 +222,7 @@ static struct buf hold_json(const struct gateway *gw, const Hf__Hold *h)
 
 /* Build the list of holds to break from a query result.  An explicit token is a target even if the
  * query did not find it, because the lock table validates it. */
-static void take_targets(struct breaking *b, const Hf__Node *n)
+static void set_targets(struct break_op *b, const Hf__Node *n)
 {
     bool here = n != NULL && bytes_equal(pack_bytes(n->path), buf_bytes(&b->path));
     drop_targets(b);
@@ -230,7 +230,7 @@ static void take_targets(struct breaking *b, const Hf__Node *n)
     b->targets = xcalloc(b->n_targets + 1, sizeof *b->targets);
     for (size_t i = 0; i < b->n_targets; i++)
         b->targets[i] = (struct target){
-            .breaking = b,
+            .break_op = b,
             .token = b->token != 0 ? b->token : n->holds[i]->token,
             .shown = here ? hold_json(b->gw, n->holds[i]) : BUF_INIT,
         };
@@ -240,25 +240,25 @@ static void take_targets(struct breaking *b, const Hf__Node *n)
 
 static void on_holds(void *arg, const struct client_reply *reply)
 {
-    struct breaking *b = arg;
-    bool may_not_look = b->token != 0 && reply->status == -EACCES;
-    take_targets(b, reply->status == 0 ? reply_lock(reply) : NULL);
-    b->status = may_not_look ? 0 : reply->status;
+    struct break_op *b = arg;
+    bool read_denied = b->token != 0 && reply->status == -EACCES;
+    set_targets(b, reply->status == 0 ? reply_lock(reply) : NULL);
+    b->status = read_denied ? 0 : reply->status;
     b->code = WIRE_CODE_NOT_HELD;
-    if (b->call == NULL || b->status < 0 || b->n_targets == 0) {
-        answer(b);
+    if (b->request == NULL || b->status < 0 || b->n_targets == 0) {
+        respond(b);
         return;
     }
-    if (!b->told)
-        access_audit_break(b->call, buf_bytes(&b->path), b->token, buf_bytes(&b->reason));
-    b->told = true;
-    order_some(b);
+    if (!b->audited)
+        auth_audit_break(b->request, buf_bytes(&b->path), b->token, buf_bytes(&b->reason));
+    b->audited = true;
+    send_batch(b);
 }
 
-static int read_holds(struct breaking *b)
+static int read_holds(struct break_op *b)
 {
     if (b->token == 0)
-        return query_lock(b->call, buf_bytes(&b->path), on_holds, b);
+        return query_lock(b->request, buf_bytes(&b->path), on_holds, b);
     Hf__Query q = HF__QUERY__INIT;
     q.what = HF__QUERY__WHAT__TOKEN;
     q.token = b->token;
@@ -266,34 +266,34 @@ static int read_holds(struct breaking *b)
                                on_holds, b);
 }
 
-void handle_break(struct call *call)
+void handle_break(struct call *request)
 {
-    struct fields f;
-    if (!fields_parse(call, FIELD_BIT(FIELD_LOCK_ID),
-                      FIELD_BIT(FIELD_TOKEN) | FIELD_BIT(FIELD_REASON), &f))
+    struct request_body f;
+    if (!request_body_parse(request, FIELD_BIT(FIELD_LOCK_ID),
+                            FIELD_BIT(FIELD_TOKEN) | FIELD_BIT(FIELD_REASON), &f))
         return;
-    if (access_may(call, POLICY_BREAK, f.lock_id))
-        break_begin(call, f.lock_id, f.token, f.reason);
-    fields_deinit(&f);
+    if (auth_require(request, POLICY_BREAK, f.lock_id))
+        break_begin(request, f.lock_id, f.token, f.reason);
+    request_body_deinit(&f);
 }
 
-void break_begin(struct call *call, struct bytes lock_id, uint64_t token, struct bytes reason)
+void break_begin(struct call *request, struct bytes lock_id, uint64_t token, struct bytes reason)
 {
-    struct breaking *b = xcalloc(1, sizeof *b);
-    b->gw = call->gw;
-    b->call = call;
+    struct break_op *b = xcalloc(1, sizeof *b);
+    b->gw = request->gw;
+    b->request = request;
     b->token = token;
-    b->end_ns = call->boot_ns + call->gw->options->timeout_ms * NS_PER_MS;
-    trace_copy(&b->trace, &call->trace);
+    b->end_ns = request->boot_ns + request->gw->options->timeout_ms * NS_PER_MS;
+    trace_copy(&b->trace, &request->trace);
     buf_set(&b->path, lock_id);
     buf_set(&b->reason, reason);
-    owner_make(call_subject(call), bytes_str(""), &b->owner);
+    owner_make(request_subject(request), bytes_str(""), &b->owner);
     int rv = read_holds(b);
     if (rv < 0) {
-        call_problem_status(call, rv);
-        breaking_free(b);
+        problem_respond_errno(request, rv);
+        break_op_free(b);
         return;
     }
-    call->op = b;
-    call->on_gone = on_gone;
+    request->op = b;
+    request->on_gone = on_gone;
 }

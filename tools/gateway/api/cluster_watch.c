@@ -6,10 +6,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define EVERY_NS  (2 * NS_PER_S)
-#define ANSWER_MS 2000u
+#define POLL_NS    (2 * NS_PER_S)
+#define TIMEOUT_MS 2000u
 
-struct question {
+struct status_query {
     struct cluster_watch *watch;
     struct client *client;
 };
@@ -17,30 +17,31 @@ struct question {
 static void on_leader(void *arg, const struct client_reply *reply);
 static void on_any(void *arg, const struct client_reply *reply);
 
-static void ask_again_later(struct cluster_watch *w)
+static void schedule_poll(struct cluster_watch *w)
 {
-    boot_timer_set(&w->gw->timers, &w->timer, clock_boot_ns(clock_system()) + EVERY_NS);
+    boot_timer_set(&w->gw->timers, &w->timer, clock_boot_ns(clock_system()) + POLL_NS);
 }
 
-static void ask(struct cluster_watch *w, bool leader)
+static void send_query(struct cluster_watch *w, bool leader)
 {
     Hf__Query q = HF__QUERY__INIT;
-    struct question *question = xcalloc(1, sizeof *question);
-    *question = (struct question){w, w->client};
+    struct status_query *status_query = xcalloc(1, sizeof *status_query);
+    *status_query = (struct status_query){w, w->client};
     q.what = HF__QUERY__WHAT__STATUS;
-    if (client_query(w->client, &q, ANSWER_MS, leader, leader ? on_leader : on_any, question) == 0)
+    if (client_query(w->client, &q, TIMEOUT_MS, leader, leader ? on_leader : on_any,
+                     status_query) == 0)
         return;
-    free(question);
-    ask_again_later(w);
+    free(status_query);
+    schedule_poll(w);
 }
 
 /* Free a completed query.  Returns its watch, or NULL if the watch has since been stopped or
  * restarted with another client. */
-static struct cluster_watch *take_question(struct question *question)
+static struct cluster_watch *finish_query(struct status_query *status_query)
 {
-    struct cluster_watch *w = question->watch;
-    bool is_open = w->client != NULL && w->client == question->client;
-    free(question);
+    struct cluster_watch *w = status_query->watch;
+    bool is_open = w->client != NULL && w->client == status_query->client;
+    free(status_query);
     return is_open ? w : NULL;
 }
 
@@ -73,17 +74,17 @@ static void add_node(struct buf *list, const Hf__Status *s, const Hf__Member *m,
     json_close(list, '}');
 }
 
-static void take_nodes(struct cluster_watch *w, const Hf__QueryReply *q)
+static void set_nodes(struct cluster_watch *w, const Hf__QueryReply *q)
 {
-    w->nodes.size = w->nodes_away.size = 0;
+    w->nodes.size = w->nodes_unreachable.size = 0;
     for (size_t i = 0; i < q->n_members; i++) {
         const Hf__Member *m = q->members[i];
         add_node(&w->nodes, q->status, m, is_reached(q->status, m));
-        add_node(&w->nodes_away, q->status, m, false);
+        add_node(&w->nodes_unreachable, q->status, m, false);
     }
 }
 
-static bool has_majority(const Hf__QueryReply *q)
+static bool has_quorum(const Hf__QueryReply *q)
 {
     unsigned n_voters = 0, n_reached = 0;
     for (size_t i = 0; i < q->n_members; i++) {
@@ -98,20 +99,20 @@ static bool has_majority(const Hf__QueryReply *q)
 
 /* Add the node list to `event`, publish it if it has changed, and schedule the next poll.  Takes
  * ownership of `event`, an open JSON object. */
-static void tell(struct cluster_watch *w, struct buf event, const struct buf *nodes)
+static void publish(struct cluster_watch *w, struct buf event, const struct buf *nodes)
 {
     json_add_list(&event, "nodes", buf_bytes(nodes));
     json_close(&event, '}');
-    bool is_news = !bytes_equal(buf_bytes(&event), buf_bytes(&w->told));
-    buf_deinit(&w->told);
-    w->told = event;
-    if (is_news)
-        w->tell(w->arg, w->index, buf_bytes(&w->told));
-    ask_again_later(w);
+    bool changed = !bytes_equal(buf_bytes(&event), buf_bytes(&w->last_event));
+    buf_deinit(&w->last_event);
+    w->last_event = event;
+    if (changed)
+        w->publish(w->arg, w->index, buf_bytes(&w->last_event));
+    schedule_poll(w);
 }
 
 /* Publish the status that is available without a quorum. */
-static void tell_outage(struct cluster_watch *w, const struct buf *nodes)
+static void publish_outage(struct cluster_watch *w, const struct buf *nodes)
 {
     char reason[CLIENT_REASON_BYTES] = "";
     struct buf o = json_begin();
@@ -119,23 +120,23 @@ static void tell_outage(struct cluster_watch *w, const struct buf *nodes)
     json_add_bool(&o, "majority", false);
     json_add_null(&o, "leader");
     json_add_text(&o, "reason", reason);
-    tell(w, o, nodes);
+    publish(w, o, nodes);
 }
 
 static void on_leader(void *arg, const struct client_reply *reply)
 {
-    struct cluster_watch *w = take_question(arg);
+    struct cluster_watch *w = finish_query(arg);
     const Hf__QueryReply *q = reply->query;
     if (w == NULL)
         return;
-    if (reply->status != 0 || q->status == NULL || q->status->counts == NULL || !has_majority(q)) {
-        ask(w, false); /* Ask any node which members are unreachable. */
+    if (reply->status != 0 || q->status == NULL || q->status->counts == NULL || !has_quorum(q)) {
+        send_query(w, false); /* Ask any node which members are unreachable. */
         return;
     }
     const Hf__Counts *c = q->status->counts;
     struct buf o = json_begin();
     w->index = q->status->applied_index;
-    take_nodes(w, q);
+    set_nodes(w, q);
     json_add_bool(&o, "majority", true);
     json_add_u64(&o, "leader", q->status->node_id);
     json_add_u64(&o, "locks", c->locks);
@@ -143,31 +144,31 @@ static void on_leader(void *arg, const struct client_reply *reply)
     json_add_u64(&o, "holds_max", c->holds_max);
     json_add_u64(&o, "waiters", c->waiters);
     json_add_bool(&o, "tables_differ", q->status->tables_differ);
-    tell(w, o, &w->nodes);
+    publish(w, o, &w->nodes);
 }
 
 static void on_any(void *arg, const struct client_reply *reply)
 {
-    struct cluster_watch *w = take_question(arg);
+    struct cluster_watch *w = finish_query(arg);
     if (w == NULL)
         return;
     if (reply->status == 0 && reply->query->status != NULL)
-        take_nodes(w, reply->query);
-    tell_outage(w, reply->status == 0 ? &w->nodes : &w->nodes_away);
+        set_nodes(w, reply->query);
+    publish_outage(w, reply->status == 0 ? &w->nodes : &w->nodes_unreachable);
 }
 
 /* ---- Start and stop ---------------------------------------------------------------------- */
 
 static void on_time(struct boot_timer *t)
 {
-    ask(t->arg, true);
+    send_query(t->arg, true);
 }
 
 void cluster_watch_begin(struct cluster_watch *w, struct client *client)
 {
     w->client = client;
     w->timer = (struct boot_timer){.cb = on_time, .arg = w};
-    ask(w, true);
+    send_query(w, true);
 }
 
 void cluster_watch_end(struct cluster_watch *w)
@@ -175,6 +176,6 @@ void cluster_watch_end(struct cluster_watch *w)
     boot_timer_stop(&w->gw->timers, &w->timer);
     w->client = NULL;
     buf_deinit(&w->nodes);
-    buf_deinit(&w->nodes_away);
-    buf_deinit(&w->told);
+    buf_deinit(&w->nodes_unreachable);
+    buf_deinit(&w->last_event);
 }

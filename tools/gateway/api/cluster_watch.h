@@ -12,12 +12,12 @@ struct cluster_watch {
     struct gateway *gw;
     struct client *client; /* Sends the queries; NULL if there are no subscribers. */
     struct boot_timer timer;
-    struct buf nodes;      /* Nodes in the last response, as JSON array elements. */
-    struct buf nodes_away; /* A copy of `nodes` with every node marked unreachable. */
-    struct buf told;       /* Data of the last event; empty before the first. */
-    uint64_t index;        /* Raft log index of the last leader status. */
+    struct buf nodes;             /* Nodes in the last response, as JSON array elements. */
+    struct buf nodes_unreachable; /* A copy of `nodes` with every node marked unreachable. */
+    struct buf last_event;        /* Data of the last event; empty before the first. */
+    uint64_t index;               /* Raft log index of the last leader status. */
     /* Sends an event to all subscribers. */
-    void (*tell)(void *arg, uint64_t index, struct bytes data);
+    void (*publish)(void *arg, uint64_t index, struct bytes data);
     void *arg;
 };
 

@@ -5,7 +5,7 @@
 
 #include "tools/gateway/http/request.h"
 
-struct taken {
+struct conflict {
     struct bytes lock_id; /* The requested lock. */
     struct bytes holder;  /* Conflicting owner; empty if unknown. */
     uint64_t holder_deadline_ns;
@@ -13,6 +13,6 @@ struct taken {
     bool names_lock;      /* Include `lock_id` in the response. */
 };
 
-void taken_answer(struct call *call, const struct taken *t);
+void conflict_respond(struct call *request, const struct conflict *t);
 
 #endif

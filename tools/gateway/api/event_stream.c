@@ -19,7 +19,7 @@
 #include <stdlib.h>
 #include <uthash.h>
 
-#define BEAT_NS        (UINT64_C(15) * NS_PER_S)
+#define HEARTBEAT_NS   (UINT64_C(15) * NS_PER_S)
 #define OUT_BYTES_MAX  262144u /* A client with more unsent bytes than this is disconnected. */
 #define HELD_BACK_MAX  1024u   /* Maximum events buffered during a state query. */
 #define STATE_RETRY_NS NS_PER_S
@@ -27,15 +27,15 @@
 struct stream {
     TAILQ_ENTRY(stream) link; /* In topic.streams. */
     struct topic *topic;
-    struct call *call; /* NULL if the stream has ended but is not yet freed. */
-    struct buf out;    /* Unsent output. */
-    struct buf prefix; /* Only events for names with this prefix are sent. */
-    uint64_t index;    /* The client has the state up to this log index. */
-    bool reading;      /* A state query is in flight. */
-    bool again;        /* Repeat the state query, because events were missed during it. */
-    bool ending;       /* End the stream after sending `out`. */
-    bool idle;         /* The connection is suspended because there is nothing to send. */
-    bool unread;       /* libmicrohttpd has released the content reader. */
+    struct call *request; /* NULL if the stream has ended but is not yet freed. */
+    struct buf out;       /* Unsent output. */
+    struct buf prefix;    /* Only events for names with this prefix are sent. */
+    uint64_t index;       /* The client has the state up to this log index. */
+    bool reading;         /* A state query is in flight. */
+    bool again;           /* Repeat the state query, because events were missed during it. */
+    bool ending;          /* End the stream after sending `out`. */
+    bool idle;            /* The connection is suspended because there is nothing to send. */
+    bool reader_freed;    /* libmicrohttpd has released the content reader. */
     struct boot_timer retry;
     struct boot_timer end; /* Fires when the client's access token expires. */
     struct held_back {
@@ -59,10 +59,10 @@ struct topic {
 struct streams {
     struct gateway *gw;
     struct topic *topics;
-    struct client *client; /* NULL while there are no streams. */
-    uint64_t version;      /* Latest subscription version requested. */
-    uint64_t in_force;     /* Latest subscription version confirmed by the cluster. */
-    struct boot_timer beat;
+    struct client *client;   /* NULL while there are no streams. */
+    uint64_t version;        /* Latest subscription version requested. */
+    uint64_t active_version; /* Latest subscription version confirmed by the cluster. */
+    struct boot_timer heartbeat;
     struct cluster_watch cluster; /* Active while a stream watches all locks. */
     unsigned n;
     unsigned n_clients; /* Cluster clients that have not finished closing. */
@@ -77,7 +77,7 @@ static void wake(struct stream *s)
     if (!s->idle)
         return;
     s->idle = false;
-    conn_resume(s->call->conn);
+    conn_resume(s->request->conn);
 }
 
 /* End the stream after its buffered output is sent. */
@@ -89,14 +89,14 @@ static void stop(struct stream *s)
 
 static void send_text(struct stream *s, struct bytes text)
 {
-    if (s->call == NULL || s->ending)
+    if (s->request == NULL || s->ending)
         return;
     buf_add(&s->out, text.data, text.size);
     if (s->out.size > OUT_BYTES_MAX) {
         LOG_INFO("a stream's client is too slow", "lock=%s",
                  log_quote(bytes_of(s->topic->path, s->topic->path_size)));
         s->ending = true;
-        conn_shut(s->call->conn);
+        conn_shut(s->request->conn);
     }
     wake(s);
 }
@@ -120,7 +120,7 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
 {
     struct stream *s = arg;
     (void)position;
-    if (s->call == NULL || s->call->state == CALL_GONE)
+    if (s->request == NULL || s->request->state == REQUEST_STATE_GONE)
         return MHD_CONTENT_READER_END_WITH_ERROR;
     if (s->out.size > 0) {
         size_t n = s->out.size < size ? s->out.size : size;
@@ -131,7 +131,7 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
     if (s->ending)
         return MHD_CONTENT_READER_END_OF_STREAM;
     s->idle = true;
-    conn_suspend(s->call->conn);
+    conn_suspend(s->request->conn);
     return 0;
 }
 
@@ -172,7 +172,7 @@ static int open_client(struct streams *ss)
     int rv = client_new(&config, &ss->client);
     if (rv == 0)
         ss->n_clients++;
-    ss->version = ss->in_force = 0; /* Subscription versions are specific to a client. */
+    ss->version = ss->active_version = 0; /* Subscription versions are specific to a client. */
     return rv;
 }
 
@@ -248,10 +248,10 @@ static void stream_free(struct stream *s)
 static void stream_end(struct stream *s)
 {
     struct topic *t = s->topic;
-    if (s->call == NULL)
+    if (s->request == NULL)
         return;
     struct streams *ss = t->streams;
-    s->call = NULL;
+    s->request = NULL;
     ss->n--;
     ss->gw->metrics->streams = ss->n;
     boot_timer_stop(&ss->gw->timers, &s->retry);
@@ -265,14 +265,14 @@ static void stream_end(struct stream *s)
         free(t);
     }
     if (ss->n == 0) {
-        boot_timer_stop(&ss->gw->timers, &ss->beat);
+        boot_timer_stop(&ss->gw->timers, &ss->heartbeat);
         close_client(ss); /* Completes the queries in flight. */
     }
 }
 
-static void on_stream_gone(struct call *call)
+static void on_stream_gone(struct call *request)
 {
-    struct stream *s = call->op;
+    struct stream *s = request->op;
     s->idle = false; /* The caller resumes the connection. */
     stream_end(s);
 }
@@ -281,10 +281,10 @@ static void on_stream_gone(struct call *call)
 static void on_reader_free(void *arg)
 {
     struct stream *s = arg;
-    if (s->call != NULL)
-        s->call->on_gone = NULL;
+    if (s->request != NULL)
+        s->request->on_gone = NULL;
     stream_end(s);
-    s->unread = true;
+    s->reader_freed = true;
     if (!s->reading) /* Otherwise on_state() frees the stream. */
         stream_free(s);
 }
@@ -299,7 +299,7 @@ static void read_state(struct stream *s)
     q.what = HF__QUERY__WHAT__SHOW;
     q.path = pack_binary(bytes_of(s->topic->path, s->topic->path_size));
     q.brief = true;
-    if (s->topic->version > s->topic->streams->in_force)
+    if (s->topic->version > s->topic->streams->active_version)
         return; /* on_watch() retries once the subscription is active. */
     if (s->reading) {
         s->again = true;
@@ -344,14 +344,14 @@ static void on_state(void *arg, const struct client_reply *reply)
 {
     struct stream *s = arg;
     s->reading = false;
-    if (s->call == NULL) { /* The stream ended during the query. */
-        if (s->unread)
+    if (s->request == NULL) { /* The stream ended during the query. */
+        if (s->reader_freed)
             stream_free(s);
         return;
     }
     if (reply->status == 0 && !s->again) {
         if (s->topic->path_size == 0 ||
-            access_sees(s->call, bytes_of(s->topic->path, s->topic->path_size)))
+            auth_can_see(s->request, bytes_of(s->topic->path, s->topic->path_size)))
             send_state(s, reply);
         else
             stop(s); /* A policy change has revoked read access. */
@@ -378,7 +378,7 @@ static void hold_back(struct stream *s, uint64_t index, struct bytes text)
 
 /* A formatted event.  A rename has three variants, for clients that may read both names (`text`),
  * only the old name, or only the new name. */
-struct news {
+struct formatted_event {
     struct bytes path, path2;
     uint64_t index;
     struct buf text, of_old, of_new;
@@ -392,18 +392,18 @@ static bool begins(struct bytes path, const struct buf *prefix)
 
 /* Return the variant of the event to send on this stream, or NULL if it is filtered out or not
  * readable. */
-static const struct buf *choose_text(const struct stream *s, const struct news *n)
+static const struct buf *choose_text(const struct stream *s, const struct formatted_event *n)
 {
     if (!begins(n->path, &s->prefix) && (n->path2.size == 0 || !begins(n->path2, &s->prefix)))
         return NULL;
-    bool sees = access_sees(s->call, n->path);
+    bool sees = auth_can_see(s->request, n->path);
     if (n->path2.size == 0)
         return sees ? &n->text : NULL;
-    bool sees2 = access_sees(s->call, n->path2);
+    bool sees2 = auth_can_see(s->request, n->path2);
     return sees && sees2 ? &n->text : sees ? &n->of_old : sees2 ? &n->of_new : NULL;
 }
 
-static void tell_topic(struct topic *t, const struct news *n)
+static void publish_to_topic(struct topic *t, const struct formatted_event *n)
 {
     struct stream *s;
     TAILQ_FOREACH(s, &t->list, link)
@@ -427,26 +427,29 @@ static bool is_above(const char *p, size_t n, struct bytes path)
 
 /* Send an event to the streams that watch `path` or an ancestor, except those that already received
  * it through `notified`. */
-static void tell(struct streams *ss, struct bytes path, struct bytes told, const struct news *news)
+static void publish(struct streams *ss,
+                    struct bytes path,
+                    struct bytes notified,
+                    const struct formatted_event *formatted_event)
 {
     const char *p = path.data;
     for (size_t n = path.size; n > 0; n--) {
-        if ((n < path.size && p[n] != '/') || (told.size > 0 && is_above(p, n, told)))
+        if ((n < path.size && p[n] != '/') || (notified.size > 0 && is_above(p, n, notified)))
             continue;
         struct topic *t = find_topic(ss, bytes_of(p, n));
         if (t != NULL)
-            tell_topic(t, news);
+            publish_to_topic(t, formatted_event);
     }
-    struct topic *all = told.size == 0 ? find_topic(ss, bytes_str("")) : NULL;
+    struct topic *all = notified.size == 0 ? find_topic(ss, bytes_str("")) : NULL;
     if (all != NULL)
-        tell_topic(all, news);
+        publish_to_topic(all, formatted_event);
 }
 
 static void on_event(void *arg, const Hf__Event *e)
 {
     struct streams *ss = arg;
     const char *name = event_name(e);
-    struct news n = {
+    struct formatted_event n = {
         pack_bytes(e->path), pack_bytes(e->path2), e->index, BUF_INIT, BUF_INIT, BUF_INIT};
     /* A removed file has no lock_id, so the last event of its hold is a rename without a new name.
      */
@@ -459,9 +462,9 @@ static void on_event(void *arg, const Hf__Event *e)
         format_event(&n.of_old, name, e->index, event_json(ss->gw, e, true, false));
         format_event(&n.of_new, name, e->index, event_json(ss->gw, e, false, true));
     }
-    tell(ss, n.path, bytes_of(NULL, 0), &n);
+    publish(ss, n.path, bytes_of(NULL, 0), &n);
     if (n.path2.size > 0)
-        tell(ss, n.path2, n.path, &n);
+        publish(ss, n.path2, n.path, &n);
     buf_deinit(&n.text);
     buf_deinit(&n.of_old);
     buf_deinit(&n.of_new);
@@ -495,7 +498,7 @@ static void on_watch(void *arg, uint64_t version, uint64_t index)
 {
     struct streams *ss = arg;
     (void)index;
-    ss->in_force = version;
+    ss->active_version = version;
     each_stream(ss, read_first);
 }
 
@@ -516,16 +519,16 @@ static void on_cluster(void *arg, uint64_t index, struct bytes data)
 }
 
 /* Send an SSE comment as a heartbeat, so that both sides detect a dead connection. */
-static void beat(struct stream *s)
+static void heartbeat(struct stream *s)
 {
     send_text(s, bytes_str(": still here\n\n"));
 }
 
-static void on_beat(struct boot_timer *timer)
+static void on_heartbeat(struct boot_timer *timer)
 {
     struct streams *ss = timer->arg;
-    boot_timer_set(&ss->gw->timers, timer, clock_boot_ns(clock_system()) + BEAT_NS);
-    each_stream(ss, beat);
+    boot_timer_set(&ss->gw->timers, timer, clock_boot_ns(clock_system()) + HEARTBEAT_NS);
+    each_stream(ss, heartbeat);
 }
 
 /* ---- Start and stop ---------------------------------------------------------------------- */
@@ -538,7 +541,7 @@ static void on_token_end(struct boot_timer *t)
 /* End the stream when the access token that opened it expires. */
 static void limit_to_token(struct stream *s)
 {
-    int64_t end_s = guard_caller_end_s(s->call->caller);
+    int64_t end_s = guard_caller_end_s(s->request->caller);
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
     s->end = (struct boot_timer){.cb = on_token_end, .arg = s};
     if (end_s - now_s > INT32_MAX)
@@ -550,10 +553,10 @@ static void limit_to_token(struct stream *s)
 
 /* Ask proxies to forward each event immediately.  By default nginx and compressing proxies buffer
  * several kilobytes of a response. */
-static void add_passage(struct call *call)
+static void disable_proxy_buffering(struct call *request)
 {
-    call_header(call, "X-Accel-Buffering", "no");
-    call_header(call, "Cache-Control", "no-transform");
+    request_header(request, "X-Accel-Buffering", "no");
+    request_header(request, "Cache-Control", "no-transform");
 }
 
 /* Start sending cluster status events on a stream that watches all locks. */
@@ -562,90 +565,91 @@ static void begin_cluster(struct stream *s)
     struct streams *ss = s->topic->streams;
     if (ss->cluster.client == NULL)
         cluster_watch_begin(&ss->cluster, ss->client);
-    else if (ss->cluster.told.size > 0)
-        send_cluster(s, ss->cluster.index, buf_bytes(&ss->cluster.told));
+    else if (ss->cluster.last_event.size > 0)
+        send_cluster(s, ss->cluster.index, buf_bytes(&ss->cluster.last_event));
 }
 
 /* Parse the optional `prefix` parameter of GET /events.  Returns false after sending an error
  * response. */
-static bool take_prefix(struct call *call, struct buf *ret_prefix)
+static bool parse_prefix(struct call *request, struct buf *ret_prefix)
 {
     struct list_query query;
-    const char *wrong = list_query_parse(call->query, &query);
-    if (wrong != NULL || query.after.size > 0 || query.files || query.limit != LIST_LIMIT_DEFAULT)
-        wrong = "the only parameter here is prefix, of 1023 bytes at most";
-    if (wrong != NULL) {
-        call_problem(call, &PROBLEM_BAD_REQUEST, "%s", wrong);
+    const char *error = list_query_parse(request->query, &query);
+    if (error != NULL || query.after.size > 0 || query.files || query.limit != LIST_LIMIT_DEFAULT)
+        error = "the only parameter here is prefix, of 1023 bytes at most";
+    if (error != NULL) {
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "%s", error);
     } else {
         *ret_prefix = query.prefix;
         query.prefix = BUF_INIT;
     }
     list_query_deinit(&query);
-    return wrong == NULL;
+    return error == NULL;
 }
 
 /* GET /events needs no permission up front: each event is filtered by the client's read access. */
-void handle_events(struct call *call)
+void handle_events(struct call *request)
 {
-    struct streams *ss = call->gw->streams;
-    bool is_all = call->lock_id.size == 0;
+    struct streams *ss = request->gw->streams;
+    bool is_all = request->lock_id.size == 0;
     struct buf prefix = BUF_INIT;
-    if (is_all ? !take_prefix(call, &prefix)
-               : !access_may(call, POLICY_READ, buf_bytes(&call->lock_id)))
+    if (is_all ? !parse_prefix(request, &prefix)
+               : !auth_require(request, POLICY_READ, buf_bytes(&request->lock_id)))
         return;
     /* libmicrohttpd 0.9.75 sends the final chunk of a stream even for HEAD. */
-    if (call->head_only) {
-        add_passage(call);
-        call_answer_static(call, "text/event-stream", bytes_str(""));
+    if (request->head_only) {
+        disable_proxy_buffering(request);
+        request_respond_static(request, "text/event-stream", bytes_str(""));
         buf_deinit(&prefix);
         return;
     }
-    int rv = ss->n < call->gw->options->connections_max / 2 ? open_client(ss) : -EBUSY;
+    int rv = ss->n < request->gw->options->connections_max / 2 ? open_client(ss) : -EBUSY;
     if (rv < 0) {
-        call_problem_status(call, rv);
+        problem_respond_errno(request, rv);
         buf_deinit(&prefix);
         return;
     }
     struct stream *s = xcalloc(1, sizeof *s);
-    s->call = call;
+    s->request = request;
     s->prefix = prefix;
     s->retry = (struct boot_timer){.cb = on_retry, .arg = s};
-    s->topic = need_topic(ss, is_all ? bytes_str("") : buf_bytes(&call->lock_id));
+    s->topic = need_topic(ss, is_all ? bytes_str("") : buf_bytes(&request->lock_id));
     TAILQ_INSERT_TAIL(&s->topic->list, s, link);
-    call->op = s;
-    call->on_gone = on_stream_gone;
+    request->op = s;
+    request->on_gone = on_stream_gone;
     if (ss->n++ == 0)
-        boot_timer_set(&ss->gw->timers, &ss->beat, clock_boot_ns(clock_system()) + BEAT_NS);
+        boot_timer_set(&ss->gw->timers, &ss->heartbeat,
+                       clock_boot_ns(clock_system()) + HEARTBEAT_NS);
     ss->gw->metrics->streams = ss->n;
     read_state(s);
     limit_to_token(s);
-    add_passage(call);
-    call_answer_stream(call, "text/event-stream", on_read, s, on_reader_free);
+    disable_proxy_buffering(request);
+    request_respond_stream(request, "text/event-stream", on_read, s, on_reader_free);
     if (is_all)
         begin_cluster(s);
 }
 
-struct streams *streams_new(struct gateway *gw)
+struct streams *event_streams_new(struct gateway *gw)
 {
     struct streams *ss = xcalloc(1, sizeof *ss);
     ss->gw = gw;
-    ss->beat = (struct boot_timer){.cb = on_beat, .arg = ss};
-    ss->cluster = (struct cluster_watch){.gw = gw, .tell = on_cluster, .arg = ss};
+    ss->heartbeat = (struct boot_timer){.cb = on_heartbeat, .arg = ss};
+    ss->cluster = (struct cluster_watch){.gw = gw, .publish = on_cluster, .arg = ss};
     return ss;
 }
 
-void streams_stop_all(struct streams *ss)
+void event_streams_stop_all(struct streams *ss)
 {
     each_stream(ss, stop);
 }
 
-void streams_set_tls(struct streams *ss)
+void event_streams_set_tls(struct streams *ss)
 {
     if (ss->client != NULL)
         client_set_tls(ss->client, ss->gw->tls);
 }
 
-void streams_close(struct streams *ss, void (*cb)(void *arg), void *arg)
+void event_streams_close(struct streams *ss, void (*cb)(void *arg), void *arg)
 {
     assert(ss->n == 0);
     ss->on_closed = cb;

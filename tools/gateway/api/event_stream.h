@@ -10,15 +10,15 @@
 
 #include "tools/gateway/core/gateway.h"
 
-struct streams *streams_new(struct gateway *gw);
+struct streams *event_streams_new(struct gateway *gw);
 
 /* End all streams after their buffered output is sent. */
-void streams_stop_all(struct streams *ss);
+void event_streams_stop_all(struct streams *ss);
 
 /* Apply a reloaded gateway.tls to the streams' cluster client. */
-void streams_set_tls(struct streams *ss);
+void event_streams_set_tls(struct streams *ss);
 
 /* Free `ss` and call `cb`, possibly before returning.  All streams must have ended. */
-void streams_close(struct streams *ss, void (*cb)(void *arg), void *arg);
+void event_streams_close(struct streams *ss, void (*cb)(void *arg), void *arg);
 
 #endif

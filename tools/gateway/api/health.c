@@ -9,16 +9,16 @@
 
 #include <stdlib.h>
 
-static void answer_status(struct call *call, const char *status)
+static void respond_status(struct call *request, const char *status)
 {
     struct buf o = json_begin();
     json_add_text(&o, "status", status);
-    call_answer_json(call, 200, &o);
+    request_respond_json(request, 200, &o);
 }
 
-void handle_health(struct call *call)
+void handle_health(struct call *request)
 {
-    answer_status(call, "ok");
+    respond_status(request, "ok");
 }
 
 /* Return NULL if the gateway expects to be able to acquire locks, or the problem that prevents it.
@@ -35,45 +35,45 @@ static const struct problem *unready(const struct gateway *gw, const char **ret_
     return client_session_live(gw->client) ? NULL : &PROBLEM_NO_MAJORITY;
 }
 
-void handle_ready(struct call *call)
+void handle_ready(struct call *request)
 {
     const char *detail;
     char reason[CLIENT_REASON_BYTES] = "";
-    const struct problem *why = unready(call->gw, &detail);
+    const struct problem *why = unready(request->gw, &detail);
     if (why == NULL) {
-        answer_status(call, "ready");
+        respond_status(request, "ready");
     } else if (why == &PROBLEM_NO_KEYS) {
         struct buf keys = BUF_INIT;
-        guard_explain(call->gw->guard, &keys);
-        call_header(call, "Retry-After", "%llu",
-                    (unsigned long long)guard_retry_after_s(call->gw->guard));
-        call_problem(call, why, "%.*s", (int)keys.size, (const char *)keys.data);
+        guard_explain(request->gw->guard, &keys);
+        request_header(request, "Retry-After", "%llu",
+                       (unsigned long long)guard_retry_after_s(request->gw->guard));
+        problem_respond(request, why, "%.*s", (int)keys.size, (const char *)keys.data);
         buf_deinit(&keys);
     } else {
         if (why == &PROBLEM_NO_MAJORITY)
-            client_reason(call->gw->client, reason, sizeof reason);
-        call_problem(call, why, "%s%s%s", detail, reason[0] != '\0' ? ": " : "", reason);
+            client_reason(request->gw->client, reason, sizeof reason);
+        problem_respond(request, why, "%s%s%s", detail, reason[0] != '\0' ? ": " : "", reason);
     }
 }
 
 /* A /metrics request that waits for process statistics.  They are read on the thread pool, because
  * with thousands of connections that would block the loop for too long. */
-struct look {
+struct stats_job {
     uv_work_t job;
-    struct call *call; /* NULL after the client disconnects. */
+    struct call *request; /* NULL after the client disconnects. */
     struct process_stats process;
 };
 
-static void on_gone(struct call *call)
+static void on_gone(struct call *request)
 {
-    struct look *look = call->op;
-    look->call = NULL;
+    struct stats_job *stats_job = request->op;
+    stats_job->request = NULL;
 }
 
-static void on_look(uv_work_t *job)
+static void on_stats_work(uv_work_t *job)
 {
-    struct look *look = job->data;
-    process_stats_read(&look->process, NULL);
+    struct stats_job *stats_job = job->data;
+    process_stats_read(&stats_job->process, NULL);
 }
 
 static void write_keys(const struct gateway *gw, struct buf *out)
@@ -88,9 +88,9 @@ static void write_keys(const struct gateway *gw, struct buf *out)
                               keys.age_ns);
 }
 
-static void answer_metrics(struct call *call, const struct process_stats *process)
+static void respond_metrics(struct call *request, const struct process_stats *process)
 {
-    struct gateway *gw = call->gw;
+    struct gateway *gw = request->gw;
     struct buf out = BUF_INIT;
     const char *detail;
     const struct certificate_end ends[] = {
@@ -107,35 +107,35 @@ static void answer_metrics(struct call *call, const struct process_stats *proces
     write_keys(gw, &out);
     certificates_write(ends, 2, &out);
     process_stats_write(process, &out);
-    call_answer_text(call, 200, "text/plain; version=0.0.4; charset=utf-8", &out);
+    request_respond_text(request, 200, "text/plain; version=0.0.4; charset=utf-8", &out);
 }
 
-static void on_looked(uv_work_t *job, int status)
+static void on_stats_done(uv_work_t *job, int status)
 {
-    struct look *look = job->data;
+    struct stats_job *stats_job = job->data;
     (void)status; /* The job is never cancelled. */
-    if (look->call != NULL)
-        answer_metrics(look->call, &look->process);
-    free(look);
+    if (stats_job->request != NULL)
+        respond_metrics(stats_job->request, &stats_job->process);
+    free(stats_job);
 }
 
-void handle_metrics(struct call *call)
+void handle_metrics(struct call *request)
 {
-    struct look *look = xcalloc(1, sizeof *look);
-    look->job.data = look;
-    look->call = call;
-    look->process.start_wall_ns = call->gw->process_start_ns;
-    if (uv_queue_work(call->gw->loop, &look->job, on_look, on_looked) < 0) {
-        answer_metrics(call, &look->process);
-        free(look);
+    struct stats_job *stats_job = xcalloc(1, sizeof *stats_job);
+    stats_job->job.data = stats_job;
+    stats_job->request = request;
+    stats_job->process.start_wall_ns = request->gw->process_start_ns;
+    if (uv_queue_work(request->gw->loop, &stats_job->job, on_stats_work, on_stats_done) < 0) {
+        respond_metrics(request, &stats_job->process);
+        free(stats_job);
         return;
     }
-    call->op = look;
-    call->on_gone = on_gone;
+    request->op = stats_job;
+    request->on_gone = on_gone;
 }
 
-void handle_openapi(struct call *call)
+void handle_openapi(struct call *request)
 {
-    call_answer_static(call, "application/openapi+json;version=3.1",
-                       embedded_file(bytes_str("openapi.json")));
+    request_respond_static(request, "application/openapi+json;version=3.1",
+                           embedded_file(bytes_str("openapi.json")));
 }

@@ -13,7 +13,7 @@
 
 struct list {
     struct gateway *gw;
-    struct call *call;       /* NULL after the client disconnects. */
+    struct call *request;    /* NULL after the client disconnects. */
     struct buf locks, files; /* JSON array elements: held locks, and unlocked small files. */
     size_t n_listed;
     struct list_query query; /* query.after advances to the last name examined. */
@@ -34,15 +34,15 @@ static void list_free(struct list *l)
     free(l);
 }
 
-static void on_list_gone(struct call *call)
+static void on_list_gone(struct call *request)
 {
-    struct list *l = call->op;
-    l->call = NULL;
+    struct list *l = request->op;
+    l->request = NULL;
 }
 
 static void on_page(void *arg, const struct client_reply *reply);
 
-static int ask_page(struct list *l)
+static int query_page(struct list *l)
 {
     Hf__Query q = HF__QUERY__INIT;
     q.what = HF__QUERY__WHAT__LIST_PREFIX;
@@ -51,11 +51,11 @@ static int ask_page(struct list *l)
     q.limit = l->hides ? LIST_LIMIT_MAX : (uint32_t)(l->query.limit - l->n_listed);
     q.brief = true;
     l->n_pages++;
-    return client_query_traced(l->gw->client, &q, &l->call->trace, l->gw->options->timeout_ms,
+    return client_query_traced(l->gw->client, &q, &l->request->trace, l->gw->options->timeout_ms,
                                false, on_page, l);
 }
 
-static void answer_list(struct list *l, bool more)
+static void respond_list(struct list *l, bool more)
 {
     struct buf cursor = BUF_INIT, o = json_begin();
     json_add_list(&o, "locks", buf_bytes(&l->locks));
@@ -68,7 +68,7 @@ static void answer_list(struct list *l, bool more)
         json_add_null(&o, "cursor");
     }
     buf_deinit(&cursor);
-    call_answer_json(l->call, 200, &o);
+    request_respond_json(l->request, 200, &o);
 }
 
 static void add_entry(struct list *l, const Hf__Node *n)
@@ -87,7 +87,7 @@ static void add_entry(struct list *l, const Hf__Node *n)
 }
 
 /* Add the entries of a page that the client may read.  Returns true if more entries follow. */
-static bool take_page(struct list *l, const Hf__QueryReply *page)
+static bool add_page(struct list *l, const Hf__QueryReply *page)
 {
     for (size_t i = 0; i < page->n_nodes; i++) {
         const Hf__Node *n = page->nodes[i];
@@ -97,7 +97,7 @@ static bool take_page(struct list *l, const Hf__QueryReply *page)
             l->hides = l->hides || n->file != NULL;
             continue;
         }
-        if (!access_sees(l->call, path)) {
+        if (!auth_can_see(l->request, path)) {
             l->hides = true;
             continue;
         }
@@ -112,45 +112,45 @@ static bool take_page(struct list *l, const Hf__QueryReply *page)
 static void on_page(void *arg, const struct client_reply *reply)
 {
     struct list *l = arg;
-    if (l->call == NULL) {
+    if (l->request == NULL) {
         list_free(l);
         return;
     }
     int rv = reply->status;
-    bool more = rv == 0 && take_page(l, reply->query);
+    bool more = rv == 0 && add_page(l, reply->query);
     size_t n = l->n_listed;
     bool late = n == 0 && clock_boot_ns(clock_system()) >= l->end_ns;
     if (more && n < l->query.limit && (n == 0 ? !late : l->n_pages < PAGES_MAX)) {
-        rv = ask_page(l);
+        rv = query_page(l);
         if (rv == 0)
             return;
     }
     if (rv < 0)
-        call_problem_status(l->call, rv);
+        problem_respond_errno(l->request, rv);
     else if (more && n == 0)
-        call_problem(l->call, &PROBLEM_BUSY,
-                     "too many locks come before the first that you may read: give a prefix");
+        problem_respond(l->request, &PROBLEM_BUSY,
+                        "too many locks come before the first that you may read: give a prefix");
     else
-        answer_list(l, more);
+        respond_list(l, more);
     list_free(l);
 }
 
-void handle_list(struct call *call)
+void handle_list(struct call *request)
 {
     struct list *l = xcalloc(1, sizeof *l);
-    l->gw = call->gw;
-    l->call = call;
-    l->end_ns = call->boot_ns + call->gw->options->timeout_ms * NS_PER_MS;
-    const char *wrong = list_query_parse(call->query, &l->query);
-    int rv = wrong == NULL ? ask_page(l) : 0;
-    if (wrong != NULL)
-        call_problem(call, &PROBLEM_BAD_REQUEST, "%s", wrong);
+    l->gw = request->gw;
+    l->request = request;
+    l->end_ns = request->boot_ns + request->gw->options->timeout_ms * NS_PER_MS;
+    const char *error = list_query_parse(request->query, &l->query);
+    int rv = error == NULL ? query_page(l) : 0;
+    if (error != NULL)
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "%s", error);
     else if (rv < 0)
-        call_problem_status(call, rv);
-    if (wrong != NULL || rv < 0) {
+        problem_respond_errno(request, rv);
+    if (error != NULL || rv < 0) {
         list_free(l);
         return;
     }
-    call->op = l;
-    call->on_gone = on_list_gone;
+    request->op = l;
+    request->on_gone = on_list_gone;
 }

@@ -44,13 +44,13 @@ bool hold_excludes(const Hf__Hold *h, uint32_t mode, uint32_t limit)
     return mode == WIRE_MODE_EXCLUSIVE || h->mode == WIRE_MODE_EXCLUSIVE;
 }
 
-bool add_validity(struct buf *o, const struct call *call, uint64_t deadline_boot_ns)
+bool add_validity(struct buf *o, const struct call *request, uint64_t deadline_boot_ns)
 {
     uint64_t now = clock_boot_ns(clock_system());
     if (deadline_boot_ns < now + NS_PER_MS) /* The response has millisecond resolution. */
         return false;
     uint64_t left = deadline_boot_ns - now;
-    uint64_t passed = now - call->boot_ns;
+    uint64_t passed = now - request->boot_ns;
     /* Subtract a margin because the client's clock may run slower than the gateway's. */
     uint64_t from_request = left + passed - passed / 128;
     json_add_deadline(o, "expires_at", now + left);
@@ -65,41 +65,45 @@ uint64_t wait_left_ms(uint64_t end_boot_ns)
     return end_boot_ns > now ? (end_boot_ns - now + NS_PER_MS - 1) / NS_PER_MS : 0;
 }
 
-void answer_too_late(struct call *call)
+void respond_lease_expired(struct call *request)
 {
-    call_problem(call, &PROBLEM_NO_MAJORITY,
-                 "the cluster's answer came when the lease that it tells of could be over: repeat "
-                 "it, perhaps with a longer ttl");
+    problem_respond(
+        request, &PROBLEM_NO_MAJORITY,
+        "the cluster's answer came when the lease that it tells of could be over: repeat "
+        "it, perhaps with a longer ttl");
 }
 
-static int show(const struct call *call,
+static int show(const struct call *request,
                 struct bytes path,
                 const struct bytes *owner,
                 client_reply_cb cb,
                 void *arg)
 {
-    struct gateway *gw = call->gw;
+    struct gateway *gw = request->gw;
     Hf__Query q = HF__QUERY__INIT;
     q.what = HF__QUERY__WHAT__SHOW;
     q.path = pack_binary(path);
-    q.brief = call->kind != CALL_KIND_SHOW || !query_has(call->query, "details");
-    q.with_text = call->kind == CALL_KIND_SHOW;
+    q.brief = request->kind != CALL_KIND_SHOW || !query_has(request->query, "details");
+    q.with_text = request->kind == CALL_KIND_SHOW;
     q.own = owner != NULL;
     if (owner != NULL)
         q.owner = pack_binary(*owner);
-    return client_query_traced(gw->client, &q, &call->trace, gw->options->timeout_ms, false, cb,
+    return client_query_traced(gw->client, &q, &request->trace, gw->options->timeout_ms, false, cb,
                                arg);
 }
 
-int query_lock(const struct call *call, struct bytes path, client_reply_cb cb, void *arg)
+int query_lock(const struct call *request, struct bytes path, client_reply_cb cb, void *arg)
 {
-    return show(call, path, NULL, cb, arg);
+    return show(request, path, NULL, cb, arg);
 }
 
-int query_own(
-    const struct call *call, struct bytes path, struct bytes owner, client_reply_cb cb, void *arg)
+int query_own(const struct call *request,
+              struct bytes path,
+              struct bytes owner,
+              client_reply_cb cb,
+              void *arg)
 {
-    return show(call, path, &owner, cb, arg);
+    return show(request, path, &owner, cb, arg);
 }
 
 const Hf__Node *reply_lock(const struct client_reply *reply)

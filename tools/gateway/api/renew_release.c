@@ -25,87 +25,88 @@
 
 #include <stdlib.h>
 
-struct change {
+struct hold_op {
     struct gateway *gw;
-    struct call *call; /* NULL after the client disconnects. */
+    struct call *request; /* NULL after the client disconnects. */
     struct buf path, owner;
     uint64_t token; /* Fencing token, or 0 if unknown. */
     uint64_t ttl_ms;
-    change_refuse refuse; /* NULL for the standard API error response. */
-    bool any;             /* No owner_id was given: release any hold of the subject. */
+    release_error_cb refuse; /* NULL for the standard API error response. */
+    bool any;                /* No owner_id was given: release any hold of the subject. */
     bool renew;
-    bool guessed; /* The token comes from the grant cache and may be stale. */
-    bool denied;  /* A node denied the command and has audited the denial. */
-    bool refused; /* The hold does not exist; the query only determines the error. */
-    unsigned n_asked;
+    bool token_cached; /* The token comes from the grant cache and may be stale. */
+    bool denied;       /* A node denied the command and has audited the denial. */
+    bool refused;      /* The hold does not exist; the query only determines the error. */
+    unsigned n_attempts;
 };
 
 static void on_result(void *arg, const struct client_result *r);
 
-static void change_free(struct change *x)
+static void hold_op_free(struct hold_op *x)
 {
     buf_deinit(&x->path);
     buf_deinit(&x->owner);
     free(x);
 }
 
-static void on_gone(struct call *call)
+static void on_gone(struct call *request)
 {
-    struct change *x = call->op;
-    x->call = NULL;
+    struct hold_op *x = request->op;
+    x->request = NULL;
     x->gw->n_commands++;
 }
 
 /* If the client has disconnected, free `x` and return true.  A command that was already sent still
  * takes effect. */
-static bool is_gone(struct change *x)
+static bool is_gone(struct hold_op *x)
 {
-    if (x->call != NULL)
+    if (x->request != NULL)
         return false;
     x->gw->n_commands--;
-    change_free(x);
+    hold_op_free(x);
     return true;
 }
 
-static int order(struct change *x)
+static int send_command(struct hold_op *x)
 {
     Hf__Command c = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(buf_bytes(&x->path));
     c.op = x->renew ? WIRE_OP_RENEW : WIRE_OP_RELEASE;
     c.flags = x->token != 0 ? WIRE_F_OWNER : 0;
-    c.flags |= x->guessed ? WIRE_F_UNTOUCHED : 0; /* A failure with this flag is not audited. */
+    c.flags |=
+        x->token_cached ? WIRE_F_UNTOUCHED : 0; /* A failure with this flag is not audited. */
     c.flags |= x->renew ? WIRE_F_NO_LESS : 0;
     c.paths = &path;
     c.n_paths = 1;
     c.owner = pack_binary(buf_bytes(&x->owner));
     c.token = x->token;
     c.ttl_ms = x->ttl_ms;
-    x->n_asked++;
-    return client_command_traced(x->gw->client, &c, &x->call->trace, x->gw->options->timeout_ms,
+    x->n_attempts++;
+    return client_command_traced(x->gw->client, &c, &x->request->trace, x->gw->options->timeout_ms,
                                  on_result, x, NULL);
 }
 
 /* ---- Refusals -------------------------------------------------------------------------- */
 
 /* The reason why a release or renewal failed. */
-struct not_done {
+struct failure {
     const struct problem *problem;
     const Hf__Hold *holder; /* NULL if the lock is free. */
     const char *why;
 };
 
-static struct not_done judge(const struct change *x, const Hf__Node *n)
+static struct failure classify_failure(const struct hold_op *x, const Hf__Node *n)
 {
     for (size_t i = 0; n != NULL && i < n->n_holds; i++) {
         struct bytes owner = pack_bytes(n->holds[i]->owner);
         if (!bytes_equal(owner, buf_bytes(&x->owner)) && owner_same_id(owner, buf_bytes(&x->owner)))
-            return (struct not_done){&PROBLEM_OTHER_SUBJECT, n->holds[i],
-                                     "the hold of this owner_id was made by another subject"};
+            return (struct failure){&PROBLEM_OTHER_SUBJECT, n->holds[i],
+                                    "the hold of this owner_id was made by another subject"};
     }
     if (x->any && n != NULL)
-        return (struct not_done){&PROBLEM_OTHER_SUBJECT, n->holds[0],
-                                 "it is held by another subject"};
-    return (struct not_done){
+        return (struct failure){&PROBLEM_OTHER_SUBJECT, n->holds[0],
+                                "it is held by another subject"};
+    return (struct failure){
         .problem = x->renew ? &PROBLEM_NOT_HELD : &PROBLEM_NO_LOCK,
         .holder = n != NULL ? n->holds[0] : NULL,
         .why =
@@ -113,27 +114,28 @@ static struct not_done judge(const struct change *x, const Hf__Node *n)
     };
 }
 
-static void answer_refused(struct change *x, const Hf__Node *n)
+static void respond_refused(struct hold_op *x, const Hf__Node *n)
 {
-    struct not_done refusal = judge(x, n);
+    struct failure refusal = classify_failure(x, n);
     bool is_other = refusal.problem == &PROBLEM_OTHER_SUBJECT;
     if (x->refuse != NULL) {
-        x->refuse(x->call, refusal.problem, refusal.holder, refusal.why);
+        x->refuse(x->request, refusal.problem, refusal.holder, refusal.why);
         return;
     }
     if (n != NULL && !x->denied)
-        access_audit(x->call, x->renew ? "renew" : "release", buf_bytes(&x->path), refusal.why);
+        auth_audit_denial(x->request, x->renew ? "renew" : "release", buf_bytes(&x->path),
+                          refusal.why);
     struct buf o = problem_begin(refusal.problem, "%s", refusal.why);
     json_add_bool(&o, x->renew ? "renewed" : "released", false);
     if (refusal.holder != NULL && x->renew && !is_other) {
         add_owner(&o, pack_bytes(refusal.holder->owner));
         add_expiry(&o, x->gw, hold_deadline_ns(refusal.holder));
     }
-    call_problem_json(x->call, refusal.problem, &o);
+    problem_respond_json(x->request, refusal.problem, &o);
 }
 
 /* Return the owner's hold, or NULL if there is none or it does not match the given token. */
-static const Hf__Hold *own_hold(const struct change *x, const Hf__Node *n)
+static const Hf__Hold *own_hold(const struct hold_op *x, const Hf__Node *n)
 {
     for (size_t i = 0; n != NULL && i < n->n_holds; i++)
         if (bytes_equal(pack_bytes(n->holds[i]->owner), buf_bytes(&x->owner)) &&
@@ -144,11 +146,11 @@ static const Hf__Hold *own_hold(const struct change *x, const Hf__Node *n)
 }
 
 /* Set x->owner to the owner of the first hold that belongs to the request's subject. */
-static void find_owner(struct change *x, const Hf__Node *n)
+static void find_owner(struct hold_op *x, const Hf__Node *n)
 {
     for (size_t i = 0; n != NULL && i < n->n_holds; i++) {
         struct bytes owner = pack_bytes(n->holds[i]->owner);
-        if (owner_is_of(owner, call_subject(x->call))) {
+        if (owner_is_of(owner, request_subject(x->request))) {
             buf_set(&x->owner, owner);
             return;
         }
@@ -158,25 +160,25 @@ static void find_owner(struct change *x, const Hf__Node *n)
 static void on_shown(void *arg, const struct client_reply *reply);
 
 /* Query the lock to find the fencing token of the hold to release. */
-static int find_token(struct change *x)
+static int find_token(struct hold_op *x)
 {
-    x->guessed = false;
+    x->token_cached = false;
     x->token = 0;
     if (x->any)
-        return query_lock(x->call, buf_bytes(&x->path), on_shown, x);
-    return query_own(x->call, buf_bytes(&x->path), buf_bytes(&x->owner), on_shown, x);
+        return query_lock(x->request, buf_bytes(&x->path), on_shown, x);
+    return query_own(x->request, buf_bytes(&x->path), buf_bytes(&x->owner), on_shown, x);
 }
 
 /* Query the lock to choose the error response after the hold was not found. */
-static int explain(struct change *x)
+static int explain(struct hold_op *x)
 {
     x->refused = true;
-    return query_lock(x->call, buf_bytes(&x->path), on_shown, x);
+    return query_lock(x->request, buf_bytes(&x->path), on_shown, x);
 }
 
 static void on_shown(void *arg, const struct client_reply *reply)
 {
-    struct change *x = arg;
+    struct hold_op *x = arg;
     if (is_gone(x))
         return;
     const Hf__Node *n = reply->status == 0 ? reply_lock(reply) : NULL;
@@ -187,143 +189,144 @@ static void on_shown(void *arg, const struct client_reply *reply)
     if (rv == 0 && !x->refused) {
         if (own != NULL)
             x->token = own->token;
-        rv = own != NULL ? order(x) : explain(x);
+        rv = own != NULL ? send_command(x) : explain(x);
         if (rv == 0)
             return;
     }
     if (rv < 0)
-        call_problem_status(x->call, rv);
+        problem_respond_errno(x->request, rv);
     else
-        answer_refused(x, n);
-    change_free(x);
+        respond_refused(x, n);
+    hold_op_free(x);
 }
 
 /* ---- Responses --------------------------------------------------------------------------- */
 
-static void answer_done(struct change *x, const struct client_result *r)
+static void respond_done(struct hold_op *x, const struct client_result *r)
 {
     struct buf o = json_begin();
     json_add_bool(&o, x->renew ? "renewed" : "released", true);
     if (x->renew) {
         /* A result carries the first token of a renamed hold; the client may know a newer one. */
         json_add_u64(&o, "token", x->token > r->result->token ? x->token : r->result->token);
-        if (!add_validity(&o, x->call, r->deadline_boot_ns)) {
+        if (!add_validity(&o, x->request, r->deadline_boot_ns)) {
             buf_deinit(&o);
             /* Do not release: the lease from an earlier response remains valid. */
-            answer_too_late(x->call);
+            respond_lease_expired(x->request);
             return;
         }
     }
-    call_answer_json(x->call, 200, &o);
+    request_respond_json(x->request, 200, &o);
 }
 
-static void answer_code(struct change *x, uint32_t code)
+static void respond_code(struct hold_op *x, uint32_t code)
 {
     switch (code) {
     case WIRE_CODE_INVALID: /* The gateway has ruled out every other cause. */
-        call_problem(x->call, &PROBLEM_NOT_HELD,
-                     "this hold hangs on a session, not on a lease: it can't be renewed");
+        problem_respond(x->request, &PROBLEM_NOT_HELD,
+                        "this hold hangs on a session, not on a lease: it can't be renewed");
         break;
     case WIRE_CODE_NO_SESSION:
     case WIRE_CODE_SESSION_ENDED:
-        call_problem_status(x->call, -ETIMEDOUT);
+        problem_respond_errno(x->request, -ETIMEDOUT);
         break;
     default:
         LOG_ERROR("unexpected answer to a release or renewal", "code=%s", wire_code_name(code));
-        call_problem(x->call, &PROBLEM_INTERNAL, "unexpected answer of the cluster: %s",
-                     wire_code_name(code));
+        problem_respond(x->request, &PROBLEM_INTERNAL, "unexpected answer of the cluster: %s",
+                        wire_code_name(code));
         break;
     }
 }
 
 static void on_result(void *arg, const struct client_result *r)
 {
-    struct change *x = arg;
+    struct hold_op *x = arg;
     if (is_gone(x))
         return;
     uint32_t code = r->status == 0 ? r->result->code : 0;
     if (r->status < 0) {
-        call_problem_status(x->call, r->status);
+        problem_respond_errno(x->request, r->status);
     } else if (code == WIRE_CODE_OK) {
-        answer_done(x, r);
+        respond_done(x, r);
     } else if (code == WIRE_CODE_NOT_HELD || code == WIRE_CODE_NOT_OWNER) {
-        x->denied |= code == WIRE_CODE_NOT_OWNER && !x->guessed;
-        int rv = x->guessed ? find_token(x) : explain(x);
+        x->denied |= code == WIRE_CODE_NOT_OWNER && !x->token_cached;
+        int rv = x->token_cached ? find_token(x) : explain(x);
         if (rv == 0)
             return;
-        call_problem_status(x->call, rv);
-    } else if (client_should_retry(code, x->n_asked) && order(x) == 0) {
+        problem_respond_errno(x->request, rv);
+    } else if (client_should_retry(code, x->n_attempts) && send_command(x) == 0) {
         return;
     } else {
-        answer_code(x, code);
+        respond_code(x, code);
     }
-    change_free(x);
+    hold_op_free(x);
 }
 
 /* Send the command, first looking up the token if a release has none.  Takes ownership of `x`. */
-static void begin(struct change *x)
+static void begin(struct hold_op *x)
 {
-    struct call *call = x->call;
+    struct call *request = x->request;
     uint64_t granted = grants_take(&x->gw->grants, buf_bytes(&x->path), buf_bytes(&x->owner));
     if (!x->renew && x->token == 0) {
         x->token = granted;
-        x->guessed = granted != 0;
+        x->token_cached = granted != 0;
     }
-    int rv = x->renew || x->token != 0 ? order(x) : find_token(x);
+    int rv = x->renew || x->token != 0 ? send_command(x) : find_token(x);
     if (rv < 0) {
-        call_problem_status(call, rv);
-        change_free(x);
+        problem_respond_errno(request, rv);
+        hold_op_free(x);
         return;
     }
-    call->op = x;
-    call->on_gone = on_gone;
+    request->op = x;
+    request->on_gone = on_gone;
 }
 
-static struct change *change_new(struct call *call, struct bytes lock_id, struct bytes owner_id)
+static struct hold_op *
+hold_op_new(struct call *request, struct bytes lock_id, struct bytes owner_id)
 {
-    struct change *x = xcalloc(1, sizeof *x);
-    x->gw = call->gw;
-    x->call = call;
+    struct hold_op *x = xcalloc(1, sizeof *x);
+    x->gw = request->gw;
+    x->request = request;
     buf_set(&x->path, lock_id);
-    owner_make(call_subject(call), owner_id, &x->owner);
+    owner_make(request_subject(request), owner_id, &x->owner);
     return x;
 }
 
-void release_begin(struct call *call,
+void release_begin(struct call *request,
                    struct bytes lock_id,
                    struct bytes owner_id,
-                   change_refuse refuse)
+                   release_error_cb refuse)
 {
-    struct change *x = change_new(call, lock_id, owner_id);
+    struct hold_op *x = hold_op_new(request, lock_id, owner_id);
     x->any = owner_id.size == 0;
     x->refuse = refuse;
     begin(x);
 }
 
-static void handle_change(struct call *call, bool renew)
+static void handle_hold_op(struct call *request, bool renew)
 {
-    struct fields f;
+    struct request_body f;
     unsigned required = FIELD_BIT(FIELD_LOCK_ID) | FIELD_BIT(FIELD_OWNER_ID);
     if (renew)
         required |= FIELD_BIT(FIELD_TTL);
-    if (!fields_parse(call, required, FIELD_BIT(FIELD_TOKEN), &f))
+    if (!request_body_parse(request, required, FIELD_BIT(FIELD_TOKEN), &f))
         return;
-    if (access_may_change(call, f.lock_id, f.owner_id)) {
-        struct change *x = change_new(call, f.lock_id, f.owner_id);
+    if (auth_require_change(request, f.lock_id, f.owner_id)) {
+        struct hold_op *x = hold_op_new(request, f.lock_id, f.owner_id);
         x->renew = renew;
         x->token = f.token;
         x->ttl_ms = f.ttl_ms;
         begin(x);
     }
-    fields_deinit(&f);
+    request_body_deinit(&f);
 }
 
-void handle_release(struct call *call)
+void handle_release(struct call *request)
 {
-    handle_change(call, false);
+    handle_hold_op(request, false);
 }
 
-void handle_renew(struct call *call)
+void handle_renew(struct call *request)
 {
-    handle_change(call, true);
+    handle_hold_op(request, true);
 }

@@ -10,19 +10,19 @@
  * @p: PROBLEM_NO_LOCK, or PROBLEM_OTHER_SUBJECT if another subject acquired the hold.
  * @holder: that hold or another hold of the lock; NULL if the lock is free.
  * @why: the error message. */
-typedef void (*change_refuse)(struct call *call,
-                              const struct problem *p,
-                              const Hf__Hold *holder,
-                              const char *why);
+typedef void (*release_error_cb)(struct call *request,
+                                 const struct problem *p,
+                                 const Hf__Hold *holder,
+                                 const char *why);
 
 /* Release the client's lock, and respond with 200, through `refuse`, or with a problem document.
  * The caller must have authorized the request.
  *
  * @owner_id: if empty, release any hold of the client's subject whose owner_id is untruncated (up
  * to 78 encoded bytes; see codec/owner_id.h). */
-void release_begin(struct call *call,
+void release_begin(struct call *request,
                    struct bytes lock_id,
                    struct bytes owner_id,
-                   change_refuse refuse);
+                   release_error_cb refuse);
 
 #endif

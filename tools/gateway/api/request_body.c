@@ -21,37 +21,38 @@ static const char *const names[FIELDS] = {
 };
 
 /* Parse a string of `size_min` to `size_max` bytes.  Returns NULL or an error message. */
-static const char *take_text(const struct json_member *v,
-                             size_t size_min,
-                             size_t size_max,
-                             struct bytes *ret,
-                             char *say,
-                             size_t n)
+static const char *parse_string(const struct json_member *v,
+                                size_t size_min,
+                                size_t size_max,
+                                struct bytes *ret,
+                                char *error_buf,
+                                size_t n)
 {
     if (v->type != JSON_MEMBER_TEXT)
         return "must be a string";
     *ret = v->text;
     if (ret->size >= size_min && ret->size <= size_max)
         return NULL;
-    (void)snprintf(say, n, "must have %zu to %zu bytes, not %zu", size_min, size_max, ret->size);
-    return say;
+    (void)snprintf(error_buf, n, "must have %zu to %zu bytes, not %zu", size_min, size_max,
+                   ret->size);
+    return error_buf;
 }
 
 /* Parse a possibly fractional number of seconds into milliseconds. */
-static const char *take_seconds(const struct json_member *v,
-                                uint64_t min_ms,
-                                uint64_t max_ms,
-                                uint64_t *ret_ms,
-                                char *say,
-                                size_t n)
+static const char *parse_seconds(const struct json_member *v,
+                                 uint64_t min_ms,
+                                 uint64_t max_ms,
+                                 uint64_t *ret_ms,
+                                 char *error_buf,
+                                 size_t n)
 {
     if (v->type != JSON_MEMBER_INTEGER && v->type != JSON_MEMBER_REAL)
         return "must be a number of seconds";
     double ms = v->real * 1000;
     if (!(ms >= (double)min_ms && ms <= (double)max_ms)) {
-        (void)snprintf(say, n, "must be from %g to %g seconds", (double)min_ms / 1000,
+        (void)snprintf(error_buf, n, "must be from %g to %g seconds", (double)min_ms / 1000,
                        (double)max_ms / 1000);
-        return say;
+        return error_buf;
     }
     *ret_ms = (uint64_t)(ms + 0.5);
     return NULL;
@@ -72,20 +73,20 @@ static bool is_whole(const struct json_member *v, int64_t *ret)
 }
 
 static const char *
-take_count(const struct json_member *v, uint64_t max, uint64_t *ret, char *say, size_t n)
+parse_count(const struct json_member *v, uint64_t max, uint64_t *ret, char *error_buf, size_t n)
 {
     int64_t value;
     if (!is_whole(v, &value))
         return "must be a whole number";
     if (value < 1 || (uint64_t)value > max) {
-        (void)snprintf(say, n, "must be from 1 to %llu", (unsigned long long)max);
-        return say;
+        (void)snprintf(error_buf, n, "must be from 1 to %llu", (unsigned long long)max);
+        return error_buf;
     }
     *ret = (uint64_t)value;
     return NULL;
 }
 
-static const char *take_mode(const struct json_member *v, uint32_t *ret)
+static const char *parse_mode(const struct json_member *v, uint32_t *ret)
 {
     if (v->type == JSON_MEMBER_TEXT && bytes_equal(v->text, bytes_str("exclusive")))
         *ret = WIRE_MODE_EXCLUSIVE;
@@ -96,34 +97,36 @@ static const char *take_mode(const struct json_member *v, uint32_t *ret)
     return NULL;
 }
 
-static const char *take_lock_id(const struct json_member *v, struct bytes *ret, char *say, size_t n)
+static const char *
+parse_lock_id(const struct json_member *v, struct bytes *ret, char *error_buf, size_t n)
 {
-    const char *wrong = take_text(v, 1, WIRE_PATH_BYTES_MAX, ret, say, n);
-    if (wrong != NULL || lockid_problem(*ret) == NULL)
-        return wrong;
-    (void)snprintf(say, n, "can't be taken: %s", lockid_problem(*ret));
-    return say;
+    const char *error = parse_string(v, 1, WIRE_PATH_BYTES_MAX, ret, error_buf, n);
+    if (error != NULL || lockid_problem(*ret) == NULL)
+        return error;
+    (void)snprintf(error_buf, n, "can't be taken: %s", lockid_problem(*ret));
+    return error_buf;
 }
 
 static struct json_member member_of(const char *name, json_t *v);
 
-static const char *take_lock_ids(const struct json_member *v, struct fields *f, char *say, size_t n)
+static const char *
+parse_lock_ids(const struct json_member *v, struct request_body *f, char *error_buf, size_t n)
 {
-    char wrong_one[160];
+    char item_error[160];
     size_t n_ids = json_array_size(v->list); /* 0 if the value is not an array. */
     if (n_ids == 0 || n_ids > FIELD_LOCK_IDS_MAX) {
-        (void)snprintf(say, n, "must be a list of 1 to %u strings", FIELD_LOCK_IDS_MAX);
-        return say;
+        (void)snprintf(error_buf, n, "must be a list of 1 to %u strings", FIELD_LOCK_IDS_MAX);
+        return error_buf;
     }
     for (unsigned i = 0; i < n_ids; i++) {
         struct json_member one = member_of("", json_array_get(v->list, i));
-        const char *wrong = take_lock_id(&one, &f->lock_ids[i], wrong_one, sizeof wrong_one);
-        for (unsigned k = 0; k < i && wrong == NULL; k++)
+        const char *error = parse_lock_id(&one, &f->lock_ids[i], item_error, sizeof item_error);
+        for (unsigned k = 0; k < i && error == NULL; k++)
             if (bytes_equal(f->lock_ids[i], f->lock_ids[k]))
-                wrong = "is there twice";
-        if (wrong != NULL) {
-            (void)snprintf(say, n, "has something wrong: number %u %s", i + 1, wrong);
-            return say;
+                error = "is there twice";
+        if (error != NULL) {
+            (void)snprintf(error_buf, n, "has something wrong: number %u %s", i + 1, error);
+            return error_buf;
         }
     }
     f->n_lock_ids = (unsigned)n_ids;
@@ -131,65 +134,68 @@ static const char *take_lock_ids(const struct json_member *v, struct fields *f, 
 }
 
 /* Parse one member's value into `f`.  Returns NULL or an error message. */
-static const char *take(struct fields *f,
-                        enum field field,
-                        const struct json_member *v,
-                        uint64_t wait_max_ms,
-                        char *say,
-                        size_t n)
+static const char *parse_value(struct request_body *f,
+                               enum field field,
+                               const struct json_member *v,
+                               uint64_t wait_max_ms,
+                               char *error_buf,
+                               size_t n)
 {
     uint64_t count = 0;
-    const char *wrong;
+    const char *error;
     switch (field) {
     case FIELD_LOCK_ID:
-        return take_lock_id(v, &f->lock_id, say, n);
+        return parse_lock_id(v, &f->lock_id, error_buf, n);
     case FIELD_LOCK_IDS:
-        return take_lock_ids(v, f, say, n);
+        return parse_lock_ids(v, f, error_buf, n);
     case FIELD_OWNER_ID:
-        return take_text(v, 1, CALL_OWNER_BYTES_MAX, &f->owner_id, say, n);
+        return parse_string(v, 1, REQUEST_OWNER_BYTES_MAX, &f->owner_id, error_buf, n);
     case FIELD_NOTE:
-        return take_text(v, 0, WIRE_NOTE_BYTES_MAX, &f->note, say, n);
+        return parse_string(v, 0, WIRE_NOTE_BYTES_MAX, &f->note, error_buf, n);
     case FIELD_REASON:
-        return take_text(v, 0, WIRE_NOTE_BYTES_MAX, &f->reason, say, n);
+        return parse_string(v, 0, WIRE_NOTE_BYTES_MAX, &f->reason, error_buf, n);
     case FIELD_TTL:
-        return take_seconds(v, WIRE_TTL_MS_MIN, WIRE_TTL_MS_MAX, &f->ttl_ms, say, n);
+        return parse_seconds(v, WIRE_TTL_MS_MIN, WIRE_TTL_MS_MAX, &f->ttl_ms, error_buf, n);
     case FIELD_WAIT:
-        return take_seconds(v, 0, wait_max_ms, &f->wait_ms, say, n);
+        return parse_seconds(v, 0, wait_max_ms, &f->wait_ms, error_buf, n);
     case FIELD_LOCK_DELAY:
-        return take_seconds(v, 0, WIRE_TTL_MS_MAX, &f->lock_delay_ms, say, n);
+        return parse_seconds(v, 0, WIRE_TTL_MS_MAX, &f->lock_delay_ms, error_buf, n);
     case FIELD_TOKEN:
-        return take_count(v, INT64_MAX, &f->token, say, n);
+        return parse_count(v, INT64_MAX, &f->token, error_buf, n);
     case FIELD_LIMIT:
-        wrong = take_count(v, WIRE_SEMAPHORE_MAX, &count, say, n);
+        error = parse_count(v, WIRE_SEMAPHORE_MAX, &count, error_buf, n);
         f->limit = (uint32_t)count;
-        return wrong;
+        return error;
     default:
-        return take_mode(v, &f->mode);
+        return parse_mode(v, &f->mode);
     }
 }
 
-static void refuse(struct call *call, struct bytes field, const char *wrong)
+static void refuse(struct call *request, struct bytes field, const char *error)
 {
     struct buf o = problem_begin(&PROBLEM_BAD_REQUEST, "%.*s %s", (int)field.size,
-                                 (const char *)field.data, wrong);
+                                 (const char *)field.data, error);
     (void)json_add_bytes(&o, "field", field);
-    call_problem_json(call, &PROBLEM_BAD_REQUEST, &o);
+    problem_respond_json(request, &PROBLEM_BAD_REQUEST, &o);
 }
 
 /* Look up and parse one member of the body.  Returns false after sending an error response. */
-static bool
-take_member(struct call *call, unsigned allowed, const struct json_member *m, struct fields *f)
+static bool parse_member(struct call *request,
+                         unsigned allowed,
+                         const struct json_member *m,
+                         struct request_body *f)
 {
-    char say[240];
+    char error_buf[240];
     unsigned i = 0;
     while (i < FIELDS &&
            ((allowed & FIELD_BIT(i)) == 0 || !bytes_equal(m->name, bytes_str(names[i]))))
         i++;
-    const char *wrong =
-        i == FIELDS ? "is no member of this request"
-                    : take(f, (enum field)i, m, call->gw->options->wait_max_ms, say, sizeof say);
-    if (wrong != NULL) {
-        refuse(call, m->name, wrong);
+    const char *error = i == FIELDS
+                            ? "is no member of this request"
+                            : parse_value(f, (enum field)i, m, request->gw->options->wait_max_ms,
+                                          error_buf, sizeof error_buf);
+    if (error != NULL) {
+        refuse(request, m->name, error);
         return false;
     }
     f->present |= FIELD_BIT(i);
@@ -211,63 +217,68 @@ static struct json_member member_of(const char *name, json_t *v)
     };
 }
 
-static bool take_object(struct call *call, unsigned allowed, struct fields *f)
+static bool parse_object(struct call *request, unsigned allowed, struct request_body *f)
 {
     json_error_t error;
     const char *name;
     json_t *v;
-    f->root =
-        json_loadb((const char *)call->body.data, call->body.size, JSON_REJECT_DUPLICATES, &error);
+    f->root = json_loadb((const char *)request->body.data, request->body.size,
+                         JSON_REJECT_DUPLICATES, &error);
     if (f->root == NULL) {
-        call_problem(call, &PROBLEM_BAD_REQUEST, "the body is no JSON: line %d, column %d: %s",
-                     error.line, error.column, error.text);
+        problem_respond(request, &PROBLEM_BAD_REQUEST,
+                        "the body is no JSON: line %d, column %d: %s", error.line, error.column,
+                        error.text);
         return false;
     }
     if (!json_is_object(f->root)) {
-        call_problem(call, &PROBLEM_BAD_REQUEST, "the body must be a JSON object");
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "the body must be a JSON object");
         return false;
     }
     json_object_foreach(f->root, name, v)
     {
         struct json_member m = member_of(name, v);
-        if (!take_member(call, allowed, &m, f))
+        if (!parse_member(request, allowed, &m, f))
             return false;
     }
     return true;
 }
 
-static bool take_all(struct call *call, unsigned required, unsigned allowed, struct fields *f)
+static bool
+parse_body(struct call *request, unsigned required, unsigned allowed, struct request_body *f)
 {
     struct json_member members[FIELDS];
-    int n = json_plain_read(bytes_of(call->body.data, call->body.size), members, FIELDS);
-    if (n < 0 && !take_object(call, allowed, f))
+    int n = json_plain_read(bytes_of(request->body.data, request->body.size), members, FIELDS);
+    if (n < 0 && !parse_object(request, allowed, f))
         return false;
     for (int i = 0; i < n; i++)
-        if (!take_member(call, allowed, &members[i], f))
+        if (!parse_member(request, allowed, &members[i], f))
             return false;
     for (unsigned i = 0; i < FIELDS; i++) {
         if ((required & ~f->present & FIELD_BIT(i)) != 0) {
-            refuse(call, bytes_str(names[i]), "is missing");
+            refuse(request, bytes_str(names[i]), "is missing");
             return false;
         }
     }
     return true;
 }
 
-bool fields_parse(struct call *call, unsigned required, unsigned optional, struct fields *ret)
+bool request_body_parse(struct call *request,
+                        unsigned required,
+                        unsigned optional,
+                        struct request_body *ret)
 {
-    struct fields f = {.mode = WIRE_MODE_EXCLUSIVE};
-    if (call->body.size == 0) {
-        call_problem(call, &PROBLEM_BAD_REQUEST, "there is no body: a JSON object is wanted");
+    struct request_body f = {.mode = WIRE_MODE_EXCLUSIVE};
+    if (request->body.size == 0) {
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "there is no body: a JSON object is wanted");
         return false;
     }
     /* Bodies often come from files, so normalize what text editors add. */
-    const char *wrong = text_file_clean(&call->body);
-    if (wrong != NULL) {
-        call_problem(call, &PROBLEM_BAD_REQUEST, "the body: %s", wrong);
+    const char *error = text_file_clean(&request->body);
+    if (error != NULL) {
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "the body: %s", error);
         return false;
     }
-    if (!take_all(call, required, required | optional, &f)) {
+    if (!parse_body(request, required, required | optional, &f)) {
         json_decref(f.root);
         return false;
     }
@@ -275,7 +286,7 @@ bool fields_parse(struct call *call, unsigned required, unsigned optional, struc
     return true;
 }
 
-void fields_deinit(struct fields *f)
+void request_body_deinit(struct request_body *f)
 {
     json_decref(f->root);
     f->root = NULL;

@@ -22,13 +22,13 @@ enum field {
 #define FIELD_BIT(field)   (1u << (field))
 #define FIELD_LOCK_IDS_MAX 64u
 
-struct fields {
+struct request_body {
     struct json_t *root;  /* Owns the strings; NULL if they point into the raw body. */
     unsigned present;     /* FIELD_BIT() mask of the members present. */
     struct bytes lock_id; /* Validated lock name. */
     struct bytes lock_ids[FIELD_LOCK_IDS_MAX]; /* Validated, distinct lock names. */
     unsigned n_lock_ids;                       /* Nonzero if lock_ids is present. */
-    struct bytes owner_id;                     /* 1..CALL_OWNER_BYTES_MAX bytes. */
+    struct bytes owner_id;                     /* 1..REQUEST_OWNER_BYTES_MAX bytes. */
     struct bytes note;
     struct bytes reason; /* Empty if absent. */
     uint64_t ttl_ms;
@@ -39,13 +39,16 @@ struct fields {
     uint32_t mode;  /* enum wire_mode; exclusive if absent. */
 };
 
-/* Parse the request's body, which must stay valid until fields_deinit().
+/* Parse the request's body, which must stay valid until request_body_deinit().
  *
  * @required: FIELD_BIT() mask of the required members.
  * @optional: FIELD_BIT() mask of the optional members.  All others are rejected.
- * Return: true, and the caller must call fields_deinit(); or false after sending an error response.
+ * Return: true, and the caller must call request_body_deinit(); or false after sending an error response.
  */
-bool fields_parse(struct call *call, unsigned required, unsigned optional, struct fields *ret);
-void fields_deinit(struct fields *f);
+bool request_body_parse(struct call *request,
+                        unsigned required,
+                        unsigned optional,
+                        struct request_body *ret);
+void request_body_deinit(struct request_body *f);
 
 #endif

@@ -91,28 +91,28 @@ struct show {
 
 struct viewer {
     TAILQ_ENTRY(viewer) link;
-    struct call *call; /* NULL after the client disconnects. */
+    struct call *request; /* NULL after the client disconnects. */
 };
 
-static void on_gone(struct call *call)
+static void on_gone(struct call *request)
 {
-    struct viewer *v = call->op;
-    v->call = NULL;
+    struct viewer *v = request->op;
+    v->request = NULL;
 }
 
 /* Respond with 404 for a free lock, even if a small file exists at its path, because clients
  * interpret 200 as held.
  *
  * @blocker: another held lock that conflicts with this one, or empty. */
-static void answer_free(const struct show *s, struct call *call, struct bytes blocker)
+static void respond_free(const struct show *s, struct call *request, struct bytes blocker)
 {
     struct buf o = problem_begin(
         &PROBLEM_FREE, "%s",
         blocker.size == 0 ? "nobody holds it" : "nobody holds it, but another lock is in its way");
-    blocker_add(&o, call, buf_bytes(&s->path), blocker);
+    blocker_add(&o, request, buf_bytes(&s->path), blocker);
     if (s->file.size > 0)
         json_add_raw(&o, "file", buf_bytes(&s->file));
-    call_problem_json(call, &PROBLEM_FREE, &o);
+    problem_respond_json(request, &PROBLEM_FREE, &o);
 }
 
 static void add_waiter(struct buf *o, const Hf__Waiter *w)
@@ -129,16 +129,16 @@ static void add_waiter(struct buf *o, const Hf__Waiter *w)
 }
 
 /* Add the queue of waiters and whether the client may break the lock. */
-static void add_details(struct buf *o, const struct call *call, const Hf__Node *n)
+static void add_details(struct buf *o, const struct call *request, const Hf__Node *n)
 {
     json_open_list(o, "queue");
     for (size_t i = 0; i < n->n_waiters; i++)
         add_waiter(o, n->waiters[i]);
     json_close(o, ']');
-    json_add_bool(o, "may_break", access_could(call, POLICY_BREAK, pack_bytes(n->path)));
+    json_add_bool(o, "may_break", auth_permits(request, POLICY_BREAK, pack_bytes(n->path)));
 }
 
-static void answer_held(struct show *s, struct call *call, const Hf__Node *n)
+static void respond_held(struct show *s, struct call *request, const Hf__Node *n)
 {
     struct buf o = BUF_INIT;
     if (s->held.size == 0) {
@@ -150,26 +150,26 @@ static void answer_held(struct show *s, struct call *call, const Hf__Node *n)
     (void)buf_reserve(&o, s->held.size + 1);
     buf_add(&o, s->held.data, s->held.size);
     if (s->with_details)
-        add_details(&o, call, n);
-    call_answer_json(call, 200, &o);
+        add_details(&o, request, n);
+    request_respond_json(request, 200, &o);
 }
 
-static struct show **place_of(struct gateway *gw, struct bytes path)
+static struct show **slot_of(struct gateway *gw, struct bytes path)
 {
     return &gw->shows[bytes_hash(BYTES_HASH_BEGIN, path) % GATEWAY_SHOWS];
 }
 
 /* Remove the query from the table, so that no more requests share it. */
-static void leave_place(struct show *s)
+static void clear_slot(struct show *s)
 {
-    struct show **place = place_of(s->gw, buf_bytes(&s->path));
-    if (*place == s)
-        *place = NULL;
+    struct show **slot = slot_of(s->gw, buf_bytes(&s->path));
+    if (*slot == s)
+        *slot = NULL;
 }
 
 static void show_free(struct show *s)
 {
-    leave_place(s);
+    clear_slot(s);
     buf_deinit(&s->path);
     buf_deinit(&s->held);
     buf_deinit(&s->file);
@@ -180,19 +180,19 @@ static void show_free(struct show *s)
 static struct call *take_viewer(struct show *s)
 {
     struct viewer *v;
-    struct call *call = NULL;
-    while (call == NULL && (v = TAILQ_FIRST(&s->viewers)) != NULL) {
+    struct call *request = NULL;
+    while (request == NULL && (v = TAILQ_FIRST(&s->viewers)) != NULL) {
         TAILQ_REMOVE(&s->viewers, v, link);
-        call = v->call;
+        request = v->request;
         free(v);
     }
-    return call;
+    return request;
 }
 
 /* Respond to all requests that the lock is free, naming any other lock that blocks it. */
-static void answer_all_free(struct show *s, const Hf__QueryReply *q)
+static void respond_all_free(struct show *s, const Hf__QueryReply *q)
 {
-    struct call *call;
+    struct call *request;
     const Hf__File *file = q != NULL && q->n_nodes == 1 ? q->nodes[0]->file : NULL;
     const Hf__Node *blocker = blocker_of(q, bytes_of(NULL, 0), WIRE_MODE_EXCLUSIVE);
     if (file != NULL) {
@@ -200,47 +200,47 @@ static void answer_all_free(struct show *s, const Hf__QueryReply *q)
         show_file(&s->file, file, true);
         json_close(&s->file, '}');
     }
-    while ((call = take_viewer(s)) != NULL)
-        answer_free(s, call, blocker != NULL ? pack_bytes(blocker->path) : bytes_of(NULL, 0));
+    while ((request = take_viewer(s)) != NULL)
+        respond_free(s, request, blocker != NULL ? pack_bytes(blocker->path) : bytes_of(NULL, 0));
 }
 
 static void on_shown(void *arg, const struct client_reply *reply)
 {
     struct show *s = arg;
-    struct call *call;
+    struct call *request;
     const Hf__Node *n = reply->status == 0 ? reply_lock(reply) : NULL;
     if (reply->status == 0 && n == NULL)
-        answer_all_free(s, reply->query);
-    while ((call = take_viewer(s)) != NULL) {
+        respond_all_free(s, reply->query);
+    while ((request = take_viewer(s)) != NULL) {
         if (n != NULL)
-            answer_held(s, call, n);
+            respond_held(s, request, n);
         else
-            call_problem_status(call, reply->status);
+            problem_respond_errno(request, reply->status);
     }
     show_free(s);
 }
 
-static void add_viewer(struct show *s, struct call *call)
+static void add_viewer(struct show *s, struct call *request)
 {
     struct viewer *v = xmalloc(sizeof *v);
-    v->call = call;
+    v->request = request;
     TAILQ_INSERT_TAIL(&s->viewers, v, link);
-    call->op = v;
-    call->on_gone = on_gone;
+    request->op = v;
+    request->on_gone = on_gone;
 }
 
-void handle_show(struct call *call)
+void handle_show(struct call *request)
 {
-    struct gateway *gw = call->gw;
-    struct bytes path = buf_bytes(&call->lock_id);
-    if (!access_may(call, POLICY_READ, path))
+    struct gateway *gw = request->gw;
+    struct bytes path = buf_bytes(&request->lock_id);
+    if (!auth_require(request, POLICY_READ, path))
         return;
-    bool with_details = query_has(call->query, "details");
-    struct show **place = place_of(gw, path), *s = *place;
+    bool with_details = query_has(request->query, "details");
+    struct show **slot = slot_of(gw, path), *s = *slot;
     /* A sampled request gets its own query, so that the query appears in its trace. */
     if (s != NULL && s->run == gw->n_runs && s->with_details == with_details &&
-        bytes_equal(buf_bytes(&s->path), path) && !trace_is_sampled(&call->trace)) {
-        add_viewer(s, call);
+        bytes_equal(buf_bytes(&s->path), path) && !trace_is_sampled(&request->trace)) {
+        add_viewer(s, request);
         return;
     }
     s = xcalloc(1, sizeof *s);
@@ -249,12 +249,12 @@ void handle_show(struct call *call)
     s->with_details = with_details;
     buf_set(&s->path, path);
     TAILQ_INIT(&s->viewers);
-    int rv = query_lock(call, path, on_shown, s);
+    int rv = query_lock(request, path, on_shown, s);
     if (rv < 0) {
         show_free(s);
-        call_problem_status(call, rv);
+        problem_respond_errno(request, rv);
         return;
     }
-    *place = s;
-    add_viewer(s, call);
+    *slot = s;
+    add_viewer(s, request);
 }

@@ -33,26 +33,26 @@ static const char *find_type(struct bytes name)
     return NULL;
 }
 
-static void add_safety(struct call *call)
+static void add_security_headers(struct call *request)
 {
-    call_header(call, "Content-Security-Policy", "%s", content_policy);
-    call_header(call, "Cross-Origin-Opener-Policy", "same-origin");
-    call_header(call, "Cross-Origin-Resource-Policy", "same-origin");
-    call_header(call, "Referrer-Policy", "no-referrer");
-    call_header(call, "X-Content-Type-Options", "nosniff");
+    request_header(request, "Content-Security-Policy", "%s", content_policy);
+    request_header(request, "Cross-Origin-Opener-Policy", "same-origin");
+    request_header(request, "Cross-Origin-Resource-Policy", "same-origin");
+    request_header(request, "Referrer-Policy", "no-referrer");
+    request_header(request, "X-Content-Type-Options", "nosniff");
 }
 
-void handle_ui(struct call *call)
+void handle_ui(struct call *request)
 {
-    struct bytes name = call->path;
+    struct bytes name = request->path;
     const char *type = "text/html; charset=utf-8";
-    if (!access_may_open_page(call))
+    if (!auth_require_ui(request))
         return;
     if (bytes_equal(name,
                     /* Use a relative redirect, because a proxy may add a path prefix. */
                     bytes_str("/ui/"))) {
-        call_header(call, "Location", "../ui");
-        call_answer_empty(call, MHD_HTTP_PERMANENT_REDIRECT);
+        request_header(request, "Location", "../ui");
+        call_answer_empty(request, MHD_HTTP_PERMANENT_REDIRECT);
         return;
     }
     if (bytes_equal(name, bytes_str("/ui"))) {
@@ -63,9 +63,10 @@ void handle_ui(struct call *call)
     }
     struct bytes file = type != NULL ? embedded_file(name) : bytes_of(NULL, 0);
     if (file.data == NULL) {
-        call_problem(call, &PROBLEM_NOT_FOUND, "there is nothing at this path; the page is at /ui");
+        problem_respond(request, &PROBLEM_NOT_FOUND,
+                        "there is nothing at this path; the page is at /ui");
         return;
     }
-    add_safety(call);
-    call_answer_static(call, type, file);
+    add_security_headers(request);
+    request_respond_static(request, type, file);
 }

@@ -14,17 +14,17 @@ static uint8_t next(struct reader *r)
     return r->at < r->end ? *r->at : '\0';
 }
 
-static bool take_sign(struct reader *r, uint8_t sign)
+static bool consume(struct reader *r, uint8_t expected)
 {
-    if (next(r) != sign)
+    if (next(r) != expected)
         return false;
     r->at++;
     return true;
 }
 
-static bool take_text(struct reader *r, struct bytes *ret)
+static bool parse_string(struct reader *r, struct bytes *ret)
 {
-    if (!take_sign(r, '"'))
+    if (!consume(r, '"'))
         return false;
     const uint8_t *begin = r->at;
     while (r->at < r->end && *r->at >= ' ' && *r->at < 0x80 && *r->at != '"' && *r->at != '\\')
@@ -33,7 +33,7 @@ static bool take_text(struct reader *r, struct bytes *ret)
     return r->at < r->end && *r->at++ == '"';
 }
 
-static bool take_integer(struct reader *r, int64_t *ret)
+static bool parse_integer(struct reader *r, int64_t *ret)
 {
     const uint8_t *begin = r->at;
     int64_t value = 0;
@@ -44,14 +44,14 @@ static bool take_integer(struct reader *r, int64_t *ret)
     return r->at > begin && (*begin != '0' || r->at == begin + 1);
 }
 
-static bool take_value(struct reader *r, struct json_member *m)
+static bool parse_value(struct reader *r, struct json_member *m)
 {
     if (next(r) == '"') {
         m->type = JSON_MEMBER_TEXT;
-        return take_text(r, &m->text);
+        return parse_string(r, &m->text);
     }
     m->type = JSON_MEMBER_INTEGER;
-    bool plain = take_integer(r, &m->integer);
+    bool plain = parse_integer(r, &m->integer);
     m->real = (double)m->integer;
     return plain;
 }
@@ -68,14 +68,14 @@ int json_plain_read(struct bytes json, struct json_member *ret_members, unsigned
 {
     struct reader r = {json.data, (const uint8_t *)json.data + json.size};
     int n = 0;
-    if (!take_sign(&r, '{'))
+    if (!consume(&r, '{'))
         return -1;
     do {
         struct json_member m = {0};
-        if ((unsigned)n == max || !take_text(&r, &m.name) || !take_sign(&r, ':') ||
-            !take_value(&r, &m) || is_named(ret_members, n, m.name))
+        if ((unsigned)n == max || !parse_string(&r, &m.name) || !consume(&r, ':') ||
+            !parse_value(&r, &m) || is_named(ret_members, n, m.name))
             return -1;
         ret_members[n++] = m;
-    } while (take_sign(&r, ','));
-    return take_sign(&r, '}') && next(&r) == '\0' && r.at == r.end ? n : -1;
+    } while (consume(&r, ','));
+    return consume(&r, '}') && next(&r) == '\0' && r.at == r.end ? n : -1;
 }

@@ -9,11 +9,11 @@
 #define PARTS_MAX       TEXT(LOCK_COMPONENTS_MAX)
 #define PART_BYTES_MAX  TEXT(LOCK_COMPONENT_BYTES_MAX)
 
-static const char no_part[] =
+static const char reserved_component[] =
     "'.' and '..' are no parts of a lock_id, and '" LOCK_COMPONENT_RESERVED
     "' is only the last one, of the lock of a whole directory";
 
-static const char *const sentences[] = {
+static const char *const messages[] = {
     [LOCK_NAME_FINE] = NULL,
     [LOCK_NAME_EMPTY] = "a lock_id must not be empty",
     [LOCK_NAME_TOO_LONG] = "a lock_id has " BYTES_MAX " bytes at most",
@@ -22,8 +22,8 @@ static const char *const sentences[] = {
         "a lock_id has no slash at its beginning or end, and no two in a row",
     [LOCK_NAME_COMPONENT_TOO_LONG] =
         "a part of a lock_id between slashes has " PART_BYTES_MAX " bytes at most",
-    [LOCK_NAME_COMPONENT_DOTS] = no_part,
-    [LOCK_NAME_COMPONENT_RESERVED] = no_part,
+    [LOCK_NAME_COMPONENT_DOTS] = reserved_component,
+    [LOCK_NAME_COMPONENT_RESERVED] = reserved_component,
     [LOCK_NAME_TOO_DEEP] = "a lock_id has " PARTS_MAX " parts between slashes at most",
 };
 
@@ -32,5 +32,5 @@ const char *lockid_problem(struct bytes id)
     bool is_tree =
         /* The tree lock of the root is not a valid lock_id. */
         lock_name_is_tree(id) && lock_name_tree(id).size > 0;
-    return is_tree ? NULL : sentences[lock_name_check(id)];
+    return is_tree ? NULL : messages[lock_name_check(id)];
 }

@@ -58,14 +58,15 @@ int percent_undo(struct buf *out, struct bytes in)
 
 static void add_digest(struct buf *out, struct bytes in)
 {
-    static const char signs[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    static const char alphabet[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     uint8_t digest[33] = {0};
     if (gnutls_hash_fast(GNUTLS_DIG_SHA256, in.data != NULL ? in.data : "", in.size, digest) < 0)
         abort(); /* Without SHA-256, distinct owners could collide. */
     buf_add(out, "~", 1);
     for (unsigned bit = 0; bit < 258; bit += 6) {
         unsigned two = (unsigned)(digest[bit / 8] << 8 | digest[bit / 8 + 1]);
-        buf_add(out, &signs[two >> (10 - bit % 8) & 63], 1);
+        buf_add(out, &alphabet[two >> (10 - bit % 8) & 63], 1);
     }
 }
 

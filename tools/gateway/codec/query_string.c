@@ -22,7 +22,7 @@ static bool is_word(struct bytes text, const char *word)
 /* ---- Cursors --------------------------------------------------------------------------- */
 
 /* Return true for the values that clients send when their cursor variable is unset. */
-static bool is_nothing(struct bytes text)
+static bool is_unset(struct bytes text)
 {
     return text.size == 0 || is_word(text, "null") || is_word(text, "None") ||
            is_word(text, "undefined");
@@ -39,7 +39,7 @@ static bool is_safe(uint8_t c, bool last)
 void cursor_write(struct bytes path, struct buf *out)
 {
     const uint8_t *p = path.data;
-    if (is_nothing(path) || p[0] == '~' || memchr(p, '%', path.size) != NULL) {
+    if (is_unset(path) || p[0] == '~' || memchr(p, '%', path.size) != NULL) {
         buf_add(out, "~", 1);
         base64url_encode(path, out);
         return;
@@ -55,7 +55,7 @@ void cursor_write(struct bytes path, struct buf *out)
 int cursor_read(struct bytes text, struct buf *out)
 {
     const char *p = text.data;
-    if (is_nothing(text))
+    if (is_unset(text))
         return 0;
     if (p[0] == '~')
         return base64url_decode(bytes_of(p + 1, text.size - 1), out);
@@ -64,7 +64,7 @@ int cursor_read(struct bytes text, struct buf *out)
 
 /* ---- Parameters ------------------------------------------------------------------------ */
 
-static int form_undo(struct bytes text, struct buf *out)
+static int form_decode(struct bytes text, struct buf *out)
 {
     struct buf spaced = BUF_INIT;
     buf_add(&spaced, text.data, text.size);
@@ -77,14 +77,14 @@ static int form_undo(struct bytes text, struct buf *out)
 }
 
 /* Parse the `files` parameter.  An empty value means true. */
-static const char *take_files(struct bytes value, bool *ret)
+static const char *parse_files(struct bytes value, bool *ret)
 {
     *ret = value.size == 0 || is_word(value, "true") || is_word(value, "1");
     return *ret || is_word(value, "false") || is_word(value, "0") ? NULL
                                                                   : "files must be true or false";
 }
 
-static const char *take(struct list_query *q, struct bytes name, struct bytes value)
+static const char *parse_parameter(struct list_query *q, struct bytes name, struct bytes value)
 {
     if (bytes_equal(name, bytes_str("prefix"))) {
         q->prefix.size = 0;
@@ -102,24 +102,24 @@ static const char *take(struct list_query *q, struct bytes name, struct bytes va
                    ? "limit must be a number from 1 to 1000"
                    : NULL;
     if (bytes_equal(name, bytes_str("files")))
-        return take_files(value, &q->files);
+        return parse_files(value, &q->files);
     return "known parameters are prefix, limit, cursor and files";
 }
 
 /* Parse one query parameter, "name=value" or "name".  Returns NULL or an error message. */
-static const char *take_pair(struct list_query *q, struct bytes pair)
+static const char *parse_pair(struct list_query *q, struct bytes pair)
 {
     struct buf name = BUF_INIT, value = BUF_INIT;
     const char *p = pair.data, *equals = memchr(p, '=', pair.size);
     size_t n_name = equals != NULL ? (size_t)(equals - p) : pair.size;
     size_t n_value = equals != NULL ? pair.size - n_name - 1 : 0;
-    const char *wrong = form_undo(bytes_of(p, n_name), &name) < 0 ||
-                                form_undo(bytes_of(p + pair.size - n_value, n_value), &value) < 0
+    const char *error = form_decode(bytes_of(p, n_name), &name) < 0 ||
+                                form_decode(bytes_of(p + pair.size - n_value, n_value), &value) < 0
                             ? "a '%' without two hexadecimal digits behind it"
-                            : take(q, content(&name), content(&value));
+                            : parse_parameter(q, content(&name), content(&value));
     buf_deinit(&name);
     buf_deinit(&value);
-    return wrong;
+    return error;
 }
 
 bool query_has(struct bytes text, const char *name)
@@ -141,16 +141,16 @@ bool query_has(struct bytes text, const char *name)
 
 const char *list_query_parse(struct bytes text, struct list_query *ret_query)
 {
-    const char *p = text.data, *wrong = NULL;
+    const char *p = text.data, *error = NULL;
     *ret_query = (struct list_query){.limit = LIST_LIMIT_DEFAULT};
-    for (size_t at = 0; at < text.size && wrong == NULL;) {
+    for (size_t at = 0; at < text.size && error == NULL;) {
         const char *end = memchr(p + at, '&', text.size - at);
         size_t size = end != NULL ? (size_t)(end - p) - at : text.size - at;
         if (size > 0)
-            wrong = take_pair(ret_query, bytes_of(p + at, size));
+            error = parse_pair(ret_query, bytes_of(p + at, size));
         at += size + 1;
     }
-    return wrong;
+    return error;
 }
 
 void list_query_deinit(struct list_query *query)

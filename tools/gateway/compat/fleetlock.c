@@ -27,91 +27,93 @@
 
 /* Parse and authorize a FleetLock request and set its lock_id.  Returns false after sending an
  * error response. */
-static bool read_machine(struct call *call, struct fleet_body *ret)
+static bool read_machine(struct call *request, struct fleet_body *ret)
 {
     const char *header =
-        MHD_lookup_connection_value(call->mhd, MHD_HEADER_KIND, "fleet-lock-protocol");
+        MHD_lookup_connection_value(request->mhd, MHD_HEADER_KIND, "fleet-lock-protocol");
     if (header == NULL || strcasecmp(header, "true") != 0) {
-        call_problem(
-            call, &PROBLEM_BAD_REQUEST,
+        problem_respond(
+            request, &PROBLEM_BAD_REQUEST,
             "the header 'fleet-lock-protocol: true' is missing: was this request meant for "
             "somebody else?");
         return false;
     }
-    const char *wrong = fleet_body_read(&call->body, ret);
-    if (wrong != NULL) {
-        call_problem(call, &PROBLEM_BAD_REQUEST, "%s", wrong);
+    const char *error = fleet_body_read(&request->body, ret);
+    if (error != NULL) {
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "%s", error);
         return false;
     }
-    buf_add(&call->lock_id, LOCKS, strlen(LOCKS));
-    buf_add(&call->lock_id, ret->group.data, ret->group.size);
-    wrong = lock_name_is_tree(buf_bytes(&call->lock_id))
+    buf_add(&request->lock_id, LOCKS, strlen(LOCKS));
+    buf_add(&request->lock_id, ret->group.data, ret->group.size);
+    error = lock_name_is_tree(buf_bytes(&request->lock_id))
                 ? "that is the lock of all groups"
-                : lockid_problem(buf_bytes(&call->lock_id));
-    if (wrong != NULL)
-        call_problem(call, &PROBLEM_BAD_LOCK_ID, "the group can't be a part of a lock's name: %s",
-                     wrong);
-    bool may = wrong == NULL && access_may_change(call, buf_bytes(&call->lock_id), ret->id);
+                : lockid_problem(buf_bytes(&request->lock_id));
+    if (error != NULL)
+        problem_respond(request, &PROBLEM_BAD_LOCK_ID,
+                        "the group can't be a part of a lock's name: %s", error);
+    bool may = error == NULL && auth_require_change(request, buf_bytes(&request->lock_id), ret->id);
     if (!may)
         fleet_body_deinit(ret);
     return may;
 }
 
-static void refuse_slot(struct call *call, const Hf__Hold *holder, const char *why)
+static void refuse_slot(struct call *request, const Hf__Hold *holder, const char *why)
 {
     struct buf machine = BUF_INIT;
     if (holder != NULL)
         owner_show(pack_bytes(holder->owner), &machine);
     if (why != NULL)
-        call_problem(call, &PROBLEM_HELD, "%s", why);
+        problem_respond(request, &PROBLEM_HELD, "%s", why);
     else if (holder == NULL)
-        call_problem(
-            call, &PROBLEM_HELD,
+        problem_respond(
+            request, &PROBLEM_HELD,
             "no slot of this group is free: somebody waits for it, or for all groups, or had "
             "it a moment ago");
     else
-        call_problem(call, &PROBLEM_HELD, "all slots of this group are taken, one by %.*s",
-                     (int)machine.size, (const char *)machine.data);
+        problem_respond(request, &PROBLEM_HELD, "all slots of this group are taken, one by %.*s",
+                        (int)machine.size, (const char *)machine.data);
     buf_deinit(&machine);
 }
 
-void handle_pre_reboot(struct call *call)
+void handle_pre_reboot(struct call *request)
 {
-    const struct options *o = call->gw->options;
+    const struct options *o = request->gw->options;
     struct fleet_body machine;
-    if (!read_machine(call, &machine))
+    if (!read_machine(request, &machine))
         return;
-    const struct acquire_terms terms = {
+    const struct acquire_params params = {
         .note = bytes_str("reboots"),
         .ttl_ms = o->fleetlock_lease_ms,
         .mode = WIRE_MODE_EXCLUSIVE,
         .limit = fleet_slots_of(&o->fleetlock_slots, machine.group),
     };
-    acquire_begin(call, buf_bytes(&call->lock_id), machine.id, &terms, refuse_slot);
+    acquire_begin(request, buf_bytes(&request->lock_id), machine.id, &params, refuse_slot);
     fleet_body_deinit(&machine);
 }
 
 /* Handle a steady-state request that released nothing.  It succeeds unless another subject holds
  * the machine's slot. */
-static void
-answer_steady(struct call *call, const struct problem *p, const Hf__Hold *holder, const char *why)
+static void respond_steady(struct call *request,
+                           const struct problem *p,
+                           const Hf__Hold *holder,
+                           const char *why)
 {
     (void)holder;
     if (p == &PROBLEM_OTHER_SUBJECT) {
-        access_audit(call, "release", buf_bytes(&call->lock_id), why);
-        call_problem(call, p, "%s", why);
+        auth_audit_denial(request, "release", buf_bytes(&request->lock_id), why);
+        problem_respond(request, p, "%s", why);
         return;
     }
     struct buf o = json_begin();
     json_add_bool(&o, "released", false);
-    call_answer_json(call, 200, &o);
+    request_respond_json(request, 200, &o);
 }
 
-void handle_steady_state(struct call *call)
+void handle_steady_state(struct call *request)
 {
     struct fleet_body machine;
-    if (!read_machine(call, &machine))
+    if (!read_machine(request, &machine))
         return;
-    release_begin(call, buf_bytes(&call->lock_id), machine.id, answer_steady);
+    release_begin(request, buf_bytes(&request->lock_id), machine.id, respond_steady);
     fleet_body_deinit(&machine);
 }

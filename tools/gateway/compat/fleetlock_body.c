@@ -12,7 +12,7 @@ static struct bytes text_of(const json_t *object, const char *name)
     return bytes_of(json_string_value(value), json_string_length(value));
 }
 
-static const char *take(struct fleet_body *b)
+static const char *parse_params(struct fleet_body *b)
 {
     const json_t *machine = json_object_get(b->root, "client_params");
     if (b->root == NULL)
@@ -21,7 +21,7 @@ static const char *take(struct fleet_body *b)
         return "the body must be {\"client_params\": {\"id\": ..., \"group\": ...}}";
     b->id = text_of(machine, "id");
     b->group = text_of(machine, "group");
-    if (b->id.size == 0 || b->id.size > FLEET_ID_BYTES_MAX)
+    if (b->id.size == 0 || b->id.size > FLEETLOCK_ID_BYTES_MAX)
         return "client_params.id must be a text of 1 to 1024 bytes";
     if (!fleet_group_valid(b->group))
         return "client_params.group must be a text of letters, digits, dots and hyphens";
@@ -31,17 +31,17 @@ static const char *take(struct fleet_body *b)
 const char *fleet_body_read(struct buf *body, struct fleet_body *ret)
 {
     struct fleet_body b = {0};
-    const char *wrong = text_file_clean(body);
-    if (wrong != NULL)
-        return wrong;
+    const char *error = text_file_clean(body);
+    if (error != NULL)
+        return error;
     if (body->size > 0)
         b.root = json_loadb((const char *)body->data, body->size, JSON_REJECT_DUPLICATES, NULL);
-    wrong = take(&b);
-    if (wrong != NULL)
+    error = parse_params(&b);
+    if (error != NULL)
         fleet_body_deinit(&b);
     else
         *ret = b;
-    return wrong;
+    return error;
 }
 
 void fleet_body_deinit(struct fleet_body *b)

@@ -8,11 +8,11 @@
 
 #include "raftstore/base/buf.h"
 
-#define FLEET_ID_BYTES_MAX 1024u
+#define FLEETLOCK_ID_BYTES_MAX 1024u
 
 struct fleet_body {
     struct json_t *root; /* Owns the strings. */
-    struct bytes id;     /* 1..FLEET_ID_BYTES_MAX bytes. */
+    struct bytes id;     /* 1..FLEETLOCK_ID_BYTES_MAX bytes. */
     struct bytes group;  /* Validated by fleet_group_valid(). */
 };
 

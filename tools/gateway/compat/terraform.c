@@ -25,7 +25,7 @@
 /* Respond with the holder in Terraform's LockInfo format.  Terraform displays only the ID, so if
  * there is no holder, the ID carries the error message. */
 static void
-answer_locked(struct call *call, unsigned status, const Hf__Hold *holder, const char *why)
+respond_locked(struct call *request, unsigned status, const Hf__Hold *holder, const char *why)
 {
     struct buf o = json_begin(), owner = BUF_INIT;
     if (holder != NULL) {
@@ -38,76 +38,79 @@ answer_locked(struct call *call, unsigned status, const Hf__Hold *holder, const 
                       why != NULL ? why : "somebody waits for it, or had it a moment ago");
     }
     buf_deinit(&owner);
-    call_answer_json(call, status, &o);
+    request_respond_json(request, status, &o);
 }
 
-static void refuse_lock(struct call *call, const Hf__Hold *holder, const char *why)
+static void refuse_lock(struct call *request, const Hf__Hold *holder, const char *why)
 {
-    answer_locked(call, MHD_HTTP_LOCKED, holder, why);
+    respond_locked(request, MHD_HTTP_LOCKED, holder, why);
 }
 
 /* Parse and authorize a Terraform request.  Returns false after sending an error response. */
-static bool read_info(struct call *call, struct state_info *ret)
+static bool read_info(struct call *request, struct state_info *ret)
 {
-    const char *wrong = state_info_read(&call->body, ret);
-    if (wrong != NULL) {
-        call_problem(call, &PROBLEM_BAD_REQUEST, "%s", wrong);
+    const char *error = state_info_read(&request->body, ret);
+    if (error != NULL) {
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "%s", error);
         return false;
     }
-    if (access_may_change(call, buf_bytes(&call->lock_id), ret->id))
+    if (auth_require_change(request, buf_bytes(&request->lock_id), ret->id))
         return true;
     state_info_deinit(ret);
     return false;
 }
 
-void handle_state_lock(struct call *call)
+void handle_terraform_lock(struct call *request)
 {
     struct state_info info;
     struct buf note = BUF_INIT;
-    if (!read_info(call, &info))
+    if (!read_info(request, &info))
         return;
     state_info_note(&info, &note);
-    const struct acquire_terms terms = {
+    const struct acquire_params params = {
         .note = buf_bytes(&note),
-        .ttl_ms = call->gw->options->terraform_lease_ms,
+        .ttl_ms = request->gw->options->terraform_lease_ms,
         .mode = WIRE_MODE_EXCLUSIVE,
     };
     if (info.id.size > 0)
-        acquire_begin(call, buf_bytes(&call->lock_id), info.id, &terms, refuse_lock);
+        acquire_begin(request, buf_bytes(&request->lock_id), info.id, &params, refuse_lock);
     else
-        call_problem(call, &PROBLEM_BAD_REQUEST,
-                     "there is no ID: locks are taken here, but no state is kept; that is the "
-                     "business of `address`");
+        problem_respond(request, &PROBLEM_BAD_REQUEST,
+                        "there is no ID: locks are taken here, but no state is kept; that is the "
+                        "business of `address`");
     buf_deinit(&note);
     state_info_deinit(&info);
 }
 
 /* Handle an unlock that released nothing.  Unlocking a free lock succeeds, because the request may
  * be a retry. */
-static void
-answer_unlocked(struct call *call, const struct problem *p, const Hf__Hold *holder, const char *why)
+static void respond_unlocked(struct call *request,
+                             const struct problem *p,
+                             const Hf__Hold *holder,
+                             const char *why)
 {
-    struct bytes lock_id = buf_bytes(&call->lock_id);
-    if (p == &PROBLEM_OTHER_SUBJECT && access_could(call, POLICY_BREAK, lock_id)) {
-        break_begin(call, lock_id, WIRE_SHOWN_TOKEN(holder),
+    struct bytes lock_id = buf_bytes(&request->lock_id);
+    if (p == &PROBLEM_OTHER_SUBJECT && auth_permits(request, POLICY_BREAK, lock_id)) {
+        break_begin(request, lock_id, WIRE_SHOWN_TOKEN(holder),
                     bytes_str("unlocked by Terraform's protocol"));
     } else if (p == &PROBLEM_OTHER_SUBJECT) {
-        access_audit(call, "release", lock_id, why);
-        call_problem(call, p, "%s: to end that, the policy must allow you to break locks", why);
+        auth_audit_denial(request, "release", lock_id, why);
+        problem_respond(request, p, "%s: to end that, the policy must allow you to break locks",
+                        why);
     } else if (holder != NULL) {
-        answer_locked(call, MHD_HTTP_CONFLICT, holder, NULL);
+        respond_locked(request, MHD_HTTP_CONFLICT, holder, NULL);
     } else {
         struct buf o = json_begin();
         json_add_bool(&o, "released", false);
-        call_answer_json(call, 200, &o);
+        request_respond_json(request, 200, &o);
     }
 }
 
-void handle_state_unlock(struct call *call)
+void handle_terraform_unlock(struct call *request)
 {
     struct state_info info;
-    if (!read_info(call, &info))
+    if (!read_info(request, &info))
         return;
-    release_begin(call, buf_bytes(&call->lock_id), info.id, answer_unlocked);
+    release_begin(request, buf_bytes(&request->lock_id), info.id, respond_unlocked);
     state_info_deinit(&info);
 }

@@ -11,7 +11,7 @@
 static const char *const members[] = {"Who", "Operation", "Version", "Info", "Path"};
 #define MEMBERS (sizeof members / sizeof members[0])
 
-static const char *take(struct state_info *info)
+static const char *parse_id(struct state_info *info)
 {
     const json_t *id = json_object_get(info->root, "ID");
     if (!json_is_object(info->root))
@@ -25,16 +25,16 @@ static const char *take(struct state_info *info)
 const char *state_info_read(struct buf *body, struct state_info *ret)
 {
     struct state_info info = {0};
-    const char *wrong = text_file_clean(body);
-    if (wrong == NULL && body->size > 0) {
+    const char *error = text_file_clean(body);
+    if (error == NULL && body->size > 0) {
         info.root = json_loadb((const char *)body->data, body->size, JSON_REJECT_DUPLICATES, NULL);
-        wrong = take(&info);
+        error = parse_id(&info);
     }
-    if (wrong != NULL)
+    if (error != NULL)
         state_info_deinit(&info);
     else
         *ret = info;
-    return wrong;
+    return error;
 }
 
 void state_info_deinit(struct state_info *info)

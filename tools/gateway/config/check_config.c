@@ -63,19 +63,19 @@ static void check_key_file(const struct jwks_place *place)
 static void check_keys(const struct options *o)
 {
     const struct jwks_place place = {o->jwks, o->jwks_ca, o->jwks_token_file};
-    const char *wrong = NULL;
-    char *sentence = NULL;
+    const char *error = NULL;
+    char *message = NULL;
     if (o->jwks == NULL)
         return;
     option_reader_go_to("jwks", 0);
-    if (jwks_place_check(&place, &wrong) < 0)
-        (void)option_refuse_url("jwks", o->jwks, wrong);
+    if (jwks_place_check(&place, &error) < 0)
+        (void)option_refuse_url("jwks", o->jwks, error);
     else if (!jwks_location_is_url(o->jwks))
         check_key_file(&place);
     if (o->jwks_token_file != NULL) {
         option_reader_go_to("jwks-token-file", 0);
-        option_check_result("--jwks-token-file", jwks_token_check(o->jwks_token_file, &sentence),
-                            &sentence);
+        option_check_result("--jwks-token-file", jwks_token_check(o->jwks_token_file, &message),
+                            &message);
     }
 }
 
@@ -87,8 +87,8 @@ static void check_passwords(const struct options *o)
         return;
     option_reader_go_to("passwords", 0);
     int rv = passwords_load(o->passwords, &passwords, &why);
-    char *sentence = rv < 0 ? xasprintf("%s: %s", o->passwords, why) : NULL;
-    option_check_result("--passwords", rv, &sentence);
+    char *message = rv < 0 ? xasprintf("%s: %s", o->passwords, why) : NULL;
+    option_check_result("--passwords", rv, &message);
     free(why);
     passwords_free(passwords);
 }
@@ -115,7 +115,7 @@ static void check_telemetry(const struct options *o)
     otlp_check(NULL, &otlp);
 }
 
-void check_gateway(const struct options *o)
+void check_gateway_config(const struct options *o)
 {
     check_addresses(o);
     check_certificates(o);

@@ -8,6 +8,6 @@
  * and DNS.  Does not contact the JWKS server.
  *
  * @o: the options, which may be only partly parsed. */
-void check_gateway(const struct options *o);
+void check_gateway_config(const struct options *o);
 
 #endif

@@ -14,11 +14,11 @@ bool fleet_group_valid(struct bytes name)
     return name.size > 0;
 }
 
-static struct fleet_group *find(const struct fleet_slots *slots, struct bytes name)
+static struct fleetlock_group *find(const struct fleet_slots *slots, struct bytes name)
 {
     for (unsigned i = 0; i < slots->n_groups; i++)
         if (bytes_equal(slots->groups[i].name, name))
-            return (struct fleet_group *)(uintptr_t)&slots->groups[i];
+            return (struct fleetlock_group *)(uintptr_t)&slots->groups[i];
     return NULL;
 }
 
@@ -36,17 +36,17 @@ const char *fleet_slots_add(struct fleet_slots *slots, const char *text)
     }
     if (!fleet_group_valid(name))
         return "a group has letters, digits, dots and hyphens only";
-    struct fleet_group *group = find(slots, name);
+    struct fleetlock_group *group = find(slots, name);
     if (group == NULL && slots->n_groups == FLEET_GROUPS_MAX)
         return "that is one more than the 64 groups there can be";
     if (group == NULL)
         group = &slots->groups[slots->n_groups++];
-    *group = (struct fleet_group){name, (uint32_t)n};
+    *group = (struct fleetlock_group){name, (uint32_t)n};
     return NULL;
 }
 
 uint32_t fleet_slots_of(const struct fleet_slots *slots, struct bytes group)
 {
-    const struct fleet_group *found = find(slots, group);
+    const struct fleetlock_group *found = find(slots, group);
     return found != NULL ? found->n : slots->others != 0 ? slots->others : 1;
 }

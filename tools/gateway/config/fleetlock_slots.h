@@ -7,7 +7,7 @@
 #define FLEET_GROUPS_MAX 64u /* Maximum number of groups with an explicit slot count. */
 
 struct fleet_slots {
-    struct fleet_group {
+    struct fleetlock_group {
         struct bytes name; /* Points into the option value. */
         uint32_t n;
     } groups[FLEET_GROUPS_MAX];

@@ -229,7 +229,7 @@ static int add_audience(const char *value, struct options *o)
 static int one_option(int option, const char *value, struct options *o)
 {
     uint64_t n;
-    const char *wrong;
+    const char *error;
     const char **plain = plain_option(option, o);
     if (plain != NULL) {
         *plain = value;
@@ -243,8 +243,8 @@ static int one_option(int option, const char *value, struct options *o)
     case OPT_AUDIENCE:
         return add_audience(value, o);
     case OPT_ALLOW_ORIGIN:
-        wrong = origins_add(&o->origins, value);
-        return wrong == NULL ? -1 : option_refuse("--allow-origin %s: %s", value, wrong);
+        error = origins_add(&o->origins, value);
+        return error == NULL ? -1 : option_refuse("--allow-origin %s: %s", value, error);
     case OPT_NO_AUTH:
         o->no_auth = true;
         return -1;
@@ -263,8 +263,8 @@ static int one_option(int option, const char *value, struct options *o)
         o->leeway_s = (uint32_t)(n / 1000);
         return -1;
     case OPT_FLEETLOCK_SLOTS:
-        wrong = fleet_slots_add(&o->fleetlock_slots, value);
-        return wrong == NULL ? -1 : option_refuse("--fleetlock-slots %s: %s", value, wrong);
+        error = fleet_slots_add(&o->fleetlock_slots, value);
+        return error == NULL ? -1 : option_refuse("--fleetlock-slots %s: %s", value, error);
     case OPT_FLEETLOCK_LEASE:
         return lease("fleetlock-lease", value, &o->fleetlock_lease_ms);
     case OPT_TERRAFORM_LEASE:
@@ -364,10 +364,10 @@ static int rule_no_auth(const struct options *o)
 
 static int rule_spans(const struct options *o)
 {
-    const char *wrong = NULL;
+    const char *error = NULL;
     option_reader_go_to("otlp", 0);
-    if (o->otlp != NULL && otlp_check_url(o->otlp, o->insecure, &wrong) < 0)
-        return option_refuse_url("otlp", o->otlp, wrong);
+    if (o->otlp != NULL && otlp_check_url(o->otlp, o->insecure, &error) < 0)
+        return option_refuse_url("otlp", o->otlp, error);
     if (o->otlp == NULL && !otel_wants_spans() &&
         (o->otlp_ca != NULL || o->otlp_headers != NULL || o->trace_ratio > 0))
         return option_refuse("--otlp-ca, --otlp-headers and --trace-ratio belong to --otlp");

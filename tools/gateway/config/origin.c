@@ -50,9 +50,9 @@ const char *origin_parse(const char *text, char *ret)
     if (size > 0 && ret[size - 1] == '/')
         ret[size - 1] = '\0';
     if (*end == ':') {
-        const char *wrong = check_port(end + 1);
-        if (wrong != NULL)
-            return wrong;
+        const char *error = check_port(end + 1);
+        if (error != NULL)
+            return error;
         bool own = (n_scheme == 4 && strcmp(end, ":80") == 0 && strncmp(ret, "http", 4) == 0) ||
                    (n_scheme == 5 && strcmp(end, ":443") == 0 && strncmp(ret, "https", 5) == 0);
         *end = own ? '\0' : ':';
@@ -69,12 +69,12 @@ const char *origins_add(struct origins *origins, const char *text)
         origins->any = true;
         return NULL;
     }
-    const char *wrong = origin_parse(text, origin);
-    if (wrong == NULL && origins->n == ORIGINS_MAX)
-        wrong = "that is one more than the 32 there can be";
-    if (wrong == NULL)
+    const char *error = origin_parse(text, origin);
+    if (error == NULL && origins->n == ORIGINS_MAX)
+        error = "that is one more than the 32 there can be";
+    if (error == NULL)
         origins->list[origins->n++] = xstrdup(origin);
-    return wrong;
+    return error;
 }
 
 bool origins_name(const struct origins *origins, const char *origin)

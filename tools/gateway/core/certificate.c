@@ -31,7 +31,7 @@ static void pair_free(struct pair *p)
     free(p);
 }
 
-static int take(struct pair *p, const struct pem_pair *files)
+static int import_pair(struct pair *p, const struct pem_pair *files)
 {
     int rv = gnutls_privkey_init(&p->key);
     if (rv == 0)
@@ -50,7 +50,7 @@ int certificate_load(const char *cert, const char *key, char **ret_message)
     if (rv < 0)
         return rv;
     struct pair *p = xcalloc(1, sizeof *p);
-    int error = take(p, &files);
+    int error = import_pair(p, &files);
     time_t end_s = gnutls_x509_crt_get_expiration_time(files.chain[0]);
     pem_pair_deinit(&files);
     if (error < 0) {

@@ -7,10 +7,10 @@
 
 /* Check for certificate expiry now and every second until gateway_stop().  The certificates must be
  * loaded and the timers initialized. */
-void expiry_start(struct gateway *gw);
+void certificate_expiry_start(struct gateway *gw);
 
 /* Reset the warning interval after a certificate reload, so that the next check can warn
  * immediately. */
-void expiry_renewed(struct gateway *gw);
+void certificate_expiry_reset(struct gateway *gw);
 
 #endif

@@ -39,7 +39,7 @@ struct acquire_any;
 struct guard;
 struct metrics;
 struct server;
-struct share;
+struct subject_quota;
 struct show;
 struct streams;
 TAILQ_HEAD(acquire_list, acquire);
@@ -47,8 +47,8 @@ TAILQ_HEAD(acquire_any_list, acquire_any);
 
 /* The last expiry warning logged for a certificate. */
 struct expiry {
-    int64_t told_s; /* Time of the last warning in seconds since the epoch, or 0 if none. */
-    bool ended;     /* The last warning reported that the certificate has expired. */
+    int64_t warned_s; /* Time of the last warning in seconds since the epoch, or 0 if none. */
+    bool ended;       /* The last warning reported that the certificate has expired. */
 };
 
 struct gateway {
@@ -61,7 +61,7 @@ struct gateway {
     struct server *server;         /* The HTTP server. */
     struct streams *streams;       /* Open server-sent event streams. */
     struct metrics *metrics;
-    struct share *shares; /* In-flight request counts by subject (http/subject_quota.h). */
+    struct subject_quota *quotas; /* In-flight request counts by subject (http/subject_quota.h). */
     /* Process start time, cached so that the metric is stable; 0 until first read. */
     uint64_t process_start_ns;
     struct audit *audit;  /* NULL if the audit log is disabled. */

@@ -11,7 +11,7 @@ static uint64_t key_of(struct bytes path, struct bytes owner)
 
 /* Return the cache slot for a key.  The high bits are folded in because FNV mixes its low bits
  * poorly. */
-static struct grant *place_of(struct grants *g, uint64_t key)
+static struct grant *slot_of(struct grants *g, uint64_t key)
 {
     return &g->places[(key ^ key >> 32) % GRANTS_PLACES];
 }
@@ -19,17 +19,17 @@ static struct grant *place_of(struct grants *g, uint64_t key)
 uint64_t grants_take(struct grants *g, struct bytes path, struct bytes owner)
 {
     uint64_t key = key_of(path, owner);
-    struct grant *place = place_of(g, key);
-    uint64_t token = place->key == key ? place->token : 0;
+    struct grant *slot = slot_of(g, key);
+    uint64_t token = slot->key == key ? slot->token : 0;
     if (token != 0)
-        *place = (struct grant){0};
+        *slot = (struct grant){0};
     return token;
 }
 
 void grants_add(struct grants *g, struct bytes path, struct bytes owner, uint64_t token)
 {
     uint64_t key = key_of(path, owner);
-    struct grant *place = place_of(g, key);
-    bool renewed = place->key == key && place->token == token;
-    *place = renewed ? (struct grant){0} : (struct grant){key, token};
+    struct grant *slot = slot_of(g, key);
+    bool renewed = slot->key == key && slot->token == token;
+    *slot = renewed ? (struct grant){0} : (struct grant){key, token};
 }

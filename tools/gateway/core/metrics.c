@@ -8,33 +8,33 @@
 static const double bounds[METRICS_BUCKETS] = {0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05,
                                                0.1,    0.25,  0.5,    1,     2.5,  5,     10};
 
-const char *call_kind_name(enum call_kind kind)
+const char *endpoint_name(enum endpoint_kind kind)
 {
-    static const char *const names[CALL_KINDS] = {
-        [CALL_KIND_OTHER] = "other",
+    static const char *const names[N_ENDPOINTS] = {
+        [ENDPOINT_OTHER] = "other",
         [CALL_KIND_ACQUIRE] = "acquire",
-        [CALL_KIND_ACQUIRE_ANY] = "acquire_any",
-        [CALL_KIND_RELEASE] = "release",
-        [CALL_KIND_RENEW] = "renew",
-        [CALL_KIND_BREAK] = "break",
-        [CALL_KIND_PRE_REBOOT] = "pre_reboot",
-        [CALL_KIND_STEADY_STATE] = "steady_state",
-        [CALL_KIND_STATE_LOCK] = "terraform_lock",
-        [CALL_KIND_STATE_UNLOCK] = "terraform_unlock",
+        [ENDPOINT_ACQUIRE_ANY] = "acquire_any",
+        [ENDPOINT_RELEASE] = "release",
+        [ENDPOINT_RENEW] = "renew",
+        [ENDPOINT_BREAK] = "break",
+        [ENDPOINT_PRE_REBOOT] = "pre_reboot",
+        [ENDPOINT_STEADY_STATE] = "steady_state",
+        [ENDPOINT_TERRAFORM_LOCK] = "terraform_lock",
+        [ENDPOINT_TERRAFORM_UNLOCK] = "terraform_unlock",
         [CALL_KIND_SHOW] = "show",
-        [CALL_KIND_LIST] = "list",
-        [CALL_KIND_EVENTS] = "events",
-        [CALL_KIND_HEALTH] = "healthz",
-        [CALL_KIND_READY] = "readyz",
-        [CALL_KIND_METRICS] = "metrics",
-        [CALL_KIND_OPENAPI] = "openapi",
-        [CALL_KIND_UI] = "ui",
-        [CALL_KIND_PREFLIGHT] = "preflight",
+        [ENDPOINT_LIST] = "list",
+        [ENDPOINT_EVENTS] = "events",
+        [ENDPOINT_HEALTH] = "healthz",
+        [ENDPOINT_READY] = "readyz",
+        [ENDPOINT_METRICS] = "metrics",
+        [ENDPOINT_OPENAPI] = "openapi",
+        [ENDPOINT_UI] = "ui",
+        [ENDPOINT_PREFLIGHT] = "preflight",
     };
     return names[kind];
 }
 
-void metrics_answered(struct metrics *m, enum call_kind kind, unsigned status, uint64_t took_ns)
+void metrics_answered(struct metrics *m, enum endpoint_kind kind, unsigned status, uint64_t took_ns)
 {
     double seconds = (double)took_ns / (double)NS_PER_S;
     unsigned i = 0;
@@ -51,7 +51,7 @@ static void write_requests(const struct metrics *m, struct buf *out)
 {
     struct prometheus p =
         prometheus_begin(out, "holdfast_gateway_requests_total", "counter", "Answered requests.");
-    for (unsigned k = 0; k < CALL_KINDS; k++) {
+    for (unsigned k = 0; k < N_ENDPOINTS; k++) {
         for (unsigned s = 0; s < METRICS_STATUS_MAX; s++) {
             char status[16];
             /* Export status 200 even at zero: rate() needs an initial sample. */
@@ -59,7 +59,7 @@ static void write_requests(const struct metrics *m, struct buf *out)
                 continue;
             (void)snprintf(status, sizeof status, "%u", s);
             prometheus_sample(&p, "");
-            prometheus_label(&p, "call", bytes_str(call_kind_name((enum call_kind)k)));
+            prometheus_label(&p, "call", bytes_str(endpoint_name((enum endpoint_kind)k)));
             prometheus_label(&p, "status", bytes_str(status));
             prometheus_u64(&p, m->requests[k][s]);
         }
@@ -71,8 +71,8 @@ static void write_durations(const struct metrics *m, struct buf *out)
     struct prometheus p =
         prometheus_begin(out, "holdfast_gateway_request_duration_seconds", "histogram",
                          "From a request's head to its answer; waiting for a lock included.");
-    for (unsigned k = 0; k < CALL_KINDS; k++) {
-        struct bytes call = bytes_str(call_kind_name((enum call_kind)k));
+    for (unsigned k = 0; k < N_ENDPOINTS; k++) {
+        struct bytes request = bytes_str(endpoint_name((enum endpoint_kind)k));
         uint64_t n = 0;
         for (unsigned i = 0; i <= METRICS_BUCKETS; i++) {
             char bound[16] = "+Inf";
@@ -80,15 +80,15 @@ static void write_durations(const struct metrics *m, struct buf *out)
                 (void)snprintf(bound, sizeof bound, "%g", bounds[i]);
             n += m->buckets[k][i];
             prometheus_sample(&p, "_bucket");
-            prometheus_label(&p, "call", call);
+            prometheus_label(&p, "call", request);
             prometheus_label(&p, "le", bytes_str(bound));
             prometheus_u64(&p, n);
         }
         prometheus_sample(&p, "_sum");
-        prometheus_label(&p, "call", call);
+        prometheus_label(&p, "call", request);
         prometheus_seconds(&p, m->took_ns[k]);
         prometheus_sample(&p, "_count");
-        prometheus_label(&p, "call", call);
+        prometheus_label(&p, "call", request);
         prometheus_u64(&p, n);
     }
 }

@@ -6,38 +6,38 @@
 
 #include <stdint.h>
 
-enum call_kind {
-    CALL_KIND_OTHER = 0, /* Unknown path or method. */
+enum endpoint_kind {
+    ENDPOINT_OTHER = 0, /* Unknown path or method. */
     CALL_KIND_ACQUIRE,
-    CALL_KIND_ACQUIRE_ANY,
-    CALL_KIND_RELEASE,
-    CALL_KIND_RENEW,
-    CALL_KIND_BREAK,
-    CALL_KIND_PRE_REBOOT,
-    CALL_KIND_STEADY_STATE,
-    CALL_KIND_STATE_LOCK,
-    CALL_KIND_STATE_UNLOCK,
+    ENDPOINT_ACQUIRE_ANY,
+    ENDPOINT_RELEASE,
+    ENDPOINT_RENEW,
+    ENDPOINT_BREAK,
+    ENDPOINT_PRE_REBOOT,
+    ENDPOINT_STEADY_STATE,
+    ENDPOINT_TERRAFORM_LOCK,
+    ENDPOINT_TERRAFORM_UNLOCK,
     CALL_KIND_SHOW,
-    CALL_KIND_LIST,
-    CALL_KIND_EVENTS,
-    CALL_KIND_HEALTH,
-    CALL_KIND_READY,
-    CALL_KIND_METRICS,
-    CALL_KIND_OPENAPI,
-    CALL_KIND_UI,
-    CALL_KIND_PREFLIGHT,
-    CALL_KINDS,
+    ENDPOINT_LIST,
+    ENDPOINT_EVENTS,
+    ENDPOINT_HEALTH,
+    ENDPOINT_READY,
+    ENDPOINT_METRICS,
+    ENDPOINT_OPENAPI,
+    ENDPOINT_UI,
+    ENDPOINT_PREFLIGHT,
+    N_ENDPOINTS,
 };
 
-const char *call_kind_name(enum call_kind kind);
+const char *endpoint_name(enum endpoint_kind kind);
 
 #define METRICS_STATUS_MAX 600u
 #define METRICS_BUCKETS    14u
 
 struct metrics {
-    uint64_t requests[CALL_KINDS][METRICS_STATUS_MAX];
-    uint64_t buckets[CALL_KINDS][METRICS_BUCKETS + 1]; /* The last bucket is +Inf. */
-    uint64_t took_ns[CALL_KINDS];
+    uint64_t requests[N_ENDPOINTS][METRICS_STATUS_MAX];
+    uint64_t buckets[N_ENDPOINTS][METRICS_BUCKETS + 1]; /* The last bucket is +Inf. */
+    uint64_t took_ns[N_ENDPOINTS];
     uint64_t hang_ups;     /* Clients that disconnected before the response. */
     uint64_t timed_out;    /* Connections closed on a timeout. */
     uint64_t evicted;      /* Idle or slow connections closed to make room. */
@@ -51,7 +51,10 @@ struct metrics {
 };
 
 /* Record the status and duration of a completed request. */
-void metrics_answered(struct metrics *m, enum call_kind kind, unsigned status, uint64_t took_ns);
+void metrics_answered(struct metrics *m,
+                      enum endpoint_kind kind,
+                      unsigned status,
+                      uint64_t took_ns);
 
 void metrics_write(const struct metrics *m, struct buf *out);
 

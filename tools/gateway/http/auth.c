@@ -14,20 +14,20 @@
 /* A request that waits for a JWKS refresh.  Outlives the request if the client disconnects. */
 struct keys_wait {
     struct jwks_waiter waiter;
-    struct call *call; /* NULL after the client disconnects. */
-    void (*next)(struct call *call);
+    struct call *request; /* NULL after the client disconnects. */
+    void (*next)(struct call *request);
 };
 
-static const char *header(const struct call *call, const char *name)
+static const char *header(const struct call *request, const char *name)
 {
-    return MHD_lookup_connection_value(call->mhd, MHD_HEADER_KIND, name);
+    return MHD_lookup_connection_value(request->mhd, MHD_HEADER_KIND, name);
 }
 
 /* Add the client address, such as "192.0.2.1:4711", to an audit record. */
-static void add_client(struct buf *line, const struct call *call)
+static void add_client(struct buf *line, const struct call *request)
 {
     const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(call->mhd, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
+        MHD_get_connection_info(request->mhd, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
     char host[INET6_ADDRSTRLEN + 2], port[8], text[sizeof host + sizeof port + 4];
     socklen_t size;
     if (info == NULL || info->client_addr == NULL)
@@ -42,47 +42,47 @@ static void add_client(struct buf *line, const struct call *call)
 }
 
 /* Add the subject, client address and trace ID to an audit record. */
-static void add_caller(struct buf *line, const struct call *call)
+static void add_caller(struct buf *line, const struct call *request)
 {
     char id[TRACE_ID_HEX + 1];
-    if (call->caller != NULL)
-        audit_bytes(line, "subject", call_subject(call));
-    add_client(line, call);
-    audit_text(line, "trace_id", trace_hex(call->trace.trace_id, TRACE_ID_BYTES, id));
+    if (request->caller != NULL)
+        audit_bytes(line, "subject", request_subject(request));
+    add_client(line, request);
+    audit_text(line, "trace_id", trace_hex(request->trace.trace_id, TRACE_ID_BYTES, id));
 }
 
-void access_audit(const struct call *call,
-                  const char *what,
-                  struct bytes lock_id,
-                  const char *reason)
+void auth_audit_denial(const struct call *request,
+                       const char *what,
+                       struct bytes lock_id,
+                       const char *reason)
 {
-    struct audit *audit = call->gw->audit;
+    struct audit *audit = request->gw->audit;
     if (audit == NULL)
         return;
     struct buf *line = audit_begin(audit, "denied");
     audit_text(line, "by", "gateway");
     audit_text(line, "what", what);
     audit_bytes(line, "path", lock_id);
-    add_caller(line, call);
+    add_caller(line, request);
     audit_text(line, "reason", reason);
     audit_end(audit);
 }
 
-void access_audit_break(const struct call *call,
-                        struct bytes lock_id,
-                        uint64_t token,
-                        struct bytes reason)
+void auth_audit_break(const struct call *request,
+                      struct bytes lock_id,
+                      uint64_t token,
+                      struct bytes reason)
 {
-    struct audit *audit = call->gw->audit;
+    struct audit *audit = request->gw->audit;
     LOG_INFO("asked to break a lock", "lock=%s token=%llu subject=%s reason=%s", log_quote(lock_id),
-             (unsigned long long)token, log_quote(call_subject(call)), log_quote(reason));
+             (unsigned long long)token, log_quote(request_subject(request)), log_quote(reason));
     if (audit == NULL)
         return;
     struct buf *line = audit_begin(audit, "break");
     audit_text(line, "by", "gateway");
     audit_bytes(line, "path", lock_id);
     audit_u64(line, "token", token);
-    add_caller(line, call);
+    add_caller(line, request);
     audit_bytes(line, "reason", reason);
     audit_end(audit);
 }
@@ -90,23 +90,24 @@ void access_audit_break(const struct call *call,
 /* Send the error response for an authentication, authorization or rate limit failure.  `what` (the
  * policy verb or request kind) and `lock_id` are for the audit log. */
 static void
-refuse(struct call *call, const struct guard_refusal *r, const char *what, struct bytes lock_id)
+refuse(struct call *request, const struct guard_refusal *r, const char *what, struct bytes lock_id)
 {
     const struct problem *p = r->status == 401   ? &PROBLEM_UNAUTHORIZED
                               : r->status == 403 ? &PROBLEM_FORBIDDEN
                               : r->status == 429 ? &PROBLEM_RATE
                                                  : &PROBLEM_NO_KEYS;
-    call->rates[CALL_RATE_ADDRESS] = r->failed;
+    request->rates[REQUEST_RATE_ADDRESS] = r->failed;
     if (r->challenge[0] != '\0')
-        call_header(call, "WWW-Authenticate", "%s", r->challenge);
+        request_header(request, "WWW-Authenticate", "%s", r->challenge);
     if (r->retry_after_s != 0)
-        call_header(call, "Retry-After", "%llu", (unsigned long long)r->retry_after_s);
+        request_header(request, "Retry-After", "%llu", (unsigned long long)r->retry_after_s);
     if (r->status == 401 || r->status == 403)
-        access_audit(call, what, lock_id, r->reason[0] != '\0' ? r->reason : r->detail);
-    if (r->status == 403 && call->kind == CALL_KIND_ACQUIRE_ANY && lock_id.size > 0)
-        call_problem(call, p, "%s: %.*s", r->detail, (int)lock_id.size, (const char *)lock_id.data);
+        auth_audit_denial(request, what, lock_id, r->reason[0] != '\0' ? r->reason : r->detail);
+    if (r->status == 403 && request->kind == ENDPOINT_ACQUIRE_ANY && lock_id.size > 0)
+        problem_respond(request, p, "%s: %.*s", r->detail, (int)lock_id.size,
+                        (const char *)lock_id.data);
     else
-        call_problem(call, p, "%s", r->detail);
+        problem_respond(request, p, "%s", r->detail);
 }
 
 /* ---- Cross-site request protection for --no-auth ----------------------------------------- */
@@ -136,9 +137,9 @@ static bool is_loopback_host(const char *host)
 }
 
 /* Return true if `origin` is the gateway's own origin when it is reached as `host`. */
-static bool is_own_origin(const struct call *call, const char *origin, const char *host)
+static bool is_own_origin(const struct call *request, const char *origin, const char *host)
 {
-    const char *scheme = call->gw->options->tls_cert != NULL ? "https://" : "http://";
+    const char *scheme = request->gw->options->tls_cert != NULL ? "https://" : "http://";
     size_t n = strlen(scheme), n_host = host != NULL ? trimmed(host) : 0;
     return n_host > 0 && strncasecmp(origin, scheme, n) == 0 && trimmed(origin + n) == n_host &&
            strncasecmp(origin + n, host, n_host) == 0;
@@ -147,24 +148,24 @@ static bool is_own_origin(const struct call *call, const char *origin, const cha
 /* Detect a browser request made by a foreign web page.  A cross-origin request shows in Origin or
  * Sec-Fetch-Site, and DNS rebinding shows as a non-loopback name in Host.  Only the gateway's own
  * web UI is trusted. */
-static bool from_a_web_page(const struct call *call)
+static bool is_cross_site(const struct call *request)
 {
-    const char *host = header(call, MHD_HTTP_HEADER_HOST);
-    const char *origin = header(call, MHD_HTTP_HEADER_ORIGIN);
-    const char *site = header(call, "Sec-Fetch-Site");
-    return (origin != NULL && !is_own_origin(call, origin, host)) ||
+    const char *host = header(request, MHD_HTTP_HEADER_HOST);
+    const char *origin = header(request, MHD_HTTP_HEADER_ORIGIN);
+    const char *site = header(request, "Sec-Fetch-Site");
+    return (origin != NULL && !is_own_origin(request, origin, host)) ||
            (site != NULL && strcmp(site, "none") != 0 && strcmp(site, "same-origin") != 0) ||
            (host != NULL && !is_loopback_host(host));
 }
 
-bool access_may_open_page(struct call *call)
+bool auth_require_ui(struct call *request)
 {
-    const char *host = header(call, MHD_HTTP_HEADER_HOST);
-    if (!call->gw->options->no_auth || host == NULL || is_loopback_host(host))
+    const char *host = header(request, MHD_HTTP_HEADER_HOST);
+    if (!request->gw->options->no_auth || host == NULL || is_loopback_host(host))
         return true;
-    call_problem(call, &PROBLEM_FORBIDDEN,
-                 "without tokens this page is for the gateway's own machine: open it there, as "
-                 "http://localhost:PORT/ui");
+    problem_respond(request, &PROBLEM_FORBIDDEN,
+                    "without tokens this page is for the gateway's own machine: open it there, as "
+                    "http://localhost:PORT/ui");
     return false;
 }
 
@@ -172,114 +173,116 @@ bool access_may_open_page(struct call *call)
 
 static void on_keys(struct jwks_waiter *waiter);
 
-static void on_gone(struct call *call)
+static void on_gone(struct call *request)
 {
-    struct keys_wait *e = call->op;
-    e->call = NULL;
+    struct keys_wait *e = request->op;
+    e->request = NULL;
 }
 
-static void enter(struct call *call, struct keys_wait *again, void (*next)(struct call *call))
+static void
+authenticate(struct call *request, struct keys_wait *again, void (*next)(struct call *request))
 {
-    struct gateway *gw = call->gw;
+    struct gateway *gw = request->gw;
     struct guard_refusal refusal;
     int rv = 0;
-    if (call->caller == NULL) {
+    if (request->caller == NULL) {
         struct keys_wait *e = again == NULL ? xcalloc(1, sizeof *e) : NULL;
         if (e != NULL)
-            *e = (struct keys_wait){.waiter = {.fn = on_keys}, .call = call, .next = next};
-        rv = guard_authenticate(gw->guard, header(call, MHD_HTTP_HEADER_AUTHORIZATION),
-                                conn_peer(call->conn), e != NULL ? &e->waiter : NULL, &call->caller,
-                                &refusal);
+            *e = (struct keys_wait){.waiter = {.fn = on_keys}, .request = request, .next = next};
+        rv = guard_authenticate(gw->guard, header(request, MHD_HTTP_HEADER_AUTHORIZATION),
+                                conn_peer(request->conn), e != NULL ? &e->waiter : NULL,
+                                &request->caller, &refusal);
         if (rv == -EAGAIN) {
-            call->op = e;
-            call->on_gone = on_gone;
+            request->op = e;
+            request->on_gone = on_gone;
             return;
         }
         free(e);
     }
-    if (rv != 0 ||
-        !guard_take_subject(gw->guard, call->caller, &call->rates[CALL_RATE_SUBJECT], &refusal)) {
-        refuse(call, &refusal, call_kind_name(call->kind), buf_bytes(&call->lock_id));
-    } else if (!share_take(gw, call_subject(call), &call->share)) {
+    if (rv != 0 || !guard_take_subject(gw->guard, request->caller,
+                                       &request->rates[REQUEST_RATE_SUBJECT], &refusal)) {
+        refuse(request, &refusal, endpoint_name(request->kind), buf_bytes(&request->lock_id));
+    } else if (!subject_quota_acquire(gw, request_subject(request), &request->quota)) {
         refusal = (struct guard_refusal){
             .status = 429,
             .detail = "half of this gateway's connections are in use by requests of this subject",
             .retry_after_s = 1,
         };
-        refuse(call, &refusal, call_kind_name(call->kind), buf_bytes(&call->lock_id));
+        refuse(request, &refusal, endpoint_name(request->kind), buf_bytes(&request->lock_id));
     } else {
-        next(call);
+        next(request);
     }
 }
 
 static void on_keys(struct jwks_waiter *waiter)
 {
     struct keys_wait *e = (struct keys_wait *)(void *)waiter; /* `waiter` is the first member. */
-    struct call *call = e->call;
-    if (call != NULL) {
-        call->op = NULL;
-        call->on_gone = NULL;
-        enter(call, e, e->next);
+    struct call *request = e->request;
+    if (request != NULL) {
+        request->op = NULL;
+        request->on_gone = NULL;
+        authenticate(request, e, e->next);
     }
     free(e);
 }
 
-void access_look(struct call *call)
+void auth_precheck(struct call *request)
 {
     struct guard_refusal refusal;
-    int rv = guard_look(call->gw->guard, header(call, MHD_HTTP_HEADER_AUTHORIZATION),
-                        conn_peer(call->conn), &call->caller, &refusal);
+    int rv = guard_look(request->gw->guard, header(request, MHD_HTTP_HEADER_AUTHORIZATION),
+                        conn_peer(request->conn), &request->caller, &refusal);
     if (rv > 0)
-        refuse(call, &refusal, call_kind_name(call->kind), buf_bytes(&call->lock_id));
+        refuse(request, &refusal, endpoint_name(request->kind), buf_bytes(&request->lock_id));
 }
 
-void access_enter(struct call *call, void (*next)(struct call *call))
+void auth_admit(struct call *request, void (*next)(struct call *request))
 {
-    if (call->gw->options->no_auth && from_a_web_page(call)) {
-        access_audit(call, call_kind_name(call->kind), buf_bytes(&call->lock_id),
-                     "a web page, or another name than loopback's");
-        call_problem(call, &PROBLEM_FORBIDDEN,
-                     "without tokens no web pages but the gateway's own are served, and none but "
-                     "loopback names");
+    if (request->gw->options->no_auth && is_cross_site(request)) {
+        auth_audit_denial(request, endpoint_name(request->kind), buf_bytes(&request->lock_id),
+                          "a web page, or another name than loopback's");
+        problem_respond(
+            request, &PROBLEM_FORBIDDEN,
+            "without tokens no web pages but the gateway's own are served, and none but "
+            "loopback names");
         return;
     }
-    enter(call, NULL, next);
+    authenticate(request, NULL, next);
 }
 
 /* ---- Authorization ----------------------------------------------------------------------- */
 
-bool access_may(struct call *call, enum policy_verb verb, struct bytes lock_id)
+bool auth_require(struct call *request, enum policy_verb verb, struct bytes lock_id)
 {
     struct guard_refusal refusal;
-    if (guard_allows(call->gw->guard, call->caller, verb, lock_id, &refusal))
+    if (guard_allows(request->gw->guard, request->caller, verb, lock_id, &refusal))
         return true;
-    refuse(call, &refusal, policy_verb_name(verb), lock_id);
+    refuse(request, &refusal, policy_verb_name(verb), lock_id);
     return false;
 }
 
-bool access_may_change(struct call *call, struct bytes lock_id, struct bytes owner_id)
+bool auth_require_change(struct call *request, struct bytes lock_id, struct bytes owner_id)
 {
     struct guard_refusal refusal;
-    if (!guard_take_owner(call->gw->guard, call->caller, owner_id, &call->rates[CALL_RATE_OWNER],
-                          &refusal)) {
-        refuse(call, &refusal, NULL, lock_id);
+    if (!guard_take_owner(request->gw->guard, request->caller, owner_id,
+                          &request->rates[REQUEST_RATE_OWNER], &refusal)) {
+        refuse(request, &refusal, NULL, lock_id);
         return false;
     }
-    return access_may(call, POLICY_ACQUIRE, lock_id);
+    return auth_require(request, POLICY_ACQUIRE, lock_id);
 }
 
-void access_charge(struct call *call, struct bytes owner_id, unsigned times)
+void auth_charge(struct call *request, struct bytes owner_id, unsigned times)
 {
-    guard_charge(call->gw->guard, call->caller, owner_id, times, &call->rates[CALL_RATE_SUBJECT],
-                 &call->rates[CALL_RATE_OWNER]);
+    guard_charge(request->gw->guard, request->caller, owner_id, times,
+                 &request->rates[REQUEST_RATE_SUBJECT], &request->rates[REQUEST_RATE_OWNER]);
 }
 
-bool access_could(const struct call *call, enum policy_verb verb, struct bytes lock_id)
+bool auth_permits(const struct call *request, enum policy_verb verb, struct bytes lock_id)
 {
-    return guard_permits(call->gw->guard, call->caller, verb, lock_id);
+    return guard_permits(request->gw->guard, request->caller, verb, lock_id);
 }
 
-bool access_sees(const struct call *call, struct bytes lock_id)
+bool auth_can_see(const struct call *request, struct bytes lock_id)
 {
-    return guard_sees(call->gw->guard, call->caller, lock_id);
+    return guard_sees(request->gw->guard, request->caller, lock_id);
 }

@@ -11,7 +11,7 @@
 #include <sys/socket.h>
 
 #define DRAIN_QUIET_MS 1000
-#define REST_MS        500
+#define PARK_IDLE_MS   500
 #define PARKED_MAX     512u /* libmicrohttpd scans all suspended connections to resume one. */
 
 void conns_init(
@@ -24,7 +24,7 @@ void conns_init(
     cs->limit_ms[PHASE_IDLE] = idle_ms;
     cs->limit_ms[PHASE_BODY] = 20000;
     cs->limit_ms[PHASE_WORKING] = UINT64_MAX;
-    cs->limit_ms[PHASE_ANSWERING] = 60000;
+    cs->limit_ms[PHASE_RESPONDING] = 60000;
     for (unsigned i = 0; i < PHASES; i++)
         TAILQ_INIT(&cs->by_phase[i]);
 }
@@ -43,7 +43,7 @@ static void set_keepalive(int fd)
 }
 
 /* Return true if the socket has unread data. */
-static bool has_news(const struct conn *c)
+static bool has_unread_data(const struct conn *c)
 {
     int n = 0;
     return ioctl(c->fd, FIONREAD, &n) == 0 && n > 0;
@@ -56,11 +56,11 @@ static void make_room(struct conns *cs)
     struct conn *c;
     if (cs->n < cs->n_max - cs->n_max / 16)
         return;
-    static const enum phase order[] = {PHASE_FRESH, PHASE_IDLE, PHASE_BODY, PHASE_ANSWERING};
+    static const enum phase order[] = {PHASE_FRESH, PHASE_IDLE, PHASE_BODY, PHASE_RESPONDING};
     for (unsigned i = 0; i < sizeof order / sizeof order[0]; i++) {
         TAILQ_FOREACH(c, &cs->by_phase[order[i]], link)
         {
-            if (c->shut || has_news(c))
+            if (c->shut || has_unread_data(c))
                 continue;
             cs->metrics->evicted++;
             conn_shut(c);
@@ -71,7 +71,7 @@ static void make_room(struct conns *cs)
 
 /* Record the peer address for rate limiting.  IPv6 addresses are reduced to the /64 prefix, because
  * one client controls the whole prefix. */
-static void take_peer(struct conn *c)
+static void record_peer(struct conn *c)
 {
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(c->mhd, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
@@ -105,7 +105,7 @@ struct conn *conn_open(struct conns *cs, struct MHD_Connection *mhd)
     cs->n++;
     cs->metrics->connections = cs->n;
     set_keepalive(c->fd);
-    take_peer(c);
+    record_peer(c);
     return c;
 }
 
@@ -123,7 +123,7 @@ void conn_closed(struct conn *c)
 {
     struct conns *cs = c->conns;
     cs->n_busy -= is_busy(c);
-    cs->n_leaving -= c->leaving;
+    cs->n_park_pending -= c->park_pending;
     TAILQ_REMOVE(&cs->by_phase[c->phase], c, link);
     if (cs->n-- == cs->n_max)
         cs->on_work(cs->arg); /* libmicrohttpd resumes accepting only on its next run. */
@@ -175,17 +175,17 @@ void conns_drain(struct conns *cs)
     }
 }
 
-/* Return connections parked idle for REST_MS to libmicrohttpd, to make room under PARKED_MAX. */
+/* Return connections parked idle for PARK_IDLE_MS to libmicrohttpd, to make room under PARKED_MAX. */
 static void wake_old(struct conns *cs, uint64_t now)
 {
     struct conn *c, *next;
-    unsigned n = cs->n_resting; /* Parked connections are near the tail of the idle list. */
+    unsigned n = cs->n_idle_parked; /* Parked connections are near the tail of the idle list. */
     TAILQ_FOREACH_REVERSE_SAFE(c, &cs->by_phase[PHASE_IDLE], conn_list, link, next)
     {
         if (n == 0)
             return;
-        n -= c->resting;
-        if (c->resting && now - c->since_ms >= REST_MS)
+        n -= c->idle_parked;
+        if (c->idle_parked && now - c->since_ms >= PARK_IDLE_MS)
             conn_wake(c);
     }
 }
@@ -200,7 +200,8 @@ void conns_sweep(struct conns *cs)
         {
             if (cs->limit_ms[i] == UINT64_MAX || now - c->since_ms < cs->limit_ms[i])
                 break;
-            if (!c->spared && has_news(c)) { /* Serve a request that arrived before the timeout. */
+            if (!c->spared &&
+                has_unread_data(c)) { /* Serve a request that arrived before the timeout. */
                 c->spared = true;
                 continue;
             }
@@ -214,11 +215,11 @@ void conns_sweep(struct conns *cs)
 
 static void hung_up(struct conn *c)
 {
-    struct call *call = c->call;
-    assert(call != NULL); /* A suspended connection always has a request. */
+    struct call *request = c->request;
+    assert(request != NULL); /* A suspended connection always has a request. */
     c->conns->metrics->hang_ups++;
     c->shut = true;
-    c->conns->on_hang_up(call);
+    c->conns->on_hang_up(request);
     if (c->suspended)
         conn_resume(c); /* Let libmicrohttpd close the connection. */
 }
@@ -228,7 +229,7 @@ static bool watch(struct conn *c, int events);
 static void on_poll(uv_poll_t *poll, int status, int events)
 {
     struct conn *c = poll->data;
-    if (c->resting) {
+    if (c->idle_parked) {
         conn_wake(c); /* A new request or a disconnect. */
         return;
     }
@@ -284,14 +285,14 @@ void conn_wait(struct conn *c)
 {
     assert(!c->suspended);
     c->conns->n_busy -= is_busy(c);
-    c->suspended = c->leaving = true;
-    c->conns->n_leaving++;
+    c->suspended = c->park_pending = true;
+    c->conns->n_park_pending++;
 }
 
-static void leave(struct conn *c)
+static void clear_park_pending(struct conn *c)
 {
-    c->conns->n_leaving -= c->leaving;
-    c->leaving = false;
+    c->conns->n_park_pending -= c->park_pending;
+    c->park_pending = false;
 }
 
 void conn_resume(struct conn *c)
@@ -299,8 +300,9 @@ void conn_resume(struct conn *c)
     assert(c->suspended);
     c->suspended = false;
     c->conns->n_busy += is_busy(c);
-    if (c->leaving)
-        leave(c); /* Not yet suspended in libmicrohttpd, which calls the handler again. */
+    if (c->park_pending)
+        clear_park_pending(
+            c); /* Not yet suspended in libmicrohttpd, which calls the handler again. */
     else
         unpark(c);
     c->conns->on_work(c->conns->arg);
@@ -310,16 +312,16 @@ void conn_resume(struct conn *c)
 
 /* Carry out the suspensions that conn_wait() deferred.  Those connections are near the tail of the
  * working list. */
-static void leave_all(struct conns *cs)
+static void park_waiting(struct conns *cs)
 {
     struct conn *c;
     TAILQ_FOREACH_REVERSE(c, &cs->by_phase[PHASE_WORKING], conn_list, link)
     {
-        if (cs->n_leaving == 0)
+        if (cs->n_park_pending == 0)
             return;
-        if (!c->leaving)
+        if (!c->park_pending)
             continue;
-        leave(c);
+        clear_park_pending(c);
         park(c);
     }
 }
@@ -327,36 +329,36 @@ static void leave_all(struct conns *cs)
 /* Park the connections that have just sent a response.  libmicrohttpd may already have read beyond
  * the request, and polling cannot see such data.  Connections are therefore not parked with TLS, or
  * while libmicrohttpd may be rejecting malformed input. */
-static void rest_all(struct conns *cs)
+static void park_idle(struct conns *cs)
 {
     struct conn *c;
-    bool may_rest = !cs->tls && !cs->complains;
-    cs->complains = false;
+    bool may_park = !cs->tls && !cs->mhd_error;
+    cs->mhd_error = false;
     TAILQ_FOREACH_REVERSE(c, &cs->by_phase[PHASE_IDLE], conn_list, link)
     {
         if (!c->answered)
             return;
         c->answered = false;
-        if (!may_rest || c->shut || cs->n_parked >= PARKED_MAX ||
+        if (!may_park || c->shut || cs->n_parked >= PARKED_MAX ||
             !watch(c, UV_READABLE | UV_DISCONNECT))
             continue;
-        c->resting = true;
-        cs->n_resting++;
+        c->idle_parked = true;
+        cs->n_idle_parked++;
         park(c);
     }
 }
 
 void conns_ran(struct conns *cs)
 {
-    leave_all(cs);
-    rest_all(cs);
+    park_waiting(cs);
+    park_idle(cs);
 }
 
 void conn_wake(struct conn *c)
 {
-    assert(c->resting);
-    c->resting = false;
-    c->conns->n_resting--;
+    assert(c->idle_parked);
+    c->idle_parked = false;
+    c->conns->n_idle_parked--;
     unpark(c);
     c->conns->on_work(c->conns->arg);
 }

@@ -12,24 +12,24 @@
 struct call;
 struct metrics;
 
-enum phase { PHASE_FRESH, PHASE_IDLE, PHASE_BODY, PHASE_WORKING, PHASE_ANSWERING, PHASES };
+enum phase { PHASE_FRESH, PHASE_IDLE, PHASE_BODY, PHASE_WORKING, PHASE_RESPONDING, PHASES };
 
 struct conn {
     TAILQ_ENTRY(conn) link; /* In conns.by_phase, oldest first. */
     struct conns *conns;
     struct MHD_Connection *mhd;
-    struct call *call; /* The current request; NULL between requests. */
-    uv_poll_t poll;    /* Watches the socket while it is parked; initialized on first use. */
+    struct call *request; /* The current request; NULL between requests. */
+    uv_poll_t poll;       /* Watches the socket while it is parked; initialized on first use. */
     int fd;
     uint8_t peer[16]; /* The client's IPv4 address or IPv6 /64 prefix, for rate limiting. */
     enum phase phase;
     uint64_t since_ms; /* Loop time at which the phase began. */
     bool has_poll;
-    int events;     /* Events that `poll` waits for; 0 if it is stopped. */
-    bool suspended; /* The current request is waiting. */
-    bool leaving;   /* Suspension is deferred until the current MHD_run() returns. */
-    bool resting;   /* Parked between requests; see conns_ran(). */
-    bool answered;  /* Has just sent a response and can be parked. */
+    int events;        /* Events that `poll` waits for; 0 if it is stopped. */
+    bool suspended;    /* The current request is waiting. */
+    bool park_pending; /* Suspension is deferred until the current MHD_run() returns. */
+    bool idle_parked;  /* Parked between requests; see conns_ran(). */
+    bool answered;     /* Has just sent a response and can be parked. */
     bool shut;
     bool spared; /* Timed out, but reprieved once because it had unread data. */
 };
@@ -44,13 +44,13 @@ struct conns {
     unsigned n_max;
     unsigned n_busy;   /* Connections that have a request and are not suspended. */
     unsigned n_parked; /* Connections suspended in libmicrohttpd, waiting or idle. */
-    unsigned n_resting, n_leaving;
+    unsigned n_idle_parked, n_park_pending;
     bool tls; /* Connections use TLS. */
     /* libmicrohttpd logged an error in this run and may be rejecting malformed input. */
-    bool complains;
+    bool mhd_error;
     bool draining; /* Shut connections down when they become idle. */
     /* Called when a suspended request's client disconnects. */
-    void (*on_hang_up)(struct call *call);
+    void (*on_hang_up)(struct call *request);
     void (*on_work)(void *arg); /* Called when libmicrohttpd needs to run. */
     void *arg;                  /* Argument for on_work(). */
 };

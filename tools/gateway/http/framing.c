@@ -28,10 +28,9 @@ static bool is_token(const char *name)
  * tokens are long. */
 static bool has_control(const char *value)
 {
-    static const bool may_stand[256] = {
-        ['\t'] = true, [' ' ... '~'] = true, [0x80 ... 0xFF] = true};
+    static const bool allowed[256] = {['\t'] = true, [' ' ... '~'] = true, [0x80 ... 0xFF] = true};
     const unsigned char *c = (const unsigned char *)value;
-    while (may_stand[*c])
+    while (allowed[*c])
         c++;
     return *c != '\0';
 }

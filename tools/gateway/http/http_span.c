@@ -10,19 +10,19 @@
 static const char *const methods[] = {"GET",     "HEAD",  "POST",  "PUT",  "DELETE",
                                       "OPTIONS", "PATCH", "TRACE", "QUERY"};
 
-static const char *const routes[CALL_KINDS] = {
+static const char *const routes[N_ENDPOINTS] = {
     [CALL_KIND_ACQUIRE] = "/locks/acquire",
-    [CALL_KIND_ACQUIRE_ANY] = "/locks/acquire-any",
-    [CALL_KIND_RELEASE] = "/locks/release",
-    [CALL_KIND_RENEW] = "/locks/renew",
-    [CALL_KIND_BREAK] = "/locks/break",
-    [CALL_KIND_PRE_REBOOT] = "/fleetlock/v1/pre-reboot",
-    [CALL_KIND_STEADY_STATE] = "/fleetlock/v1/steady-state",
-    [CALL_KIND_STATE_LOCK] = "/terraform/{name}",
-    [CALL_KIND_STATE_UNLOCK] = "/terraform/{name}",
+    [ENDPOINT_ACQUIRE_ANY] = "/locks/acquire-any",
+    [ENDPOINT_RELEASE] = "/locks/release",
+    [ENDPOINT_RENEW] = "/locks/renew",
+    [ENDPOINT_BREAK] = "/locks/break",
+    [ENDPOINT_PRE_REBOOT] = "/fleetlock/v1/pre-reboot",
+    [ENDPOINT_STEADY_STATE] = "/fleetlock/v1/steady-state",
+    [ENDPOINT_TERRAFORM_LOCK] = "/terraform/{name}",
+    [ENDPOINT_TERRAFORM_UNLOCK] = "/terraform/{name}",
     [CALL_KIND_SHOW] = "/locks/{lock_id}",
-    [CALL_KIND_LIST] = "/locks",
-    [CALL_KIND_EVENTS] = "/locks/{lock_id}/events",
+    [ENDPOINT_LIST] = "/locks",
+    [ENDPOINT_EVENTS] = "/locks/{lock_id}/events",
 };
 
 /* ---- Queries --------------------------------------------------------------------------- */
@@ -59,15 +59,15 @@ void http_span_query(struct bytes query, struct buf *out)
 
 /* ---- Client and server addresses --------------------------------------------------------- */
 
-static const char *header(const struct call *call, const char *name)
+static const char *header(const struct call *request, const char *name)
 {
-    return MHD_lookup_connection_value(call->mhd, MHD_HEADER_KIND, name);
+    return MHD_lookup_connection_value(request->mhd, MHD_HEADER_KIND, name);
 }
 
-static const char *peer(const struct call *call, char out[INET6_ADDRSTRLEN])
+static const char *peer(const struct call *request, char out[INET6_ADDRSTRLEN])
 {
     const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(call->mhd, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
+        MHD_get_connection_info(request->mhd, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
     const struct sockaddr *a = info != NULL ? info->client_addr : NULL;
     const void *address = NULL;
     if (a != NULL && a->sa_family == AF_INET)
@@ -78,9 +78,9 @@ static const char *peer(const struct call *call, char out[INET6_ADDRSTRLEN])
 }
 
 /* Return the first entry of X-Forwarded-For if it is an IP address, or NULL. */
-static const char *forwarded(const struct call *call, char out[INET6_ADDRSTRLEN])
+static const char *forwarded(const struct call *request, char out[INET6_ADDRSTRLEN])
 {
-    const char *list = header(call, "X-Forwarded-For");
+    const char *list = header(request, "X-Forwarded-For");
     uint8_t ignored[sizeof(struct in6_addr)];
     size_t n = list != NULL ? strcspn(list, ", ") : 0;
     if (n == 0 || n >= INET6_ADDRSTRLEN)
@@ -91,33 +91,33 @@ static const char *forwarded(const struct call *call, char out[INET6_ADDRSTRLEN]
                                                                                            : NULL;
 }
 
-static const char *scheme(const struct call *call)
+static const char *scheme(const struct call *request)
 {
-    const char *outside = header(call, "X-Forwarded-Proto");
+    const char *outside = header(request, "X-Forwarded-Proto");
     if (outside != NULL && strcasecmp(outside, "https") == 0)
         return "https";
-    return call->gw->options->tls_cert != NULL ? "https" : "http";
+    return request->gw->options->tls_cert != NULL ? "https" : "http";
 }
 
-static void tell_addresses(struct call *call)
+static void add_addresses(struct call *request)
 {
     char text[INET6_ADDRSTRLEN];
     struct address server;
-    const char *host = header(call, "Host"), *from = peer(call, text);
+    const char *host = header(request, "Host"), *from = peer(request, text);
     if (from != NULL)
-        span_text(call->span, "network.peer.address", bytes_str(from));
-    const char *client = forwarded(call, text);
+        span_text(request->span, "network.peer.address", bytes_str(from));
+    const char *client = forwarded(request, text);
     if (client == NULL)
-        client = peer(call, text);
+        client = peer(request, text);
     if (client != NULL)
-        span_text(call->span, "client.address", bytes_str(client));
+        span_text(request->span, "client.address", bytes_str(client));
     if (host == NULL || strchr(host, '@') != NULL)
         return;
     if (address_parse(host, &server) == 0 && !server.is_unix) {
-        span_text(call->span, "server.address", bytes_str(server.host));
-        span_number(call->span, "server.port", server.port);
+        span_text(request->span, "server.address", bytes_str(server.host));
+        span_number(request->span, "server.port", server.port);
     } else {
-        span_text(call->span, "server.address", bytes_str(host));
+        span_text(request->span, "server.address", bytes_str(host));
     }
 }
 
@@ -131,45 +131,45 @@ static const char *known_method(const char *method)
     return NULL;
 }
 
-void http_span_request(struct call *call, const char *method, struct bytes path)
+void http_span_request(struct call *request, const char *method, struct bytes path)
 {
     struct buf query = BUF_INIT;
     const char *known = known_method(method), *agent;
-    if (call->span == NULL)
+    if (request->span == NULL)
         return;
-    call->method = known;
-    span_text(call->span, "http.request.method", bytes_str(known != NULL ? known : "_OTHER"));
+    request->method = known;
+    span_text(request->span, "http.request.method", bytes_str(known != NULL ? known : "_OTHER"));
     if (known == NULL)
-        span_text(call->span, "http.request.method_original", bytes_str(method));
-    span_text(call->span, "url.scheme", bytes_str(scheme(call)));
-    span_text(call->span, "url.path", path);
-    http_span_query(call->query, &query);
-    span_text(call->span, "url.query", buf_bytes(&query));
+        span_text(request->span, "http.request.method_original", bytes_str(method));
+    span_text(request->span, "url.scheme", bytes_str(scheme(request)));
+    span_text(request->span, "url.path", path);
+    http_span_query(request->query, &query);
+    span_text(request->span, "url.query", buf_bytes(&query));
     buf_deinit(&query);
-    agent = header(call, "User-Agent");
+    agent = header(request, "User-Agent");
     if (agent != NULL)
-        span_text(call->span, "user_agent.original", bytes_str(agent));
-    tell_addresses(call);
+        span_text(request->span, "user_agent.original", bytes_str(agent));
+    add_addresses(request);
 }
 
-void http_span_answer(struct call *call, unsigned status)
+void http_span_response(struct call *request, unsigned status)
 {
     char text[16], name[SPAN_NAME_BYTES_MAX];
-    const char *route = routes[call->kind], *method = call->method;
-    if (call->span == NULL)
+    const char *route = routes[request->kind], *method = request->method;
+    if (request->span == NULL)
         return;
     (void)snprintf(name, sizeof name, "%s%s%s", method != NULL ? method : "HTTP",
                    route != NULL ? " " : "", route != NULL ? route : "");
-    span_rename(call->span, name);
+    span_rename(request->span, name);
     if (route != NULL)
-        span_text(call->span, "http.route", bytes_str(route));
-    span_text(call->span, "holdfast.lock", buf_bytes(&call->lock_id));
-    span_number(call->span, "http.response.status_code", status);
-    if (call->caller != NULL)
-        span_text(call->span, "enduser.id", call_subject(call));
+        span_text(request->span, "http.route", bytes_str(route));
+    span_text(request->span, "holdfast.lock", buf_bytes(&request->lock_id));
+    span_number(request->span, "http.response.status_code", status);
+    if (request->caller != NULL)
+        span_text(request->span, "enduser.id", request_subject(request));
     if (status < 500)
         return;
     (void)snprintf(text, sizeof text, "%u", status);
-    span_text(call->span, "error.type", bytes_str(text));
-    span_set_status(call->span, SPAN_ERROR, NULL);
+    span_text(request->span, "error.type", bytes_str(text));
+    span_set_status(request->span, SPAN_ERROR, NULL);
 }

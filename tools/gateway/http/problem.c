@@ -54,15 +54,15 @@ struct buf problem_begin(const struct problem *p, const char *format, ...)
     return o;
 }
 
-void call_problem_json(struct call *call, const struct problem *p, struct buf *o)
+void problem_respond_json(struct call *request, const struct problem *p, struct buf *o)
 {
     json_close(o, '}');
     if (p->status == 503 && p != &PROBLEM_NO_KEYS) /* PROBLEM_NO_KEYS has its own Retry-After. */
-        call_header(call, "Retry-After", "%d", RETRY_AFTER_S);
-    call_answer_text(call, p->status, "application/problem+json", o);
+        request_header(request, "Retry-After", "%d", RETRY_AFTER_S);
+    request_respond_text(request, p->status, "application/problem+json", o);
 }
 
-void call_problem(struct call *call, const struct problem *p, const char *format, ...)
+void problem_respond(struct call *request, const struct problem *p, const char *format, ...)
 {
     va_list args;
     struct buf text = BUF_INIT;
@@ -71,41 +71,43 @@ void call_problem(struct call *call, const struct problem *p, const char *format
     va_end(args);
     struct bytes detail = bytes_of(text.data, text.size);
     struct buf o = document(p, detail);
-    if (call->kind == CALL_KIND_PRE_REBOOT || call->kind == CALL_KIND_STEADY_STATE) {
+    if (request->kind == ENDPOINT_PRE_REBOOT || request->kind == ENDPOINT_STEADY_STATE) {
         json_add_text(&o, "kind", p->name); /* Error members of the FleetLock protocol. */
         json_add_bytes(&o, "value", detail);
     }
     buf_deinit(&text);
-    call_problem_json(call, p, &o);
+    problem_respond_json(request, p, &o);
 }
 
-void call_problem_status(struct call *call, int status)
+void problem_respond_errno(struct call *request, int status)
 {
     switch (status) {
     case -ETIMEDOUT:
-        call_problem(call, &PROBLEM_NO_MAJORITY,
-                     "no majority of the nodes answered within %llu ms; whether it was done is not "
-                     "known: repeat it",
-                     (unsigned long long)call->gw->options->timeout_ms);
+        problem_respond(
+            request, &PROBLEM_NO_MAJORITY,
+            "no majority of the nodes answered within %llu ms; whether it was done is not "
+            "known: repeat it",
+            (unsigned long long)request->gw->options->timeout_ms);
         break;
     case -EBUSY:
-        call_problem(call, &PROBLEM_BUSY, "it was not done: try again later");
+        problem_respond(request, &PROBLEM_BUSY, "it was not done: try again later");
         break;
     case -ECANCELED:
     case -ESHUTDOWN:
-        call_problem(call, &PROBLEM_STOPPING,
-                     "this gateway stops; whether it was done is not known: repeat it");
+        problem_respond(request, &PROBLEM_STOPPING,
+                        "this gateway stops; whether it was done is not known: repeat it");
         break;
     case -EPERM:
     case -EACCES:
-        call_problem(call, &PROBLEM_FORBIDDEN, "the cluster does not let this gateway do that");
+        problem_respond(request, &PROBLEM_FORBIDDEN,
+                        "the cluster does not let this gateway do that");
         break;
     case -EMSGSIZE:
     case -EINVAL:
-        call_problem(call, &PROBLEM_BAD_REQUEST, "the cluster calls it malformed");
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "the cluster calls it malformed");
         break;
     default:
-        call_problem(call, &PROBLEM_INTERNAL, "%s", strerror(-status));
+        problem_respond(request, &PROBLEM_INTERNAL, "%s", strerror(-status));
         break;
     }
 }

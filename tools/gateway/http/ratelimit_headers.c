@@ -4,17 +4,17 @@
 
 #include <stdio.h>
 
-static const char *const names[CALL_RATES] = {
-    [CALL_RATE_SUBJECT] = "subject",
-    [CALL_RATE_OWNER] = "owner",
-    [CALL_RATE_ADDRESS] = "bad-tokens",
+static const char *const names[REQUEST_RATES] = {
+    [REQUEST_RATE_SUBJECT] = "subject",
+    [REQUEST_RATE_OWNER] = "owner",
+    [REQUEST_RATE_ADDRESS] = "bad-tokens",
 };
 
 static const struct rate_limit *limit_of(const struct options *o, unsigned rate)
 {
-    return rate == CALL_RATE_SUBJECT ? &o->rate_subject
-           : rate == CALL_RATE_OWNER ? &o->rate_owner
-                                     : &o->rate_failed;
+    return rate == REQUEST_RATE_SUBJECT ? &o->rate_subject
+           : rate == REQUEST_RATE_OWNER ? &o->rate_owner
+                                        : &o->rate_failed;
 }
 
 /* Return the time to refill an empty token bucket, rounded up to seconds. */
@@ -33,21 +33,21 @@ static void add_number(struct MHD_Response *response, const char *name, uint64_t
 
 /* Return true if RateLimit-Policy lists this limit.  For an authenticated client it lists every
  * configured limit, charged or not, so that the header is the same in all responses. */
-static bool applies(const struct call *call, unsigned rate)
+static bool applies(const struct call *request, unsigned rate)
 {
-    if (rate == CALL_RATE_ADDRESS || call->rates[rate].limit != 0)
-        return call->rates[rate].limit != 0;
-    return call->caller != NULL && limit_of(call->gw->options, rate)->number != 0;
+    if (rate == REQUEST_RATE_ADDRESS || request->rates[rate].limit != 0)
+        return request->rates[rate].limit != 0;
+    return request->caller != NULL && limit_of(request->gw->options, rate)->number != 0;
 }
 
-static void add_lists(const struct call *call, struct MHD_Response *response)
+static void add_lists(const struct call *request, struct MHD_Response *response)
 {
     char policy[200] = "", now[200] = "";
     size_t n_policy = 0, n_now = 0;
-    for (unsigned i = 0; i < CALL_RATES; i++) {
-        const struct rate_limit *l = limit_of(call->gw->options, i);
-        const struct rate_state *r = &call->rates[i];
-        if (!applies(call, i))
+    for (unsigned i = 0; i < REQUEST_RATES; i++) {
+        const struct rate_limit *l = limit_of(request->gw->options, i);
+        const struct rate_state *r = &request->rates[i];
+        if (!applies(request, i))
             continue;
         n_policy += (size_t)snprintf(policy + n_policy, sizeof policy - n_policy,
                                      "%s\"%s\";q=%llu;w=%llu", n_policy > 0 ? ", " : "", names[i],
@@ -63,10 +63,10 @@ static void add_lists(const struct call *call, struct MHD_Response *response)
         (void)MHD_add_response_header(response, "RateLimit", now);
 }
 
-void rate_fields_add(const struct call *call, struct MHD_Response *response)
+void ratelimit_headers_add(const struct call *request, struct MHD_Response *response)
 {
-    const struct rate_state *subject = &call->rates[CALL_RATE_SUBJECT];
-    const struct rate_state *owner = &call->rates[CALL_RATE_OWNER];
+    const struct rate_state *subject = &request->rates[REQUEST_RATE_SUBJECT];
+    const struct rate_state *owner = &request->rates[REQUEST_RATE_OWNER];
     const struct rate_state *r = subject->limit == 0 ? owner
                                  : owner->limit == 0 ? subject
                                                      : rate_tighter(subject, owner);
@@ -75,5 +75,5 @@ void rate_fields_add(const struct call *call, struct MHD_Response *response)
         add_number(response, "RateLimit-Remaining", r->remaining);
         add_number(response, "RateLimit-Reset", r->reset_s);
     }
-    add_lists(call, response);
+    add_lists(request, response);
 }

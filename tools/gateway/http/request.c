@@ -13,129 +13,129 @@
 
 struct call *call_begin(struct gateway *gw, const char *uri)
 {
-    struct call *call = xmalloc(sizeof *call);
-    *call = (struct call){.gw = gw, .state = CALL_HEAD, .uri = xstrdup(uri)};
-    return call;
+    struct call *request = xmalloc(sizeof *request);
+    *request = (struct call){.gw = gw, .state = REQUEST_STATE_HEAD, .uri = xstrdup(uri)};
+    return request;
 }
 
-void call_free(struct call *call)
+void call_free(struct call *request)
 {
-    if (call->response != NULL)
-        MHD_destroy_response(call->response);
-    tracing_gone(call);
-    for (unsigned i = 0; i < call->n_headers; i++)
-        free(call->headers[i].value);
-    buf_deinit(&call->lock_id);
-    buf_deinit(&call->body);
-    share_give(call->gw, call->share);
-    guard_caller_unref(call->caller);
-    free(call->uri);
-    free(call);
+    if (request->response != NULL)
+        MHD_destroy_response(request->response);
+    tracing_gone(request);
+    for (unsigned i = 0; i < request->n_headers; i++)
+        free(request->headers[i].value);
+    buf_deinit(&request->lock_id);
+    buf_deinit(&request->body);
+    subject_quota_release(request->gw, request->quota);
+    guard_caller_unref(request->caller);
+    free(request->uri);
+    free(request);
 }
 
-void call_body(struct call *call, const void *data, size_t size)
+void call_body(struct call *request, const void *data, size_t size)
 {
-    call->body_bytes += size;
-    if (call->body_bytes > CALL_BODY_BYTES_MAX)
-        call->too_large = true;
-    if (call->too_large || call->response != NULL)
-        buf_deinit(&call->body);
+    request->body_bytes += size;
+    if (request->body_bytes > REQUEST_BODY_BYTES_MAX)
+        request->too_large = true;
+    if (request->too_large || request->response != NULL)
+        buf_deinit(&request->body);
     else
-        buf_add(&call->body, data, size);
+        buf_add(&request->body, data, size);
 }
 
-void call_gone(struct call *call)
+void call_gone(struct call *request)
 {
-    if (call->response == NULL && call->state != CALL_GONE && call->mhd != NULL)
-        call->gw->metrics->in_flight--;
-    call->state = CALL_GONE;
-    void (*on_gone)(struct call *) = call->on_gone;
-    call->on_gone = NULL;
+    if (request->response == NULL && request->state != REQUEST_STATE_GONE && request->mhd != NULL)
+        request->gw->metrics->in_flight--;
+    request->state = REQUEST_STATE_GONE;
+    void (*on_gone)(struct call *) = request->on_gone;
+    request->on_gone = NULL;
     if (on_gone != NULL)
-        on_gone(call);
+        on_gone(request);
 }
 
 /* ---- Responses --------------------------------------------------------------------------- */
 
-void call_header(struct call *call, const char *name, const char *format, ...)
+void request_header(struct call *request, const char *name, const char *format, ...)
 {
-    assert(call->n_headers < sizeof call->headers / sizeof call->headers[0]);
-    struct call_header *h = &call->headers[call->n_headers++];
+    assert(request->n_headers < sizeof request->headers / sizeof request->headers[0]);
+    struct request_header *h = &request->headers[request->n_headers++];
     va_list args;
     va_start(args, format);
-    *h = (struct call_header){name, xvasprintf(format, args)};
+    *h = (struct request_header){name, xvasprintf(format, args)};
     va_end(args);
 }
 
 /* Attach the response to the request, and resume the connection if it is suspended so that
  * libmicrohttpd sends it. */
-static void answer(struct call *call, unsigned status, const char *type, struct MHD_Response *r)
+static void respond(struct call *request, unsigned status, const char *type, struct MHD_Response *r)
 {
-    assert(call->response == NULL && r != NULL);
-    struct gateway *gw = call->gw;
-    call->status = status;
-    call->response = r;
+    assert(request->response == NULL && r != NULL);
+    struct gateway *gw = request->gw;
+    request->status = status;
+    request->response = r;
     if (type != NULL)
         (void)MHD_add_response_header(r, "Content-Type", type);
     (void)MHD_add_response_header(r, "Cache-Control", "no-store");
-    rate_fields_add(call, r);
-    cors_add(call, r);
-    for (unsigned i = 0; i < call->n_headers; i++)
-        (void)MHD_add_response_header(r, call->headers[i].name, call->headers[i].value);
-    tracing_answer(call, status);
+    ratelimit_headers_add(request, r);
+    cors_add(request, r);
+    for (unsigned i = 0; i < request->n_headers; i++)
+        (void)MHD_add_response_header(r, request->headers[i].name, request->headers[i].value);
+    tracing_response(request, status);
     if (gw->draining)
         (void)MHD_add_response_header(r, "Connection", "close");
     gw->metrics->in_flight--;
-    metrics_answered(gw->metrics, call->kind, status,
-                     clock_boot_ns(clock_system()) - call->boot_ns);
+    metrics_answered(gw->metrics, request->kind, status,
+                     clock_boot_ns(clock_system()) - request->boot_ns);
     char id[TRACE_ID_HEX + 1];
-    LOG_DEBUG("answered", "call=%s status=%u trace_id=%s", call_kind_name(call->kind), status,
-              trace_hex(call->trace.trace_id, TRACE_ID_BYTES, id));
-    if (call->state == CALL_PARKED)
-        conn_resume(call->conn);
+    LOG_DEBUG("answered", "call=%s status=%u trace_id=%s", endpoint_name(request->kind), status,
+              trace_hex(request->trace.trace_id, TRACE_ID_BYTES, id));
+    if (request->state == REQUEST_STATE_PARKED)
+        conn_resume(request->conn);
 }
 
-static void done(struct call *call)
+static void done(struct call *request)
 {
-    call->on_gone = NULL;
-    call->op = NULL;
+    request->on_gone = NULL;
+    request->op = NULL;
 }
 
-void call_answer_text(struct call *call, unsigned status, const char *type, struct buf *text)
+void request_respond_text(struct call *request, unsigned status, const char *type, struct buf *text)
 {
     struct buf taken = *text;
     *text = BUF_INIT;
-    done(call);
-    answer(call, status, type,
-           MHD_create_response_from_buffer(taken.size, taken.data, MHD_RESPMEM_MUST_FREE));
+    done(request);
+    respond(request, status, type,
+            MHD_create_response_from_buffer(taken.size, taken.data, MHD_RESPMEM_MUST_FREE));
 }
 
-void call_answer_json(struct call *call, unsigned status, struct buf *object)
+void request_respond_json(struct call *request, unsigned status, struct buf *object)
 {
     json_close(object, '}');
-    call_answer_text(call, status, "application/json", object);
+    request_respond_text(request, status, "application/json", object);
 }
 
-void call_answer_empty(struct call *call, unsigned status)
+void call_answer_empty(struct call *request, unsigned status)
 {
-    done(call);
-    answer(call, status, NULL, MHD_create_response_from_buffer(0, "", MHD_RESPMEM_PERSISTENT));
+    done(request);
+    respond(request, status, NULL, MHD_create_response_from_buffer(0, "", MHD_RESPMEM_PERSISTENT));
 }
 
-void call_answer_static(struct call *call, const char *type, struct bytes text)
+void request_respond_static(struct call *request, const char *type, struct bytes text)
 {
-    done(call);
-    answer(call, 200, type,
-           MHD_create_response_from_buffer(text.size, (void *)(uintptr_t)text.data,
-                                           MHD_RESPMEM_PERSISTENT));
+    done(request);
+    respond(request, 200, type,
+            MHD_create_response_from_buffer(text.size, (void *)(uintptr_t)text.data,
+                                            MHD_RESPMEM_PERSISTENT));
 }
 
-void call_answer_stream(struct call *call,
-                        const char *type,
-                        MHD_ContentReaderCallback reader,
-                        void *arg,
-                        MHD_ContentReaderFreeCallback end)
+void request_respond_stream(struct call *request,
+                            const char *type,
+                            MHD_ContentReaderCallback reader,
+                            void *arg,
+                            MHD_ContentReaderFreeCallback end)
 {
-    answer(call, 200, type,
-           MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, 4096, reader, arg, end));
+    respond(request, 200, type,
+            MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, 4096, reader, arg, end));
 }

@@ -27,14 +27,21 @@
 
 #include <microhttpd.h>
 
-#define CALL_BODY_BYTES_MAX 65536u /* Larger bodies get status 413. */
+#define REQUEST_BODY_BYTES_MAX 65536u /* Larger bodies get status 413. */
 /* Maximum size of a rejected body to read and discard. */
-#define CALL_SWALLOW_MAX     UINT64_C(33554432)
-#define CALL_OWNER_BYTES_MAX 1024u /* Maximum length of an owner_id. */
+#define REQUEST_DISCARD_MAX     UINT64_C(33554432)
+#define REQUEST_OWNER_BYTES_MAX 1024u /* Maximum length of an owner_id. */
 
-enum call_state { CALL_HEAD, CALL_BODY, CALL_RUNNING, CALL_PARKED, CALL_ANSWERED, CALL_GONE };
+enum http_request_state {
+    REQUEST_STATE_HEAD,
+    CALL_BODY,
+    CALL_RUNNING,
+    REQUEST_STATE_PARKED,
+    REQUEST_STATE_RESPONDED,
+    REQUEST_STATE_GONE
+};
 
-struct call_header {
+struct request_header {
     const char *name;
     char *value; /* Owned. */
 };
@@ -42,23 +49,23 @@ struct call_header {
 struct conn;
 
 /* The rate limits that can apply to a request. */
-enum call_rate { CALL_RATE_SUBJECT, CALL_RATE_OWNER, CALL_RATE_ADDRESS, CALL_RATES };
+enum request_rate { REQUEST_RATE_SUBJECT, REQUEST_RATE_OWNER, REQUEST_RATE_ADDRESS, REQUEST_RATES };
 
 struct call {
     struct gateway *gw;
     struct conn *conn;          /* Set once the headers have arrived. */
     struct MHD_Connection *mhd; /* Set once the headers have arrived. */
-    enum call_state state;
-    enum call_kind kind;
+    enum http_request_state state;
+    enum endpoint_kind kind;
     const char *method; /* Method name for the span; NULL if nonstandard. */
     bool head_only;     /* The method is HEAD. */
     /* Counted reference to the client's identity; NULL if unauthenticated. */
     struct guard_caller *caller;
-    struct share *share;        /* The subject's in-flight quota, once charged. */
-    struct trace_context trace; /* Trace context passed on to cluster requests. */
-    struct span *span;          /* NULL if the span is not recorded or has ended. */
+    struct subject_quota *quota; /* The subject's in-flight quota, once charged. */
+    struct trace_context trace;  /* Trace context passed on to cluster requests. */
+    struct span *span;           /* NULL if the span is not recorded or has ended. */
     /* For the rate limit headers; limit 0 means not charged. */
-    struct rate_state rates[CALL_RATES];
+    struct rate_state rates[REQUEST_RATES];
     char *uri;           /* The undecoded request target; owned. */
     struct bytes path;   /* Points into `uri`. */
     struct bytes query;  /* Points into `uri`, after the '?'. */
@@ -69,41 +76,44 @@ struct call {
     uint64_t boot_ns; /* Arrival time of the headers. */
     unsigned status;  /* HTTP status of the response. */
     struct MHD_Response *response;
-    struct call_header headers[8];
+    struct request_header headers[8];
     unsigned n_headers;
-    void (*on_gone)(struct call *call);
+    void (*on_gone)(struct call *request);
     void *op; /* The handler's private state. */
 };
 
 /* Create a request when its request line arrives.  Copies `uri`. */
 struct call *call_begin(struct gateway *gw, const char *uri);
 /* Append a chunk of the request body. */
-void call_body(struct call *call, const void *data, size_t size);
+void call_body(struct call *request, const void *data, size_t size);
 /* Notify the handler that the client has disconnected or the gateway is shutting down. */
-void call_gone(struct call *call);
-void call_free(struct call *call);
+void call_gone(struct call *request);
+void call_free(struct call *request);
 
 /* Return the authenticated subject, or "" if authentication is disabled. */
-static inline struct bytes call_subject(const struct call *call)
+static inline struct bytes request_subject(const struct call *request)
 {
-    return bytes_str(guard_caller_subject(call->caller));
+    return bytes_str(guard_caller_subject(request->caller));
 }
 
 /* Add a header to the response.  Call before responding. */
-void call_header(struct call *call, const char *name, const char *format, ...)
+void request_header(struct call *request, const char *name, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
 /* Respond with JSON.  Closes the open object (codec/json_write.h) and takes ownership of its
  * buffer. */
-void call_answer_json(struct call *call, unsigned status, struct buf *object);
-void call_answer_text(struct call *call, unsigned status, const char *type, struct buf *text);
-void call_answer_empty(struct call *call, unsigned status);
-void call_answer_static(struct call *call, const char *type, struct bytes text);
-void call_answer_stream(struct call *call,
-                        const char *type,
-                        MHD_ContentReaderCallback reader,
-                        void *arg,
-                        MHD_ContentReaderFreeCallback end);
+void request_respond_json(struct call *request, unsigned status, struct buf *object);
+void request_respond_text(struct call *request,
+                          unsigned status,
+                          const char *type,
+                          struct buf *text);
+void call_answer_empty(struct call *request, unsigned status);
+void request_respond_static(struct call *request, const char *type, struct bytes text);
+void request_respond_stream(struct call *request,
+                            const char *type,
+                            MHD_ContentReaderCallback reader,
+                            void *arg,
+                            MHD_ContentReaderFreeCallback end);
 
 /* An error type for RFC 9457 problem documents. */
 struct problem {
@@ -123,12 +133,12 @@ struct buf problem_begin(const struct problem *p, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* Respond with a problem document.  Status 503 includes Retry-After. */
-void call_problem(struct call *call, const struct problem *p, const char *format, ...)
+void problem_respond(struct call *request, const struct problem *p, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Respond with a document from problem_begin(), and take ownership of it. */
-void call_problem_json(struct call *call, const struct problem *p, struct buf *document);
+void problem_respond_json(struct call *request, const struct problem *p, struct buf *document);
 
 /* Respond with the problem document for a negative errno from the client library. */
-void call_problem_status(struct call *call, int status);
+void problem_respond_errno(struct call *request, int status);
 
 #endif

@@ -3,35 +3,37 @@
 #include <stdlib.h>
 #include <uthash.h>
 
-struct share {
+struct subject_quota {
     UT_hash_handle hh;
     unsigned n;     /* Requests in flight; never 0. */
     char subject[]; /* NUL-terminated. */
 };
 
-bool share_take(struct gateway *gw, struct bytes subject, struct share **ret_share)
+bool subject_quota_acquire(struct gateway *gw,
+                           struct bytes subject,
+                           struct subject_quota **ret_quota)
 {
-    struct share *s = NULL;
+    struct subject_quota *s = NULL;
     if (gw->options->no_auth)
         return true;
-    if (gw->shares != NULL)
-        HASH_FIND(hh, gw->shares, subject.data, subject.size, s);
+    if (gw->quotas != NULL)
+        HASH_FIND(hh, gw->quotas, subject.data, subject.size, s);
     if (s == NULL) {
         s = xcalloc(1, sizeof *s + subject.size + 1);
         memcpy(s->subject, subject.data, subject.size);
-        HASH_ADD(hh, gw->shares, subject, subject.size, s);
+        HASH_ADD(hh, gw->quotas, subject, subject.size, s);
     }
     if (s->n >= gw->options->connections_max / 2)
         return false;
     s->n++;
-    *ret_share = s;
+    *ret_quota = s;
     return true;
 }
 
-void share_give(struct gateway *gw, struct share *s)
+void subject_quota_release(struct gateway *gw, struct subject_quota *s)
 {
     if (s == NULL || --s->n > 0)
         return;
-    HASH_DEL(gw->shares, s);
+    HASH_DEL(gw->quotas, s);
     free(s);
 }

@@ -7,9 +7,11 @@
 
 /* Count a new request against the subject's quota.
  *
- * @ret_share: set to the entry to release when the request ends; unchanged if there is no limit.
- * Return: false, leaving *ret_share unchanged, if the quota is exhausted. */
-bool share_take(struct gateway *gw, struct bytes subject, struct share **ret_share);
-void share_give(struct gateway *gw, struct share *s); /* Accepts NULL. */
+ * @ret_quota: set to the entry to release when the request ends; unchanged if there is no limit.
+ * Return: false, leaving *ret_quota unchanged, if the quota is exhausted. */
+bool subject_quota_acquire(struct gateway *gw,
+                           struct bytes subject,
+                           struct subject_quota **ret_quota);
+void subject_quota_release(struct gateway *gw, struct subject_quota *s); /* Accepts NULL. */
 
 #endif

@@ -28,15 +28,15 @@ on_header(void *arg, enum MHD_ValueKind kind, const char *name, const char *valu
 }
 
 /* Adopt the client's trace context.  Returns false if the request has no valid traceparent. */
-static bool take_up(struct call *call)
+static bool adopt_context(struct call *request)
 {
     struct headers h = {0};
-    if (MHD_lookup_connection_value(call->mhd, MHD_HEADER_KIND, "traceparent") == NULL)
+    if (MHD_lookup_connection_value(request->mhd, MHD_HEADER_KIND, "traceparent") == NULL)
         return false;
-    (void)MHD_get_connection_values(call->mhd, MHD_HEADER_KIND, on_header, &h);
-    bool valid = h.n_parents == 1 && trace_parse(bytes_str(h.parent), &call->trace);
+    (void)MHD_get_connection_values(request->mhd, MHD_HEADER_KIND, on_header, &h);
+    bool valid = h.n_parents == 1 && trace_parse(bytes_str(h.parent), &request->trace);
     if (valid)
-        (void)trace_state_parse(bytes_of(h.state.data, h.state.size), call->trace.state);
+        (void)trace_state_parse(bytes_of(h.state.data, h.state.size), request->trace.state);
     else
         LOG_DEBUG("traceparent ignored", "n=%u bytes=%zu", h.n_parents, strlen(h.parent));
     buf_deinit(&h.state);
@@ -54,37 +54,39 @@ static bool is_recorded(struct bytes path)
     return false;
 }
 
-void tracing_begin(struct call *call, const char *method, struct bytes path)
+void tracing_begin(struct call *request, const char *method, struct bytes path)
 {
-    struct gateway *gw = call->gw;
-    bool taken = take_up(call);
+    struct gateway *gw = request->gw;
+    bool taken = adopt_context(request);
     if (is_recorded(path))
-        call->span = span_begin(gw->spans, "HTTP", SPAN_SERVER, taken ? &call->trace : NULL, true);
-    if (call->span != NULL)
-        trace_copy(&call->trace, &call->span->context);
+        request->span =
+            span_begin(gw->spans, "HTTP", SPAN_SERVER, taken ? &request->trace : NULL, true);
+    if (request->span != NULL)
+        trace_copy(&request->trace, &request->span->context);
     else if (!taken)
-        trace_begin(&gw->random, false, &call->trace);
+        trace_begin(&gw->random, false, &request->trace);
     else if (gw->spans != NULL && is_recorded(path))
         /* Downstream services must not sample a trace that the gateway drops. */
-        call->trace.flags = 0;
-    http_span_request(call, method, path);
+        request->trace.flags = 0;
+    http_span_request(request, method, path);
 }
 
-void tracing_answer(struct call *call, unsigned status)
+void tracing_response(struct call *request, unsigned status)
 {
     char text[TRACE_PARENT_BYTES + 1];
-    if (!trace_is_set(&call->trace))
+    if (!trace_is_set(&request->trace))
         return; /* The request headers were malformed. */
-    (void)MHD_add_response_header(call->response, "traceparent", trace_format(&call->trace, text));
-    http_span_answer(call, status);
-    span_end(call->span);
-    call->span = NULL;
+    (void)MHD_add_response_header(request->response, "traceparent",
+                                  trace_format(&request->trace, text));
+    http_span_response(request, status);
+    span_end(request->span);
+    request->span = NULL;
 }
 
-void tracing_gone(struct call *call)
+void tracing_gone(struct call *request)
 {
-    span_text(call->span, "error.type", bytes_str("cancelled"));
-    span_set_status(call->span, SPAN_ERROR, "the client hung up");
-    span_end(call->span);
-    call->span = NULL;
+    span_text(request->span, "error.type", bytes_str("cancelled"));
+    span_set_status(request->span, SPAN_ERROR, "the client hung up");
+    span_end(request->span);
+    request->span = NULL;
 }

@@ -114,36 +114,36 @@ static void close_telemetry(struct gateway *gw)
 /* ---- Certificate reloading --------------------------------------------------------------- */
 
 /* Log the result of a certificate reload and free `message`. */
-static void reloaded(const char *file, int rv, char *sentence)
+static void reloaded(const char *file, int rv, char *message)
 {
     if (rv < 0)
         LOG_ERROR("the certificate stays as it was", "why=%s",
-                  log_quote(bytes_str(sentence != NULL ? sentence : strerror(-rv))));
+                  log_quote(bytes_str(message != NULL ? message : strerror(-rv))));
     else
         LOG_INFO("the certificate was read again", "file=%s", log_quote(bytes_str(file)));
-    free(sentence);
+    free(message);
 }
 
 static void reload_certificate(struct gateway *gw)
 {
-    char *sentence = NULL;
+    char *message = NULL;
     if (gw->options->tls_cert == NULL)
         return;
-    int rv = load_certificate(gw, &sentence);
-    reloaded(gw->options->tls_cert, rv, sentence);
+    int rv = load_certificate(gw, &message);
+    reloaded(gw->options->tls_cert, rv, message);
 }
 
 static void reload_cluster_tls(struct gateway *gw)
 {
-    char *sentence = NULL;
+    char *message = NULL;
     if (gw->options->cluster_tls == NULL)
         return;
-    int rv = load_cluster_tls(gw, &sentence);
-    reloaded(gw->options->cluster_tls, rv, sentence);
+    int rv = load_cluster_tls(gw, &message);
+    reloaded(gw->options->cluster_tls, rv, message);
     if (rv < 0)
         return;
     client_set_tls(gw->client, gw->tls);
-    streams_set_tls(gw->streams);
+    event_streams_set_tls(gw->streams);
 }
 
 void gateway_reload(struct gateway *gw)
@@ -153,7 +153,7 @@ void gateway_reload(struct gateway *gw)
     if (gw->audit != NULL)
         audit_reopen(gw->audit);
     guard_reload(gw->guard);
-    expiry_renewed(gw);
+    certificate_expiry_reset(gw);
     reload_certificate(gw);
     reload_cluster_tls(gw);
 }
@@ -161,18 +161,18 @@ void gateway_reload(struct gateway *gw)
 static void on_certificate_renewed(void *arg)
 {
     struct gateway *gw = arg;
-    expiry_renewed(gw);
+    certificate_expiry_reset(gw);
     reload_certificate(gw);
 }
 
 static void on_cluster_tls_renewed(void *arg)
 {
     struct gateway *gw = arg;
-    expiry_renewed(gw);
+    certificate_expiry_reset(gw);
     reload_cluster_tls(gw);
 }
 
-static void on_renewal_look(struct boot_timer *timer)
+static void on_renewal_check(struct boot_timer *timer)
 {
     struct gateway *gw = timer->arg;
     boot_timer_set(&gw->timers, timer, clock_boot_ns(clock_system()) + RENEWAL_LOOK_MS * NS_PER_MS);
@@ -254,12 +254,12 @@ int gateway_start(struct gateway *gw, char **ret_message)
     if (rv < 0)
         return rv;
     client_outage_open(&gw->outage, gw->loop, gw->client);
-    gw->streams = streams_new(gw);
-    expiry_start(gw);
+    gw->streams = event_streams_new(gw);
+    certificate_expiry_start(gw);
     gw->https_renewal.on_renewed = on_certificate_renewed;
     gw->cluster_renewal.on_renewed = on_cluster_tls_renewed;
     gw->https_renewal.arg = gw->cluster_renewal.arg = gw;
-    gw->renewal = (struct boot_timer){.cb = on_renewal_look, .arg = gw};
+    gw->renewal = (struct boot_timer){.cb = on_renewal_check, .arg = gw};
     boot_timer_set(&gw->timers, &gw->renewal,
                    clock_boot_ns(clock_system()) + RENEWAL_LOOK_MS * NS_PER_MS);
     return server_new(gw, &gw->server, ret_message);
@@ -315,7 +315,7 @@ static void on_server_closed(void *arg)
     struct gateway *gw = arg;
     gw->server = NULL;
     if (gw->streams != NULL)
-        streams_close(gw->streams, on_streams_closed, gw);
+        event_streams_close(gw->streams, on_streams_closed, gw);
     else
         on_streams_closed(gw);
 }
@@ -352,7 +352,7 @@ void gateway_stop(struct gateway *gw)
     server_drain(gw->server);
     acquire_stop_all(gw);
     acquire_any_stop_all(gw);
-    streams_stop_all(gw->streams);
+    event_streams_stop_all(gw->streams);
     (void)uv_timer_init(gw->loop, &gw->drain); /* Cannot fail. */
     gw->drain.data = gw;
     gw->drain_end_ms = uv_now(gw->loop) + gw->options->timeout_ms + DRAIN_MS;

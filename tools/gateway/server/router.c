@@ -12,47 +12,47 @@
 
 struct kind {
     const char *methods; /* Space-separated.  GET implies HEAD. */
-    void (*handle)(struct call *call);
+    void (*handle)(struct call *request);
     bool open; /* Needs no authentication and is served during shutdown. */
 };
 
 #define LOCK_METHODS   "LOCK POST PUT"
 #define UNLOCK_METHODS "UNLOCK DELETE"
 
-static const struct kind kinds[CALL_KINDS] = {
+static const struct kind kinds[N_ENDPOINTS] = {
     [CALL_KIND_ACQUIRE] = {"POST", handle_acquire},
-    [CALL_KIND_ACQUIRE_ANY] = {"POST", handle_acquire_any},
-    [CALL_KIND_RELEASE] = {"POST", handle_release},
-    [CALL_KIND_RENEW] = {"POST", handle_renew},
-    [CALL_KIND_BREAK] = {"POST", handle_break},
-    [CALL_KIND_PRE_REBOOT] = {"POST", handle_pre_reboot},
-    [CALL_KIND_STEADY_STATE] = {"POST", handle_steady_state},
-    [CALL_KIND_STATE_LOCK] = {LOCK_METHODS, handle_state_lock},
-    [CALL_KIND_STATE_UNLOCK] = {UNLOCK_METHODS, handle_state_unlock},
+    [ENDPOINT_ACQUIRE_ANY] = {"POST", handle_acquire_any},
+    [ENDPOINT_RELEASE] = {"POST", handle_release},
+    [ENDPOINT_RENEW] = {"POST", handle_renew},
+    [ENDPOINT_BREAK] = {"POST", handle_break},
+    [ENDPOINT_PRE_REBOOT] = {"POST", handle_pre_reboot},
+    [ENDPOINT_STEADY_STATE] = {"POST", handle_steady_state},
+    [ENDPOINT_TERRAFORM_LOCK] = {LOCK_METHODS, handle_terraform_lock},
+    [ENDPOINT_TERRAFORM_UNLOCK] = {UNLOCK_METHODS, handle_terraform_unlock},
     [CALL_KIND_SHOW] = {"GET", handle_show},
-    [CALL_KIND_LIST] = {"GET", handle_list},
-    [CALL_KIND_EVENTS] = {"GET", handle_events},
-    [CALL_KIND_HEALTH] = {"GET", handle_health, true},
-    [CALL_KIND_READY] = {"GET", handle_ready, true},
-    [CALL_KIND_METRICS] = {"GET", handle_metrics, true},
-    [CALL_KIND_OPENAPI] = {"GET", handle_openapi, true},
-    [CALL_KIND_UI] = {"GET", handle_ui, true},
+    [ENDPOINT_LIST] = {"GET", handle_list},
+    [ENDPOINT_EVENTS] = {"GET", handle_events},
+    [ENDPOINT_HEALTH] = {"GET", handle_health, true},
+    [ENDPOINT_READY] = {"GET", handle_ready, true},
+    [ENDPOINT_METRICS] = {"GET", handle_metrics, true},
+    [ENDPOINT_OPENAPI] = {"GET", handle_openapi, true},
+    [ENDPOINT_UI] = {"GET", handle_ui, true},
 };
 
 static const struct {
     const char *path;
-    enum call_kind kind;
+    enum endpoint_kind kind;
 } paths[] = {
-    {"/healthz", CALL_KIND_HEALTH},
-    {"/readyz", CALL_KIND_READY},
-    {"/metrics", CALL_KIND_METRICS},
-    {"/openapi.json", CALL_KIND_OPENAPI},
-    {"/locks", CALL_KIND_LIST},
-    {"/locks/", CALL_KIND_LIST},
-    {"/events", CALL_KIND_EVENTS},
-    {"/ui", CALL_KIND_UI},
-    {"/fleetlock/v1/pre-reboot", CALL_KIND_PRE_REBOOT},
-    {"/fleetlock/v1/steady-state", CALL_KIND_STEADY_STATE},
+    {"/healthz", ENDPOINT_HEALTH},
+    {"/readyz", ENDPOINT_READY},
+    {"/metrics", ENDPOINT_METRICS},
+    {"/openapi.json", ENDPOINT_OPENAPI},
+    {"/locks", ENDPOINT_LIST},
+    {"/locks/", ENDPOINT_LIST},
+    {"/events", ENDPOINT_EVENTS},
+    {"/ui", ENDPOINT_UI},
+    {"/fleetlock/v1/pre-reboot", ENDPOINT_PRE_REBOOT},
+    {"/fleetlock/v1/steady-state", ENDPOINT_STEADY_STATE},
 };
 
 /* Path prefix of the web UI's files. */
@@ -64,24 +64,24 @@ static const char states[] = "/terraform/";
 /* POST endpoints.  With GET, these paths name locks. */
 static const struct {
     const char *path;
-    enum call_kind kind;
+    enum endpoint_kind kind;
 } posts[] = {
-    {"/locks/acquire", CALL_KIND_ACQUIRE}, {"/locks/acquire-any", CALL_KIND_ACQUIRE_ANY},
-    {"/locks/release", CALL_KIND_RELEASE}, {"/locks/renew", CALL_KIND_RENEW},
-    {"/locks/break", CALL_KIND_BREAK},
+    {"/locks/acquire", CALL_KIND_ACQUIRE}, {"/locks/acquire-any", ENDPOINT_ACQUIRE_ANY},
+    {"/locks/release", ENDPOINT_RELEASE},  {"/locks/renew", ENDPOINT_RENEW},
+    {"/locks/break", ENDPOINT_BREAK},
 };
 
 /* Set call->query and return the path of the request target, without the scheme and authority of
  * the absolute form (RFC 9112, section 3.2.2). */
-static struct bytes split_target(struct call *call)
+static struct bytes split_target(struct call *request)
 {
-    char *path = call->uri;
+    char *path = request->uri;
     if (strncasecmp(path, "http://", 7) == 0 || strncasecmp(path, "https://", 8) == 0) {
         path = strchr(path, '/') + 2;
         path += strcspn(path, "/?");
     }
     size_t n = strcspn(path, "?");
-    call->query = bytes_str(path[n] == '?' ? path + n + 1 : path + n);
+    request->query = bytes_str(path[n] == '?' ? path + n + 1 : path + n);
     return n > 0 ? bytes_of(path, n) : bytes_str("/");
 }
 
@@ -101,40 +101,43 @@ static bool has_method(const char *methods, const char *method)
 }
 
 /* Decode a lock name from the path.  Sends an error response if the name is invalid. */
-static void take_lock_id(struct call *call, struct bytes id)
+static void parse_lock_id(struct call *request, struct bytes id)
 {
-    const char *wrong = percent_undo(&call->lock_id, id) < 0
-                            ? "a '%' without two hexadecimal digits behind it"
-                            : lockid_problem(bytes_of(call->lock_id.data, call->lock_id.size));
-    if (wrong != NULL)
-        call_problem(call, &PROBLEM_BAD_LOCK_ID, "%s", wrong);
+    const char *error =
+        percent_undo(&request->lock_id, id) < 0
+            ? "a '%' without two hexadecimal digits behind it"
+            : lockid_problem(bytes_of(request->lock_id.data, request->lock_id.size));
+    if (error != NULL)
+        problem_respond(request, &PROBLEM_BAD_LOCK_ID, "%s", error);
 }
 
 /* Route /locks/{lock_id} and /locks/{lock_id}/events. */
-static enum call_kind find_lock(struct call *call, struct bytes path)
+static enum endpoint_kind find_lock(struct call *request, struct bytes path)
 {
     static const char events[] = "/events";
     const size_t n_prefix = strlen("/locks/"), n_events = strlen(events);
     struct bytes id = bytes_of((const char *)path.data + n_prefix, path.size - n_prefix);
-    enum call_kind kind = CALL_KIND_SHOW;
+    enum endpoint_kind kind = CALL_KIND_SHOW;
     if (id.size > n_events &&
         memcmp((const char *)id.data + id.size - n_events, events, n_events) == 0) {
         id.size -= n_events;
-        kind = CALL_KIND_EVENTS;
+        kind = ENDPOINT_EVENTS;
     }
-    call->kind = kind; /* An error response for the path needs the kind for metrics and spans. */
-    take_lock_id(call, id);
+    request->kind = kind; /* An error response for the path needs the kind for metrics and spans. */
+    parse_lock_id(request, id);
     return kind;
 }
 
-static enum call_kind find_state(struct call *call, struct bytes path, const char *method)
+static enum endpoint_kind
+find_terraform(struct call *request, struct bytes path, const char *method)
 {
-    call->kind = has_method(UNLOCK_METHODS, method) ? CALL_KIND_STATE_UNLOCK : CALL_KIND_STATE_LOCK;
-    take_lock_id(call, bytes_of((const char *)path.data + 1, path.size - 1));
-    return call->kind;
+    request->kind =
+        has_method(UNLOCK_METHODS, method) ? ENDPOINT_TERRAFORM_UNLOCK : ENDPOINT_TERRAFORM_LOCK;
+    parse_lock_id(request, bytes_of((const char *)path.data + 1, path.size - 1));
+    return request->kind;
 }
 
-static enum call_kind find_kind(struct call *call, struct bytes path, const char *method)
+static enum endpoint_kind find_kind(struct call *request, struct bytes path, const char *method)
 {
     const bool post = strcmp(method, "POST") == 0;
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
@@ -144,72 +147,73 @@ static enum call_kind find_kind(struct call *call, struct bytes path, const char
         if (bytes_equal(path, bytes_str(posts[i].path)))
             return posts[i].kind;
     if (begins(path, "/locks/"))
-        return find_lock(call, path);
+        return find_lock(request, path);
     if (begins(path, ui))
-        return CALL_KIND_UI;
+        return ENDPOINT_UI;
     if (begins(path, states))
-        return find_state(call, path, method);
-    call_problem(call, &PROBLEM_NOT_FOUND, "there is nothing at this path");
-    return CALL_KIND_OTHER;
+        return find_terraform(request, path, method);
+    problem_respond(request, &PROBLEM_NOT_FOUND, "there is nothing at this path");
+    return ENDPOINT_OTHER;
 }
 
 /* Return the methods allowed for the request's path, in the format of the Allow header. */
-static const char *allowed(const struct call *call)
+static const char *allowed(const struct call *request)
 {
     for (size_t i = 0; i < sizeof posts / sizeof posts[0]; i++)
-        if (bytes_equal(call->path, bytes_str(posts[i].path)))
+        if (bytes_equal(request->path, bytes_str(posts[i].path)))
             return "GET, HEAD, POST";
-    if (call->kind == CALL_KIND_STATE_LOCK || call->kind == CALL_KIND_STATE_UNLOCK)
+    if (request->kind == ENDPOINT_TERRAFORM_LOCK || request->kind == ENDPOINT_TERRAFORM_UNLOCK)
         return "LOCK, POST, PUT, UNLOCK, DELETE";
-    return has_method(kinds[call->kind].methods, "GET") ? "GET, HEAD" : "POST";
+    return has_method(kinds[request->kind].methods, "GET") ? "GET, HEAD" : "POST";
 }
 
-void router_head(struct call *call, const char *method, const char *malformed)
+void router_head(struct call *request, const char *method, const char *malformed)
 {
-    call->boot_ns = clock_boot_ns(clock_system());
-    call->gw->metrics->in_flight++;
-    call->head_only = strcmp(method, "HEAD") == 0;
+    request->boot_ns = clock_boot_ns(clock_system());
+    request->gw->metrics->in_flight++;
+    request->head_only = strcmp(method, "HEAD") == 0;
     if (malformed != NULL) {
-        call_header(call, "Connection", "close");
-        call_problem(call, &PROBLEM_BAD_REQUEST, "%s", malformed);
+        request_header(request, "Connection", "close");
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "%s", malformed);
         return;
     }
-    struct bytes path = call->path = split_target(call);
-    tracing_begin(call, method, path);
-    if (cors_preflight(call, method))
+    struct bytes path = request->path = split_target(request);
+    tracing_begin(request, method, path);
+    if (cors_preflight(request, method))
         return;
     /* Server-wide OPTIONS. */
     if (bytes_equal(path, bytes_str("*")) && strcmp(method, "OPTIONS") == 0) {
-        call_header(call, "Allow", "GET, HEAD, POST, OPTIONS");
-        call_answer_empty(call, MHD_HTTP_NO_CONTENT);
+        request_header(request, "Allow", "GET, HEAD, POST, OPTIONS");
+        call_answer_empty(request, MHD_HTTP_NO_CONTENT);
         return;
     }
-    call->kind = find_kind(call, path, method);
-    if (call->response != NULL)
+    request->kind = find_kind(request, path, method);
+    if (request->response != NULL)
         return; /* The path was rejected. */
-    if (!has_method(kinds[call->kind].methods, call->head_only ? "GET" : method)) {
-        call_header(call, "Allow", "%s", allowed(call));
-        call_problem(call, &PROBLEM_METHOD, "this path knows %s only", allowed(call));
-    } else if (!kinds[call->kind].open) {
-        access_look(call);
+    if (!has_method(kinds[request->kind].methods, request->head_only ? "GET" : method)) {
+        request_header(request, "Allow", "%s", allowed(request));
+        problem_respond(request, &PROBLEM_METHOD, "this path knows %s only", allowed(request));
+    } else if (!kinds[request->kind].open) {
+        auth_precheck(request);
     }
 }
 
-static void handle(struct call *call)
+static void handle(struct call *request)
 {
-    kinds[call->kind].handle(call);
-    buf_deinit(&call->body);
-    call->body = BUF_INIT;
+    kinds[request->kind].handle(request);
+    buf_deinit(&request->body);
+    request->body = BUF_INIT;
 }
 
-void router_run(struct call *call)
+void router_run(struct call *request)
 {
-    if (call->too_large)
-        call_problem(call, &PROBLEM_TOO_LARGE, "a body may have %u bytes", CALL_BODY_BYTES_MAX);
-    else if (kinds[call->kind].open)
-        handle(call);
-    else if (call->gw->draining && call->kind == CALL_KIND_EVENTS)
-        call_problem(call, &PROBLEM_STOPPING, "this gateway stops; ask another one");
+    if (request->too_large)
+        problem_respond(request, &PROBLEM_TOO_LARGE, "a body may have %u bytes",
+                        REQUEST_BODY_BYTES_MAX);
+    else if (kinds[request->kind].open)
+        handle(request);
+    else if (request->gw->draining && request->kind == ENDPOINT_EVENTS)
+        problem_respond(request, &PROBLEM_STOPPING, "this gateway stops; ask another one");
     else
-        access_enter(call, handle);
+        auth_admit(request, handle);
 }

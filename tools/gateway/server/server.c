@@ -23,10 +23,10 @@
 #define ACCEPT_TURNS_MAX 1024u
 /* Memory per open connection for request and response headers.  Fits a 20 KiB access token plus the
  * headers that browsers and proxies add. */
-#define CONNECTION_MEMORY ((size_t)32768)
-#define HEAD_MEMORY_MAX   (CONNECTION_MEMORY - 4096) /* Leaves room for the response headers. */
-#define FIELD_MEMORY      ((size_t)64)               /* libmicrohttpd's overhead per header. */
-#define DESCRIPTORS_ASIDE 128 /* Descriptors reserved for uses other than connections. */
+#define CONNECTION_MEMORY    ((size_t)32768)
+#define HEAD_MEMORY_MAX      (CONNECTION_MEMORY - 4096) /* Leaves room for the response headers. */
+#define FIELD_MEMORY         ((size_t)64)               /* libmicrohttpd's overhead per header. */
+#define DESCRIPTORS_RESERVED 128 /* Descriptors reserved for uses other than connections. */
 /* TLS 1.2 is enabled for proxies: by default nginx offers no later version to an upstream server.
  */
 #define TLS_PRIORITIES                                                                             \
@@ -67,7 +67,7 @@ on_hello(gnutls_session_t tls, unsigned type, unsigned when, unsigned in, const 
     return GNUTLS_E_UNSUPPORTED_VERSION_PACKET;
 }
 
-static void tell_old_clients(struct MHD_Connection *mhd)
+static void alert_old_tls_clients(struct MHD_Connection *mhd)
 {
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_GNUTLS_SESSION);
@@ -84,7 +84,7 @@ static void on_connection(void *cls,
     struct server *s = cls;
     if (what == MHD_CONNECTION_NOTIFY_STARTED) {
         *context = conn_open(&s->conns, mhd);
-        tell_old_clients(mhd);
+        alert_old_tls_clients(mhd);
     } else if (*context != NULL) {
         conn_closed(*context);
     }
@@ -97,30 +97,31 @@ static void *on_uri(void *cls, const char *uri, struct MHD_Connection *mhd)
     return call_begin(s->gw, uri);
 }
 
-static enum MHD_Result queue(struct call *call)
+static enum MHD_Result queue(struct call *request)
 {
-    enum MHD_Result rv = MHD_queue_response(call->mhd, call->status, call->response);
-    call->state = CALL_ANSWERED;
-    if (call->on_gone == NULL) /* Event streams keep on_gone set and have no response timeout. */
-        conn_phase(call->conn, PHASE_ANSWERING);
+    enum MHD_Result rv = MHD_queue_response(request->mhd, request->status, request->response);
+    request->state = REQUEST_STATE_RESPONDED;
+    if (request->on_gone == NULL) /* Event streams keep on_gone set and have no response timeout. */
+        conn_phase(request->conn, PHASE_RESPONDING);
     return rv;
 }
 
 /* Reject an oversized body.  Returns true if an error response must be sent without reading the
  * body. */
-static bool refuse_body(struct call *call)
+static bool refuse_body(struct call *request)
 {
     const char *size =
-        MHD_lookup_connection_value(call->mhd, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_LENGTH);
+        MHD_lookup_connection_value(request->mhd, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_LENGTH);
     const char *expect =
-        MHD_lookup_connection_value(call->mhd, MHD_HEADER_KIND, MHD_HTTP_HEADER_EXPECT);
+        MHD_lookup_connection_value(request->mhd, MHD_HEADER_KIND, MHD_HTTP_HEADER_EXPECT);
     unsigned long long bytes = size != NULL ? strtoull(size, NULL, 10) : 0;
-    if (bytes > CALL_BODY_BYTES_MAX && call->response == NULL) {
-        call->too_large = true;
-        call_problem(call, &PROBLEM_TOO_LARGE, "a body may have %u bytes, not %llu",
-                     CALL_BODY_BYTES_MAX, bytes);
+    if (bytes > REQUEST_BODY_BYTES_MAX && request->response == NULL) {
+        request->too_large = true;
+        problem_respond(request, &PROBLEM_TOO_LARGE, "a body may have %u bytes, not %llu",
+                        REQUEST_BODY_BYTES_MAX, bytes);
     }
-    return call->response != NULL && (bytes > CALL_SWALLOW_MAX || (bytes > 0 && expect != NULL));
+    return request->response != NULL &&
+           (bytes > REQUEST_DISCARD_MAX || (bytes > 0 && expect != NULL));
 }
 
 struct head {
@@ -146,37 +147,37 @@ on_field(void *cls, enum MHD_ValueKind kind, const char *name, const char *value
 }
 
 static enum MHD_Result
-on_head(struct call *call, struct MHD_Connection *mhd, const char *method, const char *version)
+on_head(struct call *request, struct MHD_Connection *mhd, const char *method, const char *version)
 {
     struct conn *conn = conn_of(mhd);
     /* Do not execute a request on a connection that was shut down: the client cannot receive the
      * response. */
     if (conn == NULL || conn->shut)
         return MHD_NO;
-    call->mhd = mhd;
-    call->conn = conn;
-    call->conn->call = call;
-    conn_phase(call->conn, PHASE_BODY);
-    struct head head = {.memory = strlen(call->uri)};
+    request->mhd = mhd;
+    request->conn = conn;
+    request->conn->request = request;
+    conn_phase(request->conn, PHASE_BODY);
+    struct head head = {.memory = strlen(request->uri)};
     (void)MHD_get_connection_values(mhd, MHD_HEADER_KIND, on_field, &head);
-    const char *wrong = framing_problem(&head.framing, call->uri, version);
+    const char *wrong = framing_problem(&head.framing, request->uri, version);
     if (wrong == NULL && head.memory > HEAD_MEMORY_MAX)
         wrong = "the head is too long: it may have about 24 kB";
-    router_head(call, method, wrong);
-    call->state = CALL_BODY;
-    return wrong != NULL || refuse_body(call) ? queue(call) : MHD_YES;
+    router_head(request, method, wrong);
+    request->state = CALL_BODY;
+    return wrong != NULL || refuse_body(request) ? queue(request) : MHD_YES;
 }
 
-static enum MHD_Result on_end(struct call *call)
+static enum MHD_Result on_end(struct call *request)
 {
-    conn_phase(call->conn, PHASE_WORKING);
-    call->state = CALL_RUNNING;
-    if (call->response == NULL)
-        router_run(call);
-    if (call->response != NULL)
-        return queue(call);
-    call->state = CALL_PARKED;
-    conn_wait(call->conn);
+    conn_phase(request->conn, PHASE_WORKING);
+    request->state = CALL_RUNNING;
+    if (request->response == NULL)
+        router_run(request);
+    if (request->response != NULL)
+        return queue(request);
+    request->state = REQUEST_STATE_PARKED;
+    conn_wait(request->conn);
     return MHD_YES;
 }
 
@@ -189,20 +190,20 @@ static enum MHD_Result on_request(void *cls,
                                   size_t *size,
                                   void **context)
 {
-    struct call *call = *context;
+    struct call *request = *context;
     (void)cls;
     (void)url; /* Unused: after decoding, an escaped slash looks like a path separator. */
-    switch (call->state) {
-    case CALL_HEAD:
-        return on_head(call, mhd, method, version);
+    switch (request->state) {
+    case REQUEST_STATE_HEAD:
+        return on_head(request, mhd, method, version);
     case CALL_BODY:
         if (*size == 0)
-            return on_end(call);
-        call_body(call, data, *size);
+            return on_end(request);
+        call_body(request, data, *size);
         *size = 0;
-        return call->body_bytes <= CALL_SWALLOW_MAX ? MHD_YES : MHD_NO;
-    case CALL_PARKED:
-        return call->response != NULL ? queue(call) : MHD_YES;
+        return request->body_bytes <= REQUEST_DISCARD_MAX ? MHD_YES : MHD_NO;
+    case REQUEST_STATE_PARKED:
+        return request->response != NULL ? queue(request) : MHD_YES;
     default: /* The client has disconnected. */
         return MHD_NO;
     }
@@ -213,19 +214,19 @@ static void on_completed(void *cls,
                          void **context,
                          enum MHD_RequestTerminationCode code)
 {
-    struct call *call = *context;
+    struct call *request = *context;
     (void)cls;
     (void)mhd;
     (void)code;
     *context = NULL;
-    if (call == NULL)
+    if (request == NULL)
         return;
-    if (call->conn != NULL) {
-        call->conn->call = NULL;
-        conn_phase(call->conn, PHASE_IDLE);
+    if (request->conn != NULL) {
+        request->conn->request = NULL;
+        conn_phase(request->conn, PHASE_IDLE);
     }
-    call_gone(call);
-    call_free(call);
+    call_gone(request);
+    call_free(request);
 }
 
 /* Disable libmicrohttpd's URL decoding, because escaped slashes are significant. */
@@ -240,7 +241,7 @@ static void on_log(void *cls, const char *format, va_list args)
 {
     struct server *s = cls;
     char line[300];
-    s->conns.complains = true;
+    s->conns.mhd_error = true;
     if (!log_enabled(LOG_LEVEL_DEBUG))
         return;
     (void)vsnprintf(line, sizeof line, format, args);
@@ -279,8 +280,8 @@ static unsigned connections_max(unsigned wanted)
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_cur == RLIM_INFINITY)
         return wanted;
-    rlim_t room = limit.rlim_cur > 2 * DESCRIPTORS_ASIDE ? limit.rlim_cur - DESCRIPTORS_ASIDE
-                                                         : limit.rlim_cur / 2;
+    rlim_t room = limit.rlim_cur > 2 * DESCRIPTORS_RESERVED ? limit.rlim_cur - DESCRIPTORS_RESERVED
+                                                            : limit.rlim_cur / 2;
     return room < wanted ? (unsigned)room : wanted;
 }
 
@@ -371,7 +372,7 @@ unsigned server_n_connections(const struct server *s)
 
 /* Accept the connections in the listen backlog, which the kernel would reset when the socket
  * closes. */
-static void take_accepted(struct server *s)
+static void accept_backlog(struct server *s)
 {
     struct pollfd p = {.fd = s->fd, .events = POLLIN};
     for (unsigned i = 0; i < ACCEPT_TURNS_MAX && poll(&p, 1, 0) > 0; i++)
@@ -380,7 +381,7 @@ static void take_accepted(struct server *s)
 
 void server_drain(struct server *s)
 {
-    take_accepted(s);
+    accept_backlog(s);
     MHD_socket fd = MHD_quiesce_daemon(s->mhd);
     if (fd != MHD_INVALID_SOCKET)
         (void)close(fd);
@@ -417,11 +418,11 @@ void server_close(struct server *s, void (*cb)(void *arg), void *arg)
         TAILQ_FOREACH(c, &s->conns.by_phase[i], link)
         {
             conn_shut(c);
-            if (c->resting)
+            if (c->idle_parked)
                 conn_wake(c);
             if (!c->suspended)
                 continue;
-            call_gone(c->call);
+            call_gone(c->request);
             if (c->suspended)
                 conn_resume(c);
         }
