@@ -1,4 +1,4 @@
-/* holdfast: look at a cluster's locks, take and free them, and run the cluster. */
+/* Entry point of the `holdfast` command-line tool: parses options and runs the subcommand. */
 #include "tools/cli/help/commands.h"
 #include "tools/cli/setup/host.h"
 
@@ -50,7 +50,7 @@ static int set_grace(struct cli *cli)
     return EXIT_DONE;
 }
 
-/* Those of cluster create, join, invite and take-over. */
+/* Set an option of cluster create, join, invite or take-over. */
 static int set_joining_option(struct cli *cli, int id)
 {
     switch (id) {
@@ -202,7 +202,7 @@ static int check_options(const struct command_row *row, const struct option *all
     return EXIT_DONE;
 }
 
-/* What is the command about?  For what is said of a bad option, which may stand before it. */
+/* Find the subcommand, for the message about an invalid option, which may precede it. */
 static const struct command_row *guess_command(int argc, char **argv)
 {
     const struct command_row *row = NULL;
@@ -211,7 +211,7 @@ static const struct command_row *guess_command(int argc, char **argv)
     return row;
 }
 
-/* @id: what getopt_long() returned instead of an option. */
+/* Report an invalid option.  @id: the error code from getopt_long(). */
 static int fail_option(int id, int argc, char **argv)
 {
     const char *word = argv[optind - 1];
@@ -225,14 +225,14 @@ static int fail_option(int id, int argc, char **argv)
     return suggest_option(guess_command(argc, argv), word);
 }
 
-/* The first thing that is wrong is told, unless help was asked for before it.
+/* Parse the options.  Report only the first error, and none that follows --help.
  *
- * @ret_given: OPTION_BIT()s. */
+ * @ret_given: receives the OPTION_BIT() of each option given. */
 static int
 parse(struct cli *cli, const struct option *all, int argc, char **argv, uint64_t *ret_given)
 {
     int id, code = EXIT_DONE;
-    opterr = 0; /* We say what is wrong. */
+    opterr = 0; /* fail_option() prints the errors. */
     while ((id = getopt_long(argc, argv, ":hn:E:", all, NULL)) != -1) {
         bool asked = (*ret_given & OPTION_BIT(OPTION_HELP)) != 0;
         if (id == 'n')
@@ -255,10 +255,11 @@ parse(struct cli *cli, const struct option *all, int argc, char **argv, uint64_t
     return code;
 }
 
-/* Behind a "--" no options are looked for.  For some commands another program's line begins there;
- * for the others it is taken away, and what follows are words like those before.
+/* Return the arguments after "--", or NULL if there is no "--".  Depending on the subcommand, they
+ * are another program's command line or ordinary positional arguments.
  *
- * @ret_n: where options may stand ends there. */
+ * @ret_n: receives the number of arguments before "--", which are the only ones parsed as options.
+ */
 static char **find_line(int argc, char **argv, int *ret_n)
 {
     for (int i = 1; i < argc; i++) {
@@ -271,7 +272,7 @@ static char **find_line(int argc, char **argv, int *ret_n)
     return NULL;
 }
 
-/* --help is never refused: of what it can't make out it tells all. */
+/* Handle --help.  An unknown subcommand prints the general help instead of an error. */
 static int print_help(int n, char **words)
 {
     const struct command_row *row = n > 0 ? command_find(words[0], NULL) : NULL;
@@ -300,7 +301,7 @@ static int run_command(struct cli *cli,
     return code;
 }
 
-/* @words: the command, its verb if it has any, and what is behind. */
+/* Look up and run the subcommand.  @words: its name, its verb if any, and its arguments. */
 static int
 choose_command(struct cli *cli, const struct option *all, uint64_t given, int n, char **words)
 {
@@ -310,7 +311,7 @@ choose_command(struct cli *cli, const struct option *all, uint64_t given, int n,
     if (row == NULL)
         return suggest_command(words[0]);
     for (char **word = row->takes_line ? NULL : cli->command; word != NULL && *word != NULL;)
-        words[n++] = *word++; /* Over the "--". */
+        words[n++] = *word++; /* Overwrites the "--". */
     if (row->verb != NULL && n > 1)
         row = command_find(words[0], words[1]);
     if (row == NULL)
@@ -338,7 +339,7 @@ static int run(struct cli *cli, int argc, char **argv)
     return choose_command(cli, all, given, argc - optind, argv + optind);
 }
 
-/* Files of variables that were saved on Windows (docker --env-file) leave a '\r' behind each value. */
+/* getenv() without the trailing '\r' that a `docker --env-file` saved on Windows leaves. */
 static char *variable(const char *name)
 {
     char *value = getenv(name);
@@ -357,7 +358,7 @@ int main(int argc, char **argv)
     struct sigaction ignore = {.sa_handler = SIG_IGN};
     standard_files_fill();
     (void)sigaction(SIGPIPE, &ignore, &cli.old_pipe);
-    (void)setlocale(LC_CTYPE, "C.UTF-8"); /* Names are UTF-8; wcwidth() knows how wide they are. */
+    (void)setlocale(LC_CTYPE, "C.UTF-8"); /* wcwidth() needs a UTF-8 locale. */
     if (uv_loop_init(&cli.loop) < 0)
         return cli_fail(EXIT_AWAY, "no event loop: out of descriptors?");
     if (cluster != NULL && cluster[0] != '\0')
@@ -369,8 +370,9 @@ int main(int argc, char **argv)
         print_json_error(code);
     free(cli.cluster);
     tls_context_unref(cli.tls);
-    (void)uv_loop_close(&cli.loop);                                 /* Nothing is left in it. */
-    if (fflush(stdout) != 0 && errno != EPIPE && code == EXIT_DONE) /* `ls | head` has enough. */
+    (void)uv_loop_close(&cli.loop); /* All handles are closed by now. */
+    /* EPIPE is normal: `ls | head`. */
+    if (fflush(stdout) != 0 && errno != EPIPE && code == EXIT_DONE)
         code = cli_fail(EXIT_CANT_WRITE, "the answer can't be written: %s", strerror(errno));
     return code;
 }

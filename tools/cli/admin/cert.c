@@ -1,4 +1,4 @@
-/* cert: a private authority and certificates for a cluster, in one command. */
+/* `holdfast cert`: creates a private CA and issues certificates for a cluster. */
 #include "tools/cli/core/cli.h"
 
 #include "raftstore/tls/authority.h"
@@ -7,16 +7,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define DAYS      825 /* The longest that common clients accept. */
+#define DAYS      825 /* The longest validity that common TLS clients accept. */
 #define DAYS_CA   3650
 #define NAMES_MAX 16
 #define SCHEME    "holdfast:"
 #define EXAMPLE   "node/1, mount/HOST, gateway/NAME or client/NAME, each with =DNS-NAME-OR-IP,..."
 
-/* KIND/NAME[=DNS,IP,...], taken apart. */
+/* A parsed KIND/NAME[=DNS,IP,...] argument. */
 struct wish {
     struct identity identity;
-    char *text; /* Owned: what the names point into. */
+    char *text; /* Owned buffer that `names` points into. */
     const char *names[NAMES_MAX + 1];
 };
 
@@ -48,7 +48,7 @@ static int parse(const char *word, struct wish *ret)
     return cli_fail(EXIT_USAGE, "'%s' names nobody: it must be " EXAMPLE, word);
 }
 
-/* DIR/node-1 and so on.  Return: owned. */
+/* Return the directory for a certificate, such as DIR/node-1.  The caller frees it. */
 static char *directory_of(const char *dir, const struct identity *identity)
 {
     struct buf path = BUF_INIT;
@@ -86,7 +86,8 @@ int cli_cert(struct cli *cli, int n, char **words)
     if (n < 2)
         return cli_fail(EXIT_USAGE, "cert needs a directory and whom to make certificates for: "
                                     "holdfast cert DIR node/1 node/2 node/3 mount/HOST client/ME");
-    for (int i = 1; i < n && code == EXIT_DONE; i++) { /* Before anything is written. */
+    /* Validate all names before writing anything. */
+    for (int i = 1; i < n && code == EXIT_DONE; i++) {
         struct wish wish = {0};
         code = parse(words[i], &wish);
         if (code == EXIT_DONE)

@@ -1,7 +1,8 @@
-/* member ..., leader transfer: the nodes of the cluster.
+/* `holdfast member` and `holdfast leader transfer`: membership and leadership changes.
  *
- * A change of membership is answered when it is done; if the answer is lost, or the leader changes
- * under it, the member list says whether it was, and it is asked for again until --timeout. */
+ * The leader responds to a membership change once it is complete.  If the response is lost or the
+ * leader changes, the member list shows whether the change took effect; if not, it is retried until
+ * --timeout. */
 #include "tools/cli/admin/members.h"
 
 #include "raftstore/base/address.h"
@@ -11,15 +12,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SETTLE_MS         100
-#define RETRY_MS          300
-#define HEARD_MS          1000 /* Heard of so lately: it is there. */
-#define HEARD_POLL_MS     100
-#define HEARD_TRIES       100
-#define SILENT_MS         3000  /* Not heard of for so long: taken for dead by `replace`. */
-#define MOMENT_MS         200   /* For so long: it may be dead. */
-#define HEARD_LOOKS       4     /* More than a moment. */
-#define MEMBER_TIMEOUT_MS 60000 /* New nodes have to catch up. */
+#define SETTLE_MS     100
+#define RETRY_MS      300
+#define HEARD_MS      1000 /* A node heard from this recently is reachable. */
+#define HEARD_POLL_MS 100
+#define HEARD_TRIES   100
+#define SILENT_MS     3000 /* `replace` treats a node that is silent this long as dead. */
+#define MOMENT_MS     200  /* A node that is silent this long may be dead. */
+/* Consecutive polls that prove a node alive; spans more than MOMENT_MS. */
+#define HEARD_LOOKS       4
+#define MEMBER_TIMEOUT_MS 60000 /* Long enough for a new node to catch up. */
 
 static const char *role_name(int role)
 {
@@ -66,7 +68,7 @@ static struct member find(const struct members *all, uint64_t id)
 
 /* ---- One change ------------------------------------------------------------------------ */
 
-/* Is what was asked for so already? */
+/* Return true if the member list shows that the change has taken effect. */
 static bool reached(const struct members *all, const Hf__Admin *admin)
 {
     struct member m = find(all, admin->node_id);
@@ -88,7 +90,8 @@ static bool reached(const struct members *all, const Hf__Admin *admin)
     }
 }
 
-/* A promotion needs nodes that answer; a busy one may be silent for a moment. */
+/* Return true if a promotion was refused because of an unresponsive node and is worth retrying: a
+ * busy node may be silent briefly.  This matches the text of the leader's error message. */
 static bool
 may_answer_yet(const struct cli *cli, const Hf__Admin *admin, const char *text, uint64_t began)
 {
@@ -96,7 +99,7 @@ may_answer_yet(const struct cli *cli, const Hf__Admin *admin, const char *text, 
            strstr(text, "does not answer") != NULL && began - cli_left_ms(cli) < SILENT_MS;
 }
 
-/* Ask for a change until it is done, refused, or time is up. */
+/* Retry a change until it succeeds, is refused or times out. */
 static int change(struct cli *cli, const Hf__Admin *admin, const char *what)
 {
     char text[300] = "";
@@ -131,17 +134,17 @@ bool members_is_heard(const struct member *m)
     return m->match_index > 0 && m->silent_ms < HEARD_MS;
 }
 
-/* A node that was added a moment ago has not answered the leader yet, and its promotion would be
- * refused: give it the time.
+/* Wait until the leader has heard from a newly added node, whose promotion would otherwise be
+ * refused.
  *
- * Return: false: nothing was heard of it. */
+ * Return: false on timeout. */
 static bool wait_until_heard(struct cli *cli, uint64_t id, unsigned tries)
 {
     struct members all;
     for (unsigned i = 0; i < tries && cli_left_ms(cli) > RETRY_MS; i++) {
         struct member m;
         if (members_get(cli, &all) != 0)
-            return true; /* Not known. */
+            return true; /* Unknown; let the caller proceed. */
         m = find(&all, id);
         if (m.role == -1 || m.role == HF__MEMBER__ROLE__VOTER || id == all.leader_id ||
             members_is_heard(&m))
@@ -187,7 +190,7 @@ int members_add(struct cli *cli, const struct member *m)
     return change_addresses(cli, HF__ADMIN__WHAT__MEMBER_ADD, m);
 }
 
-/* It is done, but may not be what was meant. */
+/* Warn if the leader cannot reach a node after a successful change; its address may be wrong. */
 static void warn_if_silent(struct cli *cli, const struct member *m, const char *remedy)
 {
     if (!wait_until_heard(cli, m->id, SILENT_MS / HEARD_POLL_MS) && !cli->interrupted)
@@ -196,7 +199,7 @@ static void warn_if_silent(struct cli *cli, const struct member *m, const char *
             m->id, m->raft, remedy);
 }
 
-/* ---- Words ----------------------------------------------------------------------------- */
+/* ---- Argument parsing ---------------------------------------------------------------------- */
 
 static int parse_id(const char *word, uint64_t *ret_id)
 {
@@ -214,7 +217,7 @@ static int parse_address(const char *word, char out[300])
     return EXIT_DONE;
 }
 
-/* "ID=RAFTHOST:PORT,CLIENTHOST:PORT", or the same as three words. */
+/* Parse "ID=RAFTHOST:PORT,CLIENTHOST:PORT", or those three values as separate arguments. */
 static int parse_member(int n, char **words, struct member *ret_member)
 {
     char *copy = xstrdup(words[0]);
@@ -284,7 +287,7 @@ static int print_members(struct cli *cli)
     return EXIT_DONE;
 }
 
-/* Remove a node; if it leads, leadership goes first. */
+/* Remove a node.  If it is the leader, transfer leadership first. */
 static int remove_node(struct cli *cli, uint64_t id)
 {
     struct members all;
@@ -292,14 +295,14 @@ static int remove_node(struct cli *cli, uint64_t id)
         int code = members_lead(cli, 0);
         if (code != EXIT_DONE)
             return code;
-        cli_sleep(cli, SETTLE_MS); /* The old leader may not have heard of the new one. */
+        cli_sleep(cli, SETTLE_MS); /* Let the old leader learn of the new one. */
     }
     return change_node(cli, HF__ADMIN__WHAT__MEMBER_REMOVE, id, "member remove");
 }
 
-/* Wait until nothing was heard of a node for so long that it is taken for dead.
+/* Wait until a node has been silent for SILENT_MS.
  *
- * Return: false when it still speaks. */
+ * Return: false if the node is still responding. */
 static bool wait_until_silent(struct cli *cli, uint64_t id)
 {
     struct members all;
@@ -312,8 +315,8 @@ static bool wait_until_silent(struct cli *cli, uint64_t id)
     return false;
 }
 
-/* Is the node dead?  It is when it stays silent; it lives when it was heard of lately, again and
- * again: a new leader counts the silence from its election. */
+/* Return true if the node stays silent for SILENT_MS.  It counts as alive only after several recent
+ * contacts in a row, because a new leader measures silence from its own election. */
 static bool is_dead(struct cli *cli, uint64_t id)
 {
     struct members all;
@@ -329,8 +332,8 @@ static bool is_dead(struct cli *cli, uint64_t id)
     return false;
 }
 
-/* The new node is where the old one was: two members can't have one address, so the old one must
- * go first.  It is dead, or the new one could not be there. */
+/* Replace a node with a new one at the same address.  Two members cannot share an address, so the
+ * old one is removed first.  It must be dead, or the new one could not listen there. */
 static int replace_in_place(struct cli *cli, uint64_t old_id, const struct member *fresh)
 {
     if (!wait_until_silent(cli, old_id))
@@ -346,7 +349,7 @@ static int replace_in_place(struct cli *cli, uint64_t old_id, const struct membe
     return code == EXIT_DONE ? members_promote(cli, fresh->id) : code;
 }
 
-/* A node that the cluster can't reach is not left behind as a member. */
+/* Add a node, and remove it again if the leader cannot reach it. */
 static int add_reachable(struct cli *cli, const struct member *fresh)
 {
     int code = members_add(cli, fresh);
@@ -360,14 +363,12 @@ static int add_reachable(struct cli *cli, const struct member *fresh)
                                         fresh->id, fresh->raft);
 }
 
-/* Replace a node by a new one.
+/* Replace a node with a new one.
  *
- * The new one first catches up as a standby, which risks nothing.  If the old one is dead it is
- * removed before the promotion: with it still counted, the promotion would raise the majority to
- * a number that only just lives (3 of 4), and a failure of the new node would stop the cluster
- * (the leader refuses it).
- * If the old one lives, the promotion comes first: at no time are there fewer voters than before.
- */
+ * The new node first catches up as a standby, which is safe.  A dead old node is removed before the
+ * promotion.  Otherwise the quorum would rise to 3 of 4 with only 3 alive, a failure of the new
+ * node would stop the cluster, and the leader would refuse the promotion.  A live old node is
+ * removed after the promotion, so the number of voters never drops. */
 static int replace_node(struct cli *cli, uint64_t old_id, const struct member *fresh)
 {
     struct members all;
@@ -432,7 +433,7 @@ static int do_add(struct cli *cli, int n, char **words)
     return code;
 }
 
-/* Before or after the node itself was started with its new addresses. */
+/* Change a node's addresses.  The node may be restarted with them before or after this command. */
 static int do_move(struct cli *cli, int n, char **words)
 {
     struct member moved = {0};

@@ -1,4 +1,4 @@
-/* The nodes of the cluster, as it has them, and changes of them. */
+/* Queries and changes the cluster's membership. */
 #ifndef HOLDFAST_TOOLS_CLI_ADMIN_MEMBERS_H
 #define HOLDFAST_TOOLS_CLI_ADMIN_MEMBERS_H
 
@@ -8,7 +8,7 @@
 
 struct member {
     uint64_t id;
-    int role; /* Hf__Member__Role; -1 = no member. */
+    int role; /* Hf__Member__Role; -1 = not a member. */
     char raft[300], client[300];
     uint64_t match_index, silent_ms, behind_ms;
 };
@@ -19,18 +19,19 @@ struct members {
     uint64_t leader_id;
 };
 
-/* Ask for them.  Return: as cli_query(). */
+/* Fetch the member list.  Return: as cli_query(). */
 int members_get(struct cli *cli, struct members *ret_members);
 
-/* Change them, and wait until that is done.  Return: EXIT_DONE; else a sentence is printed. */
-int members_add(struct cli *cli, const struct member *m); /* As a standby. */
+/* These functions request a change and wait for it.  They return an exit code and print any error.
+ */
+int members_add(struct cli *cli, const struct member *m); /* Adds the node as a standby. */
 int members_promote(struct cli *cli, uint64_t id);
-int members_lead(struct cli *cli, uint64_t id); /* Hand leadership to this one. */
+int members_lead(struct cli *cli, uint64_t id); /* Transfers leadership; 0 = to the best node. */
 
-/* Wait until the leader hears of it, which may take a moment for a new one. */
+/* Wait until the leader has heard from node `id`.  Return: an exit code; errors are printed. */
 int members_wait(struct cli *cli, uint64_t id);
 
-/* Was a node heard of by the leader in the last second? */
+/* Return true if the leader has heard from the member within the last second. */
 bool members_is_heard(const struct member *m);
 
 #endif

@@ -1,4 +1,4 @@
-/* holdfast policy check: what a policy file says, and why.  Asks no cluster. */
+/* `holdfast policy check`: evaluates a policy file offline and explains the decision. */
 #include "tools/cli/core/cli.h"
 
 #include "raftstore/auth/policy.h"
@@ -7,7 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Words in quotes come from the file or the command line: bytes that are no UTF-8 can't be. */
+/* Return the decision as JSON.  Text from the file or command line is escaped if it is invalid
+ * UTF-8. */
 static json_t *json_of(const struct cli *cli,
                        char **words,
                        bool allowed,

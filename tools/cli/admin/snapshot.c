@@ -1,4 +1,4 @@
-/* snapshot save FILE: the state as a SQLite database, whole or not at all. */
+/* `holdfast snapshot save`: atomically writes the cluster's state to a SQLite database. */
 #include "tools/cli/core/cli.h"
 
 #include <errno.h>
@@ -11,9 +11,9 @@
 
 struct saving {
     int fd;
-    uint64_t size;  /* Written so far. */
-    uint64_t index; /* Of the state. */
-    int error;      /* 0, or why the file can't be written or trusted; negative errno. */
+    uint64_t size;  /* Bytes written so far. */
+    uint64_t index; /* Log index of the snapshot. */
+    int error;      /* 0, or a negative errno; -EPROTO if the snapshot is incomplete. */
     bool whole;
 };
 
@@ -38,7 +38,7 @@ static void on_chunk(void *arg, const struct client_reply *reply)
     if (chunk == NULL || s->error != 0)
         return;
     if (chunk->offset != s->size) {
-        s->error = -EPROTO; /* A hole: not to be trusted. */
+        s->error = -EPROTO; /* A chunk is missing. */
         return;
     }
     s->error = write_all(s->fd, chunk->data.data, chunk->data.len);
@@ -48,7 +48,7 @@ static void on_chunk(void *arg, const struct client_reply *reply)
     s->whole = chunk->last && (chunk->size == 0 || chunk->size == s->size);
 }
 
-/* Make the name last: fsync its directory. */
+/* fsync() the file's directory to make the rename durable. */
 static int sync_directory(const char *file)
 {
     char copy[PATH_MAX];
@@ -95,7 +95,7 @@ static int save(struct cli *cli, const char *file)
         return cli_fail_status(cli, status, "snapshot save", text);
     }
     if (finish(&s, temporary, file) < 0) {
-        (void)unlink(temporary); /* Gone already when only the directory failed. */
+        (void)unlink(temporary); /* Already renamed if only the directory sync failed. */
         return cli_fail(EXIT_CANT_WRITE, "%s: %s", file,
                         s.error == -EPROTO ? "the snapshot came with a hole in it"
                                            : strerror(-s.error));

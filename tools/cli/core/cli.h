@@ -1,8 +1,8 @@
-/* The command line tool `holdfast`: what its subcommands share.
+/* Shared state and helpers for the subcommands of the `holdfast` command-line tool.
  *
- * Each subcommand is a function of `struct cli` and its words; it prints its answer on stdout, one
- * sentence on stderr if it failed, and returns an exit code.  The client library is asynchronous;
- * cli_command() and its kin run the loop until the answer is there. */
+ * A subcommand takes a `struct cli` and its arguments, prints its result on stdout or an error
+ * message on stderr, and returns an exit code.  The client library is asynchronous; cli_command(),
+ * cli_query() and cli_admin() run the event loop until the response arrives. */
 #ifndef HOLDFAST_TOOLS_CLI_CORE_CLI_H
 #define HOLDFAST_TOOLS_CLI_CORE_CLI_H
 
@@ -16,25 +16,26 @@
 #include <jansson.h>
 #include <signal.h>
 
-/* Exit codes; those above 63 are of sysexits(3). */
+/* Exit codes.  Codes 65 to 78 follow sysexits(3). */
 enum cli_exit {
     EXIT_DONE = 0,
-    EXIT_REFUSED = 1,          /* Held by somebody else, not held, forbidden by a rule;
-                                  status --check: something is wrong. */
-    EXIT_USAGE = 2,            /* Wrong arguments. */
-    EXIT_BAD_DATA = 65,        /* policy check: the file is no policy. */
-    EXIT_NOTHING = 66,         /* show: nobody holds it; policy check: no file. */
-    EXIT_AWAY = 69,            /* No node answers, or no leader. */
-    EXIT_DIFFER = 70,          /* status: nodes have different lock tables. */
-    EXIT_OS = 71,              /* run: no process could be made. */
-    EXIT_CANT_WRITE = 73,      /* snapshot save: the file. */
-    EXIT_TIMED_OUT = 75,       /* --wait or --timeout ran out; run: held by others. */
-    EXIT_NOT_ALLOWED = 77,     /* Not authorised. */
-    EXIT_NOT_HOLDFAST = 78,    /* run: the file is not on a mount. */
-    EXIT_LOST = 79,            /* run: the locks were lost before the command ended. */
-    EXIT_NOT_EXECUTABLE = 126, /* run: the command. */
-    EXIT_NOT_FOUND = 127,      /* run: the command. */
-    EXIT_SIGNAL = 130,         /* Interrupted. */
+    /* The lock is held by another owner or is not held, the request was refused, or `status
+     * --check` found a problem. */
+    EXIT_REFUSED = 1,
+    EXIT_USAGE = 2,            /* Invalid arguments. */
+    EXIT_BAD_DATA = 65,        /* policy check: invalid policy file. */
+    EXIT_NOTHING = 66,         /* show: the lock is free; policy check: unreadable file. */
+    EXIT_AWAY = 69,            /* No node is reachable, or there is no leader. */
+    EXIT_DIFFER = 70,          /* status: the nodes' lock tables differ. */
+    EXIT_OS = 71,              /* A process or service could not be started. */
+    EXIT_CANT_WRITE = 73,      /* A file or stdout could not be written. */
+    EXIT_TIMED_OUT = 75,       /* --wait or --timeout expired; run: the lock is busy. */
+    EXIT_NOT_ALLOWED = 77,     /* Not authorized. */
+    EXIT_NOT_HOLDFAST = 78,    /* run: the path is not on a Holdfast mount. */
+    EXIT_LOST = 79,            /* run: the locks were lost before the command exited. */
+    EXIT_NOT_EXECUTABLE = 126, /* run: the command is not executable. */
+    EXIT_NOT_FOUND = 127,      /* run: the command was not found. */
+    EXIT_SIGNAL = 130,         /* Interrupted by a signal. */
 };
 
 #define CLI_ROLES_MAX      64
@@ -43,185 +44,193 @@ enum cli_exit {
 
 struct cli {
     uv_loop_t loop;
-    struct client *client; /* NULL until it is needed. */
-    char *cluster;         /* Owned: addresses. */
-    char *socket;        /* Owned: that of the mount it was found by (fs/proxy/proxy.h); NULL = the
-                                   nodes are asked without. */
-    char *socket_key;    /* Owned. */
-    char *socket_away;   /* Owned: a socket that can't be seen from here. */
-    bool by_mount;       /* The command is one that a mount's socket is for. */
-    const char *found;   /* Mount that named the cluster; NULL = none did. */
-    const char *tls_dir; /* --tls or $HOLDFAST_TLS; NULL = in the clear. */
-    struct tls_context *tls;    /* Of tls_dir, once it is needed. */
+    struct client *client; /* NULL until cli_connect(). */
+    char *cluster;         /* Owned: comma-separated node addresses. */
+    /* Owned: path of the mount's proxy socket (fs/proxy/proxy.h); NULL = connect to the nodes
+     * directly. */
+    char *socket;
+    char *socket_key;    /* Owned: key that the proxy socket requires. */
+    char *socket_away;   /* Owned: path of a proxy socket that is not visible to this process. */
+    bool by_mount;       /* The subcommand may use a mount's proxy socket. */
+    const char *found;   /* Mount that supplied the node addresses, or NULL. */
+    const char *tls_dir; /* --tls or $HOLDFAST_TLS; NULL = plaintext. */
+    struct tls_context *tls;    /* Loaded from tls_dir on first use. */
     const char *mount;          /* --mount or $HOLDFAST_MOUNT; NULL = /locks. */
     const char *otlp_url;       /* --otlp; NULL = none. */
-    struct otlp *otlp;          /* The exporter; NULL = none. */
-    struct spans *spans;        /* Likewise. */
-    struct trace_context trace; /* That this process is part of; not set: none. */
+    struct otlp *otlp;          /* Span exporter; NULL = none. */
+    struct spans *spans;        /* Span recorder of the exporter; NULL = none. */
+    struct trace_context trace; /* Trace context of this process; may be unset. */
     bool json;                  /* --json */
     bool errors;                /* --errors */
     uint64_t timeout_ms;        /* --timeout */
     bool timeout_given;
-    uint64_t end_mono_ns; /* When that is over. */
-    bool interrupted;     /* SIGINT or SIGTERM. */
+    uint64_t end_mono_ns; /* Monotonic time at which --timeout expires. */
+    bool interrupted;     /* SIGINT or SIGTERM was received. */
     bool client_gone;
-    char query_text[300]; /* The cluster's sentence to the last query, or "". */
+    char query_text[300]; /* Error message from the last query, or "". */
     uv_signal_t signals[2];
     /* Options of acquire, renew, release, break. */
     uint64_t ttl_ms;  /* 0 = not given. */
-    uint64_t wait_ms; /* 0 = don't wait. */
+    uint64_t wait_ms; /* 0 = do not wait. */
     bool wait_given;
     bool shared;
-    uint64_t limit;    /* Of a semaphore; 0 = not given. */
+    uint64_t limit;    /* Size of the semaphore; 0 = not given. */
     uint64_t token;    /* 0 = not given. */
     const char *owner; /* NULL = not given. */
     const char *note;
     /* Options of policy check. */
     const char *roles[CLI_ROLES_MAX];
     unsigned n_roles;
-    bool certificate; /* The subject is a certificate's name. */
-    /* Of run. */
-    char **command;    /* Behind "--", ended by NULL; NULL = none. */
+    bool certificate; /* The subject is a certificate name. */
+    /* Options of run. */
+    char **command;    /* NULL-terminated arguments after "--"; NULL = there is no "--". */
     int loss_signal;   /* 0 = not given. */
-    uint64_t grace_ms; /* --grace; 0 for every other subcommand. */
+    uint64_t grace_ms; /* Grace period to request from the cluster; 0 except for `run`. */
     bool grace_given;
-    bool command_only;         /* Its descendants don't matter. */
-    bool tree;                 /* The paths are directories, with all that is in them. */
-    bool pgoptions;            /* It gets the tokens in $PGOPTIONS, too. */
-    bool any;                  /* One of the locks will do. */
-    uint64_t at_least_ms;      /* They are held for so long; 0 = not given. */
-    bool quiet;                /* That others have them is not worth a word. */
-    int busy_status;           /* Exit status for that. */
-    bool own_signals;          /* It looks after the signals itself. */
+    bool command_only;         /* Do not wait for the command's descendants. */
+    bool tree;                 /* Take tree locks on the given directories. */
+    bool pgoptions;            /* Also pass the fencing tokens in $PGOPTIONS. */
+    bool any;                  /* Acquire any one of the locks. */
+    uint64_t at_least_ms;      /* Minimum hold time; 0 = not given. */
+    bool quiet;                /* Print no message if the locks are busy. */
+    int busy_status;           /* Exit status if the locks are busy. */
+    bool own_signals;          /* The subcommand handles signals itself. */
     uint64_t session_ttl_ms;   /* 0 = CLI_SESSION_TTL_MS. */
-    struct sigaction old_pipe; /* What SIGPIPE did at the start. */
-    void (*on_session)(void *arg, enum client_session_event event); /* NULL = none. */
-    void (*on_event)(void *arg, const Hf__Event *event); /* Of the session; NULL = none. */
+    struct sigaction old_pipe; /* Disposition of SIGPIPE at program start. */
+    void (*on_session)(void *arg, enum client_session_event event); /* May be NULL. */
+    void (*on_event)(void *arg, const Hf__Event *event); /* Receives cluster events; may be NULL. */
     void (*on_gap)(void *arg);
-    void (*on_watch)(void *arg, uint64_t version, uint64_t index); /* As client_config.on_watch. */
+    void (*on_watch)(void *arg, uint64_t version, uint64_t index); /* See client_config.on_watch. */
     void *watch_arg;
     unsigned days; /* cert: 0 = not given. */
     bool check;    /* status --check */
     bool once;     /* top --once */
     bool hold;     /* cluster level --hold */
     bool release;  /* cluster level --release */
-    /* Of cluster create, join, invite. */
+    /* Options of cluster create, join, invite and take-over. */
     const char *name; /* NULL = not given. */
-    unsigned port;    /* Likewise 0. */
-    uint64_t for_ms;  /* Likewise 0. */
-    unsigned uses;    /* Likewise 0. */
+    unsigned port;    /* 0 = not given. */
+    uint64_t for_ms;  /* Lifetime of a join token; 0 = not given. */
+    unsigned uses;    /* Number of hosts per join token; 0 = not given. */
     bool list;
-    const char *end; /* NULL = not given. */
+    const char *end; /* ID of the join token to revoke; NULL = not given. */
     bool standby;    /* join --standby */
     bool yes;        /* take-over --yes */
 };
 
 /* ---- connect.c -------------------------------------------------------------------------- */
 
-/* Find the cluster and make the client.  On failure a sentence is printed.
+/* Locate the cluster and create cli->client.
  *
- * Return: EXIT_DONE or another code. */
+ * Return: EXIT_DONE, or another exit code after printing an error. */
 int cli_connect(struct cli *cli, bool with_session);
 
-/* Load the certificates of --tls, if it was given.  Return: EXIT_DONE; else a sentence is printed.
- */
+/* Load the certificates from cli->tls_dir, if it is set.
+ *
+ * Return: EXIT_DONE, or another exit code after printing an error. */
 int cli_load_tls(struct cli *cli);
 
-/* Reach the cluster by way of the mount that this directory is on, if that has a socket and no
- * certificates were given. */
+/* Connect through the proxy socket of the mount that contains `directory`, unless the mount has no
+ * usable socket or certificates were given. */
 void cli_use_mount(struct cli *cli, const char *directory);
 
-/* Name the cluster's nodes, and the way to them. */
+/* Return a client configuration with the event loop, TLS context and proxy socket filled in. */
 struct client_config cli_client_config(struct cli *cli);
 
-/* The addresses of the cluster whose mount this directory is on; owned.  NULL with errno set:
- * ENODATA, ENOTSUP, ...: it is no such directory. */
+/* Return the node addresses of the mount that contains `directory`.  The caller frees them.
+ *
+ * Return: NULL with errno set on failure; ENODATA or ENOTSUP means that the directory is not on a
+ * Holdfast mount. */
 char *cli_cluster_of(const char *directory);
 
-/* What a lock is called whose name is `rest` as seen from a directory of a mount; owned.  The
- * directory need not be the mount's root: a container may see a part of the mount only.
+/* Return the lock name for the path `rest`, relative to a directory on a mount.  The caller frees
+ * it. The directory need not be the mount's root: a container may see only part of the mount.
  *
- * @ret_above: so many bytes of it are not from `rest`; may be NULL. */
+ * @ret_above: receives the length of the prefix that precedes `rest`; may be NULL. */
 char *cli_name_below(const char *directory, const char *rest, size_t *ret_above);
 
-/* Close the client (ends its session). */
+/* Close the client, and with it the session. */
 void cli_disconnect(struct cli *cli);
 
-/* Time left of --timeout, in ms. */
+/* Return the milliseconds that remain of --timeout. */
 uint64_t cli_left_ms(const struct cli *cli);
 
-/* Run the loop until *done, an interrupt, or until it is clear that no node will ever let us in.
- * Return: *done. */
+/* Run the event loop until *done is true, a signal arrives, or every node has permanently rejected
+ * the connection.  Return: *done. */
 bool cli_run(struct cli *cli, const bool *done);
 
-/* Has every node refused us for good? */
+/* Return true if every node has permanently rejected the connection. */
 bool cli_is_refused(const struct cli *cli);
 
-/* Run the loop for a while. */
+/* Run the event loop for `ms` milliseconds, or until interrupted. */
 void cli_sleep(struct cli *cli, uint64_t ms);
 
 /* ---- lock_name.c ------------------------------------------------------------------------ */
 
-/* A lock's name of an argument: "a/b" as it is; a file on a mount ("/locks/a/b", and "b" in /locks/a) is
- * translated, and that mount's cluster is taken if none was given.
+/* Convert a command-line argument to a lock name.  A name such as "a/b" is used as is.  A path on a
+ * mount ("/locks/a/b", or "b" in /locks/a) is translated, and selects that mount's cluster unless a
+ * cluster was given.
  *
- * @ret_path: owned by the caller.
- * Return: EXIT_DONE; EXIT_USAGE with a sentence printed. */
+ * @ret_path: freed by the caller.
+ * Return: EXIT_DONE, or EXIT_USAGE after printing an error. */
 int cli_path(struct cli *cli, const char *argument, char **ret_path);
 
-/* May this be a lock's name? */
+/* Return true if `path` is a valid lock name. */
 bool cli_path_valid(const char *path);
 
-/* Say that it may not.  Return: EXIT_USAGE. */
+/* Report that `argument` is not a valid lock name.  Return: EXIT_USAGE. */
 int cli_fail_name(const char *argument);
 
-/* The same word without the slashes at its end, which completion puts behind a directory. */
+/* Strip trailing slashes, which shell completion adds to directories, in place.  Return: `word`. */
 char *cli_without_slash(char *word);
 
 /* ---- request.c -------------------------------------------------------------------------- */
 
-/* An owner that nobody else is, nor was: this host's, process's and user's, and a random number.
- * Without that, processes of two containers with one host name could be the same one; and who asks
- * again for what he holds gets it. */
+/* Size of an owner ID from cli_make_owner(), which combines host name, PID, UID and a random
+ * number. The random part keeps IDs unique across containers that share a host name.  That matters
+ * because an owner that requests a lock it already holds is granted the same hold. */
 #define CLI_OWNER_BYTES (WIRE_OWNER_BYTES_MAX + 1)
 void cli_make_owner(char out[CLI_OWNER_BYTES]);
-/* Was it made so by a process of this host? */
+/* Return true if cli_make_owner() created `owner` in process `pid` on this host. */
 bool cli_made_owner(struct bytes owner, uint32_t pid);
 
-/* What a command came to. */
+/* Result of a lock command. */
 struct cli_result {
-    int status;    /* As client_result.status; -EINTR: interrupted. */
-    bool in_doubt; /* It was asked for before, in a session that has ended: that may be done. */
+    int status;    /* See client_result.status; -EINTR if interrupted. */
+    bool in_doubt; /* An earlier attempt, in a session since lost, may have succeeded. */
     uint32_t code;
     uint64_t token;
     uint64_t ttl_ms;
-    uint64_t remaining_ms; /* Of the deadline that was granted; 0 = none. */
-    char holder[1280];     /* LOCK_CONFLICT: for people. */
-    char text[300];        /* Of a status: the cluster's sentence, or "". */
+    uint64_t remaining_ms; /* Time until the granted deadline; 0 = none. */
+    char holder[1280];     /* For WIRE_CODE_CONFLICT: printable description of the holder. */
+    char text[300];        /* Error message from the cluster, or "". */
 };
 void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result *ret_result);
 
-/* Who is in the way of a lock, for a sentence.
+/* Append a printable description of the holder of a conflicting lock.
  *
- * @path: what he holds, if it is another lock: that of a directory above, or one in the directory that is
- *        wanted; else empty. */
+ * @path: the lock that `owner` holds, if it differs from the requested one (a tree lock above it,
+ * or a lock inside the requested tree); otherwise empty. */
 void cli_add_holder(struct buf *out, struct bytes owner, struct bytes path);
 
-/* The same of an answer that came to a callback. */
+/* Convert the result that a client callback received to a struct cli_result. */
 void cli_result_set(struct cli_result *ret, const struct client_result *r);
 
-/* Release a lease that its caller is not told of, unless its owner had it before. */
+/* Release a lease that was granted but will not be reported to the user, unless its owner already
+ * held it before the request. */
 void cli_give_back(struct cli *cli, struct bytes path, uint64_t token);
 
-/* After an acquire without an answer, or cli_give_back(): what was granted is given back, and what
- * waits leaves the queue, if we live long enough.  Takes some seconds at most; the next signal ends
- * it at once.
+/* Wait a few seconds at most for in-flight requests, so that an unwanted grant is released and a
+ * waiter leaves the queue before the process exits.  Call this after cli_give_back() or an acquire
+ * that got no response.  Another signal aborts the wait.
  *
- * Return: nothing is left; false: not known. */
+ * Return: true if nothing remains held or queued; false if that is unknown. */
 bool cli_settle(struct cli *cli);
 
-/* Ask; `fn` (may be NULL) sees the answer while it lives.  Return: status as client_reply.status,
- * -EINTR when interrupted; text (if not NULL) is filled with the cluster's sentence. */
+/* Callback of cli_query() and cli_admin(), which send a request and wait for the response.  The
+ * callback is optional, and `reply` is valid only during the call.  Both functions return
+ * client_reply.status, or -EINTR if interrupted.  cli_admin() stores the cluster's error message in
+ * `text` unless that is NULL. */
 typedef void (*cli_reply_fn)(void *arg, const struct client_reply *reply);
 int cli_query(struct cli *cli, const Hf__Query *query, cli_reply_fn fn, void *arg);
 int cli_admin(struct cli *cli,
@@ -233,59 +242,63 @@ int cli_admin(struct cli *cli,
 
 /* ---- preflight.c -------------------------------------------------------------------------- */
 
-/* Wait for a majority of the voters, but not for one that does not come: unless --timeout says how
- * long, it is given up in seconds when too few answer.
+/* Wait until the cluster has a quorum.  Without an explicit --timeout, give up after a few seconds
+ * if too few voters are reachable.
  *
- * Return: EXIT_DONE; else a sentence about `what` is printed. */
+ * Return: EXIT_DONE, or another exit code after printing an error about the operation `what`. */
 int cli_need_majority(struct cli *cli, const char *what);
-/* Does this node answer at its address for clients?  Return: likewise. */
+/* Check that node `id` responds at the client address `address`.
+ *
+ * Return: EXIT_DONE, or another exit code after printing an error about the operation `what`. */
 int cli_need_node(struct cli *cli, const char *what, uint64_t id, const char *address);
 
 /* ---- errors.c -------------------------------------------------------------------------- */
 
-/* Say why nothing came of it.
+/* Print an error for the operation `what`, which failed with the negative errno `status`.
  *
- * @text: the cluster's sentence, or ""; NULL: that of the last cli_query().
- * Return: the exit code that fits. */
+ * @text: the cluster's error message, or ""; NULL = use that of the last cli_query().
+ * Return: the matching exit code. */
 int cli_fail_status(struct cli *cli, int status, const char *what, const char *text);
 int cli_fail_code(const struct cli_result *r, const char *what, const char *path);
 
 /* ---- tracing.c -------------------------------------------------------------------------- */
 
-/* Take up the trace of the environment and start the exporter, if --otlp names one.
+/* Read the trace context from the environment, and start the span exporter if --otlp was given.
  *
- * Return: EXIT_DONE; else a sentence is printed. */
+ * Return: EXIT_DONE, or another exit code after printing an error. */
 int cli_tracing_begin(struct cli *cli);
-/* Send what waits, for two seconds or so at most. */
+/* Flush pending spans, waiting about two seconds at most, and stop the exporter. */
 void cli_tracing_end(struct cli *cli);
 
-/* This process' own place in the trace, from now on the parent of all that it asks for.
+/* Start the span of this process, which becomes the parent of all later requests.
  *
- * Return: its span, to be ended before cli_tracing_end(); NULL: not recorded. */
+ * Return: the span, which must be ended before cli_tracing_end(); NULL if it is not recorded. */
 struct span *cli_tracing_span(struct cli *cli, const char *name);
-/* Give that to processes that are started next. */
+/* Export the trace context to child processes in $TRACEPARENT and $TRACESTATE. */
 void cli_tracing_environment(const struct cli *cli);
 
 /* ---- output.c ----------------------------------------------------------------------------- */
 
-/* "500ms", "90s", "5m", "1h30m", "2d"; a bare number is seconds.  Return: 0 or -EINVAL. */
+/* Parse a duration such as "500ms", "90s", "1h30m" or "2d".  A bare number means seconds.
+ *
+ * Return: 0 or -EINVAL. */
 int text_duration(const char *text, uint64_t *ret_ms);
-/* The other way: "1h30m", "2.5s", "80ms". */
+/* Format a duration, for example "1h30m", "2.5s" or "80ms".  Return: `out`. */
 const char *text_of_duration(uint64_t ms, char out[32]);
 int text_number(const char *text, uint64_t *ret_number);
-/* "TERM", "SIGTERM" or "15".  Return: the number, or -EINVAL. */
+/* Parse a signal such as "TERM", "SIGTERM" or "15".  Return: its number, or -EINVAL. */
 int text_signal(const char *text);
-/* "2026-11-24T06:20:01Z". */
+/* Format a wall-clock time as "2026-11-24T06:20:01Z", or 0 as "-".  Return: `out`. */
 const char *text_of_wall(uint64_t wall_ms, char out[32]);
-/* Append bytes for people, as utf8_escape() does. */
+/* Append `value`, escaped for display by utf8_escape(). */
 void text_add(struct buf *out, struct bytes value);
-/* A JSON string of bytes, escaped in the same way where they are no UTF-8. */
+/* Return `value` as a JSON string.  Invalid UTF-8 is escaped by utf8_escape(). */
 json_t *text_json(struct bytes value);
 
-/* A table: columns as wide as their widest cell. */
+/* A text table in which each column is as wide as its widest cell. */
 struct table {
     unsigned n_columns;
-    char **cells; /* Owned, row by row; the first row is the heading. */
+    char **cells; /* Owned, in row-major order; the first row is the heading. */
     size_t n_cells;
 };
 void table_init(struct table *t, unsigned n_columns, const char *const *heading);
@@ -294,50 +307,53 @@ void table_addf(struct table *t, const char *format, ...) __attribute__((format(
 void table_print(struct table *t);
 void table_deinit(struct table *t);
 
-/* Print and free.  Return: EXIT_DONE. */
+/* Print `value` on stdout and free it.  Return: an exit code, normally EXIT_DONE. */
 int print_json(json_t *value);
 
-/* Append as one line, for those who print one object after the other, and free. */
+/* Append `value` as one line of a JSON stream, and free it. */
 void json_add_line(json_t *value, struct buf *out);
 
 /* ---- walk.c ----------------------------------------------------------------------------- */
 
-/* Visit what stands below a prefix, in order, directory by directory.
- *
- * Return: as cli_query(); -EACCES: the first directory is closed to the caller. */
+/* Callback of cli_walk(), which visits the entries below a prefix in order, one directory at a
+ * time. cli_walk() returns the status of cli_query(); -EACCES means that the first directory is
+ * unreadable. */
 typedef void (*cli_node_fn)(void *arg, const Hf__Node *node);
 int cli_walk(struct cli *cli, const char *prefix, cli_node_fn visit_node, void *arg);
 
-/* ---- tools/cli/locks/lock_json.c ------------------------------------------------------------------------ */
+/* ---- locks/lock_json.c --------------------------------------------------------------------- */
 
-/* What stands at a path: who holds it and waits for it, and the file, with its text if asked for. */
+/* Return the holders, waiters and small file at a path as JSON.  @with_text: include file contents.
+ */
 json_t *lock_json(const Hf__Node *node, bool with_text);
 
-/* What happened, with the words of wire/event_line.h. */
+/* Return an event as JSON, using the event names of wire/event_line.h. */
 json_t *event_json(const Hf__Event *event);
 
-/* ---- tools/cli/locks/file_info.c ---------------------------------------------------------------------------- */
+/* ---- locks/file_info.c --------------------------------------------------------------------- */
 
-/* Is what stands there a small file that nobody holds or waits for? */
+/* Return true if the entry is a small file without holders or waiters. */
 bool node_is_file(const Hf__Node *node);
-/* @with_text: it was asked for. */
+/* Return a small file's metadata as JSON.  @with_text: include its contents. */
 json_t *file_json(const Hf__File *file, bool with_text);
-/* For people, with its text if that was asked for. */
+/* Print a small file's metadata, and its contents if the response includes them. */
 void print_file(const Hf__File *file);
-/* Those that `ls` found; a row is that of node->file. */
+/* Initialize the table of small files that `ls` prints; file_table_add() adds a row to it. */
 void file_table_init(struct table *t);
 void file_table_add(struct table *t, const Hf__Node *node);
 
-/* One sentence on stderr, "holdfast: " before it.  Return: `code`. */
+/* Print an error message on stderr, prefixed with "holdfast: ".  Return: `code`. */
 int cli_fail(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Print a message like cli_fail(), but drop it rather than block if standard error is full. */
 void cli_report(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* From now on it is only kept, or printed again.  Return: what was said before; owned. */
+/* Turn quiet mode on or off.  In quiet mode, cli_fail() records messages without printing them.
+ *
+ * Return: the messages recorded since the previous call; the caller frees them. */
 char *cli_fail_quietly(bool on);
 
-/* For --errors: unless print_json() has printed an answer, an object with what cli_fail() has said. */
+/* For --errors: print the cli_fail() messages as JSON, unless print_json() has printed a result. */
 void print_json_error(int code);
 
 /* ---- The subcommands -------------------------------------------------------------------- */

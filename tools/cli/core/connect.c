@@ -1,4 +1,4 @@
-/* From a mount to its cluster, and the client on its loop. */
+/* Locates the cluster, usually through a mount, and runs the CLI's client on the event loop. */
 #include "tools/cli/core/cli.h"
 #include "tools/cli/core/paths.h"
 
@@ -16,7 +16,7 @@
 #define XATTR_PATH       "user.holdfast.path"
 #define XATTR_SOCKET     "user.holdfast.socket"
 #define XATTR_SOCKET_KEY "user.holdfast.socket_key"
-#define RELAY_MS         4000 /* The mount may have to try several nodes. */
+#define RELAY_MS         4000 /* Connect timeout via a mount, which may try several nodes. */
 #define DEFAULT_MOUNT    "/locks"
 
 /* ---- Finding the cluster --------------------------------------------------------------- */
@@ -36,7 +36,7 @@ char *cli_name_below(const char *directory, const char *rest, size_t *ret_above)
     char above[PATH_MAX];
     struct buf name = BUF_INIT;
     ssize_t n = getxattr(directory, XATTR_PATH, above, sizeof above);
-    if (n > 0) { /* Else it is the root; an older mount answers for no other directory. */
+    if (n > 0) { /* No attribute means the mount's root; older mounts support only the root. */
         buf_add(&name, above, (size_t)n);
         if (rest[0] != '\0')
             buf_add(&name, "/", 1);
@@ -98,7 +98,7 @@ static int find_cluster(struct cli *cli)
     return cli_fail(EXIT_AWAY, "the mount %s does not answer: %s", mount, strerror(errno));
 }
 
-/* ---- The loop -------------------------------------------------------------------------- */
+/* ---- Event loop ---------------------------------------------------------------------------- */
 
 static void on_signal(uv_signal_t *handle, int number)
 {
@@ -143,7 +143,7 @@ struct client_config cli_client_config(struct cli *cli)
     return config;
 }
 
-/* Through a mount: first whichever node that knows, then those of its source, also without it. */
+/* Return the addresses to try: the mount's proxy socket, if any, and then the nodes.  Owned. */
 static char *addresses_of(const struct cli *cli)
 {
     unsigned n = 1;
@@ -155,7 +155,7 @@ static char *addresses_of(const struct cli *cli)
                                     : xasprintf("unix:%s", cli->socket);
 }
 
-/* A machine's own cluster knows its root by these, where `holdfast cluster` has set it up. */
+/* Fall back to the certificate that `holdfast cluster create` or `join` installed for root. */
 static int use_root_tls(struct cli *cli)
 {
     if (cli->tls_dir != NULL || cli->socket != NULL ||
@@ -167,7 +167,7 @@ static int use_root_tls(struct cli *cli)
 
 int cli_connect(struct cli *cli, bool with_session)
 {
-    bool is_own = cli->cluster == NULL; /* Nobody named another one. */
+    bool is_own = cli->cluster == NULL; /* No cluster was specified. */
     int code = cli_load_tls(cli);
     if (code == EXIT_DONE)
         code = find_cluster(cli);
@@ -226,7 +226,7 @@ void cli_disconnect(struct cli *cli)
     while (!cli->client_gone)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
     cli->client = NULL;
-    cli->client_gone = false; /* There may be another one. */
+    cli->client_gone = false; /* The caller may connect again. */
     for (unsigned i = 0; i < 2 && !cli->own_signals; i++)
         uv_close((uv_handle_t *)&cli->signals[i], NULL);
     (void)uv_run(&cli->loop, UV_RUN_DEFAULT);

@@ -1,4 +1,4 @@
-/* Why nothing came of a request: a sentence, and the exit code that fits. */
+/* Maps failed cluster requests to error messages and exit codes. */
 #include "tools/cli/core/cli.h"
 
 #include "raftstore/base/lock_name.h"

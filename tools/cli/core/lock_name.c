@@ -1,4 +1,4 @@
-/* Names of locks as arguments: by themselves, or through a mount. */
+/* Converts command-line arguments, either lock names or paths on a mount, to lock names. */
 #include "tools/cli/core/cli.h"
 
 #include "raftstore/base/lock_name.h"
@@ -11,7 +11,8 @@ bool cli_path_valid(const char *path)
 {
     struct bytes name = bytes_str(path);
     return lock_name_check(name) == LOCK_NAME_FINE ||
-           (lock_name_is_tree(name) && lock_name_tree(name).size > 0); /* Not that of everything. */
+           /* The root cannot be tree-locked. */
+           (lock_name_is_tree(name) && lock_name_tree(name).size > 0);
 }
 
 char *cli_without_slash(char *word)
@@ -21,7 +22,7 @@ char *cli_without_slash(char *word)
     return word;
 }
 
-/* "/locks/a/b": the longest leading directory that is on a mount says what the rest is called. */
+/* Translate an absolute path to a lock name, using its longest prefix that is on a mount. */
 static int through_mount(struct cli *cli, const char *argument, char **ret_path)
 {
     char directory[PATH_MAX];
@@ -50,7 +51,8 @@ static int through_mount(struct cli *cli, const char *argument, char **ret_path)
                     argument);
 }
 
-/* A relative name, seen from an absolute directory.  Links need no look: on a mount they are locks. */
+/* Resolve a relative name against an absolute directory.  Symbolic links are not followed, because
+ * on a mount they are locks. */
 static char *seen_from(const char *directory, const char *name)
 {
     struct buf out = BUF_INIT;
@@ -68,9 +70,10 @@ static char *seen_from(const char *directory, const char *name)
     return (char *)out.data;
 }
 
-/* In a mount a relative name is that of a file there, unless a cluster or a mount was named.
+/* Treat a relative name as a path if the working directory is on a mount and no cluster or mount
+ * was specified.
  *
- * Return: its absolute path, to be freed; NULL: we are in none. */
+ * Return: the absolute path, which the caller frees; NULL if the argument is a plain lock name. */
 static char *file_here(const struct cli *cli, const char *argument)
 {
     char here[PATH_MAX];

@@ -1,3 +1,4 @@
+/* Output helpers of the CLI: error messages, durations, JSON and tables. */
 #include "tools/cli/core/cli.h"
 #include "tools/cli/term/text_width.h"
 
@@ -12,13 +13,13 @@
 #include <stdlib.h>
 #include <time.h>
 
-/* For print_json_error(). */
+/* print_json() has printed a result, so print_json_error() prints nothing. */
 static bool answered;
-static char failure[2048]; /* Sentences, a line each. */
+static char failure[2048]; /* Messages from cli_fail(), one per line. */
 static bool quiet;
 
-/* Names in it may be another user's, and a terminal takes some characters for commands.  Others were
- * escaped before: backslashes stay. */
+/* Print a message on stderr.  Control characters are escaped, because the message may contain names
+ * that another user chose.  Backslashes are kept, because parts of it are already escaped. */
 static void say(const char *sentence, bool may_block)
 {
     struct buf out = BUF_INIT;
@@ -59,7 +60,7 @@ int cli_fail(int code, const char *format, ...)
     size_t n = strlen(failure);
     if (n > 0 && n < sizeof failure - 1)
         failure[n++] = '\n';
-    size_t size = strnlen(sentence, sizeof failure - 1 - n); /* What is too much is left out. */
+    size_t size = strnlen(sentence, sizeof failure - 1 - n); /* Truncate to fit. */
     memcpy(failure + n, sentence, size);
     failure[n + size] = '\0';
     free(sentence);
@@ -142,8 +143,7 @@ json_t *text_json(struct bytes value)
     return s;
 }
 
-/* By which rules objects are written: within a format fields are only ever added.  holdfast-json(5)
- * has them all. */
+/* Version of the JSON output; see holdfast-json(5).  Within a version, fields are only added. */
 #define JSON_FORMAT 1
 
 void json_add_line(json_t *value, struct buf *out)
@@ -151,7 +151,7 @@ void json_add_line(json_t *value, struct buf *out)
     (void)json_object_set_new(value, "format", json_integer(JSON_FORMAT));
     char *text = json_dumps(value, JSON_COMPACT);
     json_decref(value);
-    if (text != NULL) /* Else memory is out. */
+    if (text != NULL) /* NULL means out of memory. */
         buf_printf(out, "%s\n", text);
     free(text);
 }

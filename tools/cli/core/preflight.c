@@ -1,5 +1,5 @@
-/* Can it be done at all?  Asked before a change that takes a majority or a new node, so that who asks
- * for it does not wait a minute for what can't come. */
+/* Checks that a quorum, or a new node, is available before an administrative change, so that an
+ * impossible change fails in seconds instead of timing out after a minute. */
 #include "tools/cli/core/cli.h"
 
 #include "raftstore/base/version.h"
@@ -9,14 +9,14 @@
 #include <stdio.h>
 
 #define LOOK_MS 1000
-#define LOST_MS 2000  /* Without a majority for so long: none will come by itself. */
-#define AWAY_MS 10000 /* No node answers for so long. */
-#define NODE_MS 3000  /* A node that was started just now answers by then. */
+#define LOST_MS 2000  /* Give up after this long without a quorum. */
+#define AWAY_MS 10000 /* Give up after this long without any response. */
+#define NODE_MS 3000  /* Time allowed for a newly started node to respond. */
 
-/* What one node sees of the others. */
+/* One node's view of which voters are reachable. */
 struct outlook {
     unsigned n_voters, n_away;
-    char away[200]; /* "node 2, node 3" */
+    char away[200]; /* Unreachable voters, as "node 2, node 3". */
 };
 
 static void on_status(void *arg, const struct client_reply *reply)
@@ -24,7 +24,7 @@ static void on_status(void *arg, const struct client_reply *reply)
     struct outlook *o = arg;
     const Hf__QueryReply *q = reply->query;
     if (q == NULL || q->status == NULL || q->status->level_newest == 0)
-        return; /* An older node does not tell whom it reaches. */
+        return; /* Older nodes do not report which peers they reach. */
     for (size_t i = 0; i < q->n_members; i++) {
         const Hf__Member *m = q->members[i];
         size_t used = strlen(o->away);
@@ -39,7 +39,7 @@ static void on_status(void *arg, const struct client_reply *reply)
     }
 }
 
-/* Ask, but not for longer than this. */
+/* Run a query with a timeout of at most LOOK_MS. */
 static int ask(struct cli *cli, Hf__Query__What what, cli_reply_fn fn, void *arg)
 {
     Hf__Query query = HF__QUERY__INIT;
@@ -54,10 +54,10 @@ static int ask(struct cli *cli, Hf__Query__What what, cli_reply_fn fn, void *arg
 
 int cli_need_majority(struct cli *cli, const char *what)
 {
-    uint64_t begin_ms = cli_left_ms(cli), lost_ms = 0; /* Of what is left, as time goes down. */
+    uint64_t begin_ms = cli_left_ms(cli), lost_ms = 0; /* Remaining times, which count down. */
     while (ask(cli, HF__QUERY__WHAT__MEMBERS, NULL, NULL) == -ETIMEDOUT) {
         struct outlook o = {0};
-        if (cli_is_refused(cli)) /* Nobody will let us ask, however often. */
+        if (cli_is_refused(cli)) /* Retrying cannot succeed. */
             return cli_fail_status(cli, -ETIMEDOUT, what, NULL);
         int status = ask(cli, HF__QUERY__WHAT__STATUS, on_status, &o);
         uint64_t left_ms = cli_left_ms(cli);
@@ -74,13 +74,13 @@ int cli_need_majority(struct cli *cli, const char *what)
         if (left_ms == 0 || (status != 0 && !cli->timeout_given && begin_ms - left_ms > AWAY_MS))
             return cli_fail_status(cli, -ETIMEDOUT, what, NULL);
     }
-    return EXIT_DONE; /* Whatever else is wrong the change itself will tell. */
+    return EXIT_DONE; /* The change itself reports any other error. */
 }
 
 /* ---- One node --------------------------------------------------------------------------- */
 
 struct look {
-    uint64_t id; /* Of who answers; 0 = nobody. */
+    uint64_t id; /* ID of the node that responded; 0 = no response. */
     char error[300];
     bool done, closed;
 };

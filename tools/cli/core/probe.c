@@ -1,8 +1,8 @@
-/* What may take for ever is tried by a child: not even a process that was killed ends while the
- * daemon of a mount has its request and does not answer, and nobody waits for the child then.
+/* A probe runs in a child process that can be abandoned: a process that waits for a hung FUSE
+ * daemon does not exit even on SIGKILL.
  *
- * It tells how far it has come: 'n' the name does not resolve, 'c' it does, 'd' done, with errno and
- * what it has read. */
+ * The child reports its progress through a pipe: 'n' if the name does not resolve, 'c' if it does,
+ * and 'd' when done, followed by errno and the data read. */
 #include "tools/cli/core/probe.h"
 
 #include "raftstore/base/address.h"
@@ -18,10 +18,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define TEXT_BYTES_MAX 4000 /* With what is before it, a pipe takes it at once. */
+#define TEXT_BYTES_MAX 4000 /* A message of this size fits in one atomic pipe write. */
 
 struct probe {
-    pid_t pid; /* Below 0: there is none. */
+    pid_t pid; /* Negative if the child could not be started. */
     int fd;
     bool is_file;
     uint64_t end_ns;
@@ -35,7 +35,7 @@ static void tell(int out, char what, const void *data, size_t size)
     message[0] = what;
     if (size > 0)
         memcpy(message + 1, data, size);
-    (void)!write(out, message, 1 + size); /* Nobody is there to be told. */
+    (void)!write(out, message, 1 + size); /* A failure cannot be reported. */
 }
 
 /* Return: 0 or errno. */
@@ -82,7 +82,8 @@ static void try_file(int out, const char *path)
     tell(out, 'd', answer, sizeof error + (n > 0 ? (size_t)n : 0));
 }
 
-/* It keeps nothing open that somebody could wait for. */
+/* Run the probe in the child.  Close inherited descriptors first, so that a hung child does not
+ * keep another process's pipe open. */
 static void __attribute__((noreturn)) try_it(int out, const char *target, bool is_file)
 {
     int nothing = open("/dev/null", O_RDWR);
@@ -125,7 +126,7 @@ struct probe *probe_file(const char *path)
     return start(path, true);
 }
 
-/* All that it tells in time. */
+/* Read the child's output until end of file or the deadline. */
 static void listen_to(const struct probe *p, struct buf *out)
 {
     for (;;) {
@@ -170,7 +171,7 @@ enum probe_result probe_finish(struct probe *p, char **ret_text, int *ret_errno)
         (void)close(p->fd);
     if (p->pid > 0) {
         (void)kill(p->pid, SIGKILL);
-        (void)waitpid(p->pid, NULL, WNOHANG); /* If it can't end, init will see to it. */
+        (void)waitpid(p->pid, NULL, WNOHANG); /* If the child hangs, init reaps it later. */
     }
     free(p);
     return resolved ? result_of(error) : PROBE_NO_NAME;

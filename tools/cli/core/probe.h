@@ -8,23 +8,24 @@
 
 enum probe_result {
     PROBE_FINE,
-    PROBE_NO_NAME, /* It does not resolve. */
-    PROBE_REFUSED, /* The host is there; nothing listens. */
-    PROBE_SILENT,  /* No answer within PROBE_MS. */
-    PROBE_FAILED,  /* See `error`. */
+    PROBE_NO_NAME, /* The host name does not resolve. */
+    PROBE_REFUSED, /* The connection was refused. */
+    PROBE_SILENT,  /* No response within PROBE_MS. */
+    PROBE_FAILED,  /* Another error; see probe_finish(). */
 };
 
-/* Something that may take for ever, tried by a process of its own, which is left behind then. */
+/* A check that may block forever.  It runs in a child process, which is abandoned on timeout. */
 struct probe;
 
-/* Is there somebody at HOST:PORT? */
+/* Start a probe that opens a TCP connection to HOST:PORT. */
 struct probe *probe_address(const char *address);
-/* Read a small file. */
+/* Start a probe that reads a small file. */
 struct probe *probe_file(const char *path);
 
-/* Wait for it, until PROBE_MS after its start, and free it.
+/* Wait for a probe until PROBE_MS after its start, then free it.
  *
- * @ret_text: owned: what the file has; may be NULL.  @ret_errno: of PROBE_FAILED; may be NULL. */
+ * @ret_text: receives the file's contents, which the caller frees; may be NULL.
+ * @ret_errno: receives the error for PROBE_FAILED; may be NULL. */
 enum probe_result probe_finish(struct probe *p, char **ret_text, int *ret_errno);
 
 #endif

@@ -1,4 +1,4 @@
-/* From the asynchronous client to calls that return. */
+/* Blocking wrappers around the asynchronous client library, for the CLI's subcommands. */
 #include "tools/cli/core/cli.h"
 
 #include "raftstore/base/lock_name.h"
@@ -10,10 +10,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define SETTLE_MS      5000 /* The library asks again after 3 s. */
+#define SETTLE_MS      5000 /* Longer than the client library's 3 s retry interval. */
 #define SETTLE_POLL_MS 10
 
-/* What all owners of a process begin with. */
+/* Write the "HOST:PID:" prefix of an owner ID.  Return: its length. */
 static size_t begin_owner(char out[CLI_OWNER_BYTES], long pid)
 {
     char host[65] = "";
@@ -35,12 +35,13 @@ bool cli_made_owner(struct bytes owner, uint32_t pid)
     return owner.size > n && memcmp(owner.data, begin, n) == 0;
 }
 
-/* Outlives the call when that was interrupted: the callback comes when the client is closed. */
+/* State of one blocking call.  If the call is interrupted, this outlives it until the callback
+ * runs, at the latest when the client is closed. */
 struct call {
     struct cli *cli;
     bool done;
     bool abandoned;
-    struct buf lease; /* Abandoned: the path where a grant is to be given back; or empty. */
+    struct buf lease; /* For an abandoned acquire: the path to release if it is granted. */
     int status;
     struct cli_result *result;
     cli_reply_fn fn;
@@ -56,7 +57,7 @@ static void end_call(struct call *call)
         free(call);
 }
 
-/* Wait for it and free it, now or when it ends. */
+/* Wait for a call and free it.  If the wait is aborted, the callback frees the call later. */
 static int finish_call(struct cli *cli, struct call *call, char *text, size_t text_size)
 {
     int status;
@@ -128,7 +129,7 @@ void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result 
         return;
     }
     ret_result->status = finish_call(cli, call, NULL, 0);
-    /* What hangs on the session ends with it; a lease would stay, and nobody know of it. */
+    /* A session-bound hold is released with the session, but a lease would stay held unnoticed. */
     if (ret_result->status == -EINTR && command->op == WIRE_OP_ACQUIRE && command->ttl_ms != 0) {
         buf_add(&call->lease, command->paths[0].data, command->paths[0].len);
         client_cancel(cli->client, handle);
@@ -144,7 +145,7 @@ void cli_give_back(struct cli *cli, struct bytes path, uint64_t token)
     command.paths = &packed;
     command.n_paths = 1;
     command.token = token;
-    /* Can't be sent: the client is being closed, and cli_settle() is over. */
+    /* This fails only while the client is closing, after cli_settle() has returned. */
     (void)client_command(cli->client, &command, CLIENT_NO_TIMEOUT, NULL, NULL, NULL);
 }
 
@@ -154,12 +155,13 @@ bool cli_settle(struct cli *cli)
     uint64_t session_id = client_info(cli->client).session_id;
     cli->interrupted = false;
     if (cli_is_refused(cli))
-        return session_id == 0; /* Then nothing was ever sent. */
+        return session_id == 0; /* Without a session, no command was sent. */
     while (client_info(cli->client).n_pending > 0 && !cli->interrupted && !cli_is_refused(cli) &&
            clock_mono_ns(clock_system()) < end_ns)
         cli_sleep(cli, SETTLE_POLL_MS);
     struct client_info info = client_info(cli->client);
-    /* When a session ends, its commands do so without an outcome; but not its leases. */
+    /* If the session was lost, its commands have unknown outcomes and may have left leases behind.
+     */
     return info.n_pending == 0 && (session_id == 0 || info.session_id == session_id);
 }
 

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #define LOOK_MS    10
-#define REFUSED_MS 3000 /* A mount that answers, but does not let us follow. */
+#define REFUSED_MS 3000 /* Treat this long a silence from a connected mount as a denial. */
 #define PATIENT_MS 1000
 
 /* ---- Events ---------------------------------------------------------------------------- */
@@ -34,16 +34,16 @@ static void on_gap(void *arg)
 static void on_watch(void *arg, uint64_t version, uint64_t index)
 {
     struct follow *f = arg;
-    (void)version; /* There is one only. */
+    (void)version; /* The watch is set only once. */
     f->index = index;
     f->begun = true;
     if (f->on_begun != NULL)
         f->on_begun(f->arg);
 }
 
-/* ---- Beginning ------------------------------------------------------------------------- */
+/* ---- Subscribing --------------------------------------------------------------------------- */
 
-/* Not in a log: there only counts what came of it. */
+/* Tell an interactive user that the cluster has not responded yet.  Logs get only the outcome. */
 static void on_impatient(uv_timer_t *timer)
 {
     const struct follow *f = timer->data;
@@ -54,17 +54,17 @@ static void on_impatient(uv_timer_t *timer)
                       why[0] != '\0' ? ": " : "", why);
 }
 
-/* The cluster tells of a directory and what is below it; the rest of the prefix is looked at here. */
+/* Watch the directory part of the prefix.  on_event() filters by the rest. */
 static void subscribe(struct follow *f)
 {
     char *directory = xstrdup(f->prefix), *slash = strrchr(directory, '/');
     const char *prefixes[] = {directory};
     directory[slash != NULL ? slash - directory : 0] = '\0';
-    (void)client_watch(f->cli->client, prefixes, 1); /* One is never too many. */
+    (void)client_watch(f->cli->client, prefixes, 1); /* A single prefix cannot exceed the limit. */
     free(directory);
 }
 
-/* May he see anything there? */
+/* Check that the user may read the prefix. */
 static int check(struct follow *f, const char *what)
 {
     Hf__Query query = HF__QUERY__INIT;
@@ -79,7 +79,7 @@ static int check(struct follow *f, const char *what)
     return cli_fail_status(f->cli, status, what, NULL);
 }
 
-/* Return: EXIT_DONE: events come; else a sentence is printed. */
+/* Subscribe and wait for confirmation.  Return: an exit code; errors are printed. */
 static int begin(struct follow *f, const char *what)
 {
     struct cli *cli = f->cli;
@@ -118,7 +118,7 @@ int follow_begin(struct follow *f, struct cli *cli, const char *what, int n, cha
         code = cli_connect(cli, false);
     if (code != EXIT_DONE)
         return code;
-    (void)uv_timer_init(&cli->loop, &f->patience); /* These never fail. */
+    (void)uv_timer_init(&cli->loop, &f->patience); /* These libuv calls cannot fail. */
     f->patience.data = f;
     (void)uv_timer_start(&f->patience, on_impatient, PATIENT_MS, 0);
     code = begin(f, what);

@@ -1,31 +1,33 @@
-/* Following what happens below a prefix, for `events` and `top`.
+/* Subscription to the lock events below a prefix, used by `holdfast events` and `holdfast top`.
  *
- * It begins now, is complete from then on, and goes on by itself after a change of leader; what could
- * not be told all the same is a gap.  PREFIX is that of `ls`: "a/b" stands for a/b, a/b/c and a/bc. */
+ * The stream starts at the time of subscription and resumes automatically after a leader change.
+ * Missed events are reported through on_gap.  The prefix works as in `ls`: "a/b" matches a/b, a/b/c
+ * and a/bc. */
 #ifndef HOLDFAST_TOOLS_CLI_CORE_SUBSCRIBE_H
 #define HOLDFAST_TOOLS_CLI_CORE_SUBSCRIBE_H
 
 #include "tools/cli/core/cli.h"
 
-/* Kept by its user until cli_disconnect(). */
+/* An event subscription.  It must stay valid until cli_disconnect(). */
 struct follow {
     struct cli *cli;
     char *prefix;        /* Owned. */
-    uint64_t index;      /* It is complete behind this log index. */
-    uv_timer_t patience; /* Of a person, while nobody answers. */
+    uint64_t index;      /* All events after this log index are delivered. */
+    uv_timer_t patience; /* Prints a notice if the cluster is slow to respond. */
     bool begun;
-    bool by_leave;               /* By way of a mount, which lets ordinary users follow or not. */
-    void (*on_begun)(void *arg); /* Before the first event; may be NULL. */
-    void (*on_event)(void *arg, const Hf__Event *event); /* In the order of the log. */
-    void (*on_gap)(void *arg);                           /* Events are missing. */
+    bool by_leave;               /* The mount's proxy decides whether this user may subscribe. */
+    void (*on_begun)(void *arg); /* Called before the first event; may be NULL. */
+    void (*on_event)(void *arg, const Hf__Event *event); /* Called in log order. */
+    void (*on_gap)(void *arg);                           /* Called when events were missed. */
     void *arg;
 };
 
-/* Connect, and wait until events come; a person who waits for long is told for what.  Of what the caller
- * may not see they would not come, without a word: so who may see nothing there is refused.
+/* Connect and wait until the subscription is active.  A user who may not read the prefix gets an
+ * error, because the cluster would otherwise filter out every event silently.
  *
- * @f: with the callbacks.  @what: the command.
- * Return: EXIT_DONE: it has begun; else a sentence is printed.  In both cases for follow_deinit(). */
+ * @f: has its callbacks set.  Call follow_deinit() on it even if this function fails.
+ * @what: name of the subcommand, for error messages.
+ * Return: EXIT_DONE, or another exit code after printing an error. */
 int follow_begin(struct follow *f, struct cli *cli, const char *what, int n, char **words);
 
 void follow_deinit(struct follow *f);

@@ -1,5 +1,5 @@
-/* The trace that this process is part of: $TRACEPARENT and $TRACESTATE, as is the habit of
- * processes, and the exporter of --otlp. */
+/* Distributed tracing for the CLI: propagates $TRACEPARENT and $TRACESTATE, and exports spans to
+ * the --otlp collector. */
 #include "tools/cli/core/cli.h"
 
 #include "raftstore/base/random.h"
@@ -13,7 +13,7 @@ int cli_tracing_begin(struct cli *cli)
     const char *wrong = NULL;
     char *sentence = NULL;
     if (parent != NULL && trace_parse(bytes_str(parent), &cli->trace) && state != NULL)
-        (void)trace_state_parse(bytes_str(state), cli->trace.state); /* A bad one is left out. */
+        (void)trace_state_parse(bytes_str(state), cli->trace.state); /* Ignored if invalid. */
     if (cli->otlp_url != NULL && otlp_check_url(cli->otlp_url, false, &wrong) < 0) {
         char *url = url_without_secrets(cli->otlp_url);
         int code = cli_fail(EXIT_USAGE, "--otlp %s: %s", url, wrong);
@@ -23,7 +23,7 @@ int cli_tracing_begin(struct cli *cli)
     struct otlp_config config = {
         .url = cli->otlp_url,
         .ratio = OTLP_RATIO_NONE,
-        .ratio_of_url = 1, /* Who names a collector wants to see something. */
+        .ratio_of_url = 1, /* With --otlp, sample every trace by default. */
         .service = "holdfast",
     };
     if (otlp_start(&config, &cli->otlp, &cli->spans, &sentence) < 0) {
@@ -57,7 +57,7 @@ void cli_tracing_environment(const struct cli *cli)
 {
     char text[TRACE_PARENT_BYTES + 1];
     if (!trace_is_set(&cli->trace)) {
-        (void)unsetenv("TRACEPARENT"); /* It is none. */
+        (void)unsetenv("TRACEPARENT"); /* Do not pass on an invalid value. */
         (void)unsetenv("TRACESTATE");
         return;
     }

@@ -1,5 +1,5 @@
-/* Who may not list all below a prefix in one go lists one directory after the other: through a mount's
- * socket an ordinary user sees what he could see by its files. */
+/* Lists a prefix one directory at a time.  A mount's proxy socket denies prefix listings to
+ * unprivileged users, but lets them list the directories that they can read on the mount. */
 #include "tools/cli/core/cli.h"
 
 #include <errno.h>
@@ -11,11 +11,11 @@ struct walk {
     struct cli *cli;
     cli_node_fn visit;
     void *arg;
-    unsigned n_closed; /* Directories below the first that he can't read. */
+    unsigned n_closed; /* Subdirectories skipped as unreadable. */
 };
 
 struct page {
-    Hf__QueryReply *reply; /* Owned: it is needed while others are asked for. */
+    Hf__QueryReply *reply; /* Owned copy, which stays valid during nested queries. */
 };
 
 static void on_page(void *arg, const struct client_reply *reply)
@@ -30,7 +30,7 @@ static void on_page(void *arg, const struct client_reply *reply)
 
 static int list(struct walk *w, struct bytes directory, struct bytes prefix);
 
-/* Show an entry, and what is below it. */
+/* Visit an entry and, if it is a directory, its contents. */
 static int visit(struct walk *w, const Hf__Node *node)
 {
     bool is_directory = node->type == WIRE_NODE_DIRECTORY;
@@ -44,7 +44,7 @@ static int visit(struct walk *w, const Hf__Node *node)
     return status;
 }
 
-/* Is it one of those whose name begins so?  @directory: bytes of the path that are not the name. */
+/* Return true if the entry's name starts with `prefix`.  @directory: length of its parent path. */
 static bool fits(const Hf__Node *node, size_t directory, struct bytes prefix)
 {
     size_t from = directory > 0 ? directory + 1 : 0;
@@ -52,7 +52,7 @@ static bool fits(const Hf__Node *node, size_t directory, struct bytes prefix)
            (prefix.size == 0 || memcmp(node->path.data + from, prefix.data, prefix.size) == 0);
 }
 
-/* What begins with `prefix` in a directory.  Return: as cli_query(). */
+/* Visit the entries of a directory that start with `prefix`.  Return: as cli_query(). */
 static int list(struct walk *w, struct bytes directory, struct bytes prefix)
 {
     Hf__Query query = HF__QUERY__INIT;

@@ -1,14 +1,14 @@
-/* The cluster as its nodes see it, each other, and the time. */
+/* Cluster checks of `holdfast doctor`: node health, connectivity, clocks and membership. */
 #include "tools/cli/doctor/doctor.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#define CLOCK_MS   10000 /* Off by more: nobody keeps that clock. */
-#define SETTLED_MS 5000  /* Nodes have found each other then. */
+#define CLOCK_MS   10000 /* A larger offset means that a clock is not synchronized. */
+#define SETTLED_MS 5000  /* Uptime after which nodes should be connected to each other. */
 
-/* The host of HOST:PORT, for a sentence; owned. */
+/* Return the HOST part of HOST:PORT.  The caller frees it. */
 static char *host_of(const char *address)
 {
     const char *colon = strrchr(address, ':');
@@ -16,7 +16,7 @@ static char *host_of(const char *address)
                      address);
 }
 
-/* What mends that nobody answers there.  Owned. */
+/* Probe an unresponsive node's address and return a suitable remedy.  The caller frees it. */
 static char *way_to(const char *address, bool is_here)
 {
     char *host = host_of(address), *text;
@@ -51,7 +51,7 @@ static char *way_to(const char *address, bool is_here)
     return text;
 }
 
-/* ---- What `status --check` finds -------------------------------------------------------------------- */
+/* ---- Problems that `status --check` also reports ------------------------------------------- */
 
 static const struct survey_node *find_node(const struct survey *s, uint64_t id)
 {
@@ -61,7 +61,7 @@ static const struct survey_node *find_node(const struct survey *s, uint64_t id)
     return NULL;
 }
 
-/* By the word of the problem; owned. */
+/* Return the remedy for a problem type.  The caller frees it. */
 static char *remedy_of(const char *word, const char *host)
 {
     static const char *const remedies[][2] = {
@@ -94,7 +94,8 @@ static char *remedy_of(const char *word, const char *host)
     return xstrdup("holdfast status tells more");
 }
 
-/* Whom a problem is about: without a majority nodes that are away are known by their addresses. */
+/* Find the node that a problem refers to.  Without a quorum, an unreachable node may be known only
+ * by the address that starts the problem's text. */
 static const struct survey_node *
 find_subject(const struct survey *s, const json_t *problem, const char *text)
 {
@@ -113,7 +114,8 @@ static bool is_self(const struct doctor_node *node, const char *address)
     return self != NULL && strcmp(self->client, address) == 0;
 }
 
-/* @explained: why there is no leader has been told. */
+/* Record the cluster's problems as findings.  @explained: a node has reported why it has no leader.
+ */
 static void take_problems(struct doctor *d,
                           const struct survey *s,
                           const struct doctor_node *node,
@@ -126,7 +128,7 @@ static void take_problems(struct doctor *d,
         const char *word = json_string_value(json_object_get(p, "problem"));
         const char *text = json_string_value(json_object_get(p, "text"));
         if (explained && strncmp(word, "leader", strlen("leader")) == 0)
-            continue; /* Or "leaderless". */
+            continue; /* The prefix also matches "leaderless". */
         const struct survey_node *about = find_subject(s, p, text);
         char *host = host_of(about != NULL ? about->address : "");
         doctor_find(d, word, xasprintf("In the cluster: %s", text),
@@ -138,7 +140,9 @@ static void take_problems(struct doctor *d,
     json_decref(problems);
 }
 
-/* Why nodes can't serve, as they say themselves: "WHY; REMEDY".  Return: one has said it. */
+/* Record the nodes' own reasons for not serving, which have the form "CAUSE; REMEDY".
+ *
+ * Return: true if any was recorded. */
 static bool take_reasons(struct doctor *d, const struct survey *s)
 {
     static const char leaderless[] = "no leader is known; ";
@@ -149,7 +153,7 @@ static bool take_reasons(struct doctor *d, const struct survey *s)
         size_t n = strncmp(reason, leaderless, strlen(leaderless)) == 0 ? strlen(leaderless) : 0;
         const char *remedy = strstr(reason + n, "; ");
         if (reason[0] == '\0' || (n > 0 && !s->majority))
-            continue; /* That too few nodes answer is told once. */
+            continue; /* A lost quorum is reported once, by take_problems(). */
         doctor_find(d, "node",
                     xasprintf("Node %" PRIu64 " says: %.*s", status->node_id,
                               (int)(remedy != NULL ? remedy - reason : (long)strlen(reason)),
@@ -160,7 +164,7 @@ static bool take_reasons(struct doctor *d, const struct survey *s)
     return told;
 }
 
-/* ---- Who does not hear whom --------------------------------------------------------------------------- */
+/* ---- Connectivity between nodes ------------------------------------------------------------ */
 
 static void judge_views(struct doctor *d, const struct survey *s)
 {
@@ -172,7 +176,7 @@ static void judge_views(struct doctor *d, const struct survey *s)
             if (m->level_known || from->status->level_newest == 0 || to == NULL ||
                 to->status == NULL || from->status->uptime_ms < SETTLED_MS ||
                 to->status->uptime_ms < SETTLED_MS)
-                continue; /* Connected, not told by that version, dead, or just begun. */
+                continue; /* Connected, too old to report it, down, or just started. */
             char *host = host_of(from->address);
             doctor_find(
                 d, "unheard",
@@ -187,16 +191,17 @@ static void judge_views(struct doctor *d, const struct survey *s)
     }
 }
 
-/* ---- Clocks --------------------------------------------------------------------------------------------- */
+/* ---- Clocks -------------------------------------------------------------------------------- */
 
-/* By how much a node's clock is ahead of ours, in ms; it was read between the two times. */
+/* Return the milliseconds by which a node's clock is ahead of the local one.  The node read its
+ * clock between the local times `begin_ms` and `end_ms`. */
 static int64_t ahead_ms(const Hf__Status *status, int64_t begin_ms, int64_t end_ms)
 {
     int64_t clock_ms = 0;
     for (size_t i = 0; i < status->n_metrics; i++)
         if (strcmp(status->metrics[i]->name, "wall_clock_ms") == 0)
             clock_ms = (int64_t)status->metrics[i]->value;
-    return clock_ms == 0         ? 0 /* An older node does not tell. */
+    return clock_ms == 0         ? 0 /* Older nodes do not report their clock. */
            : clock_ms < begin_ms ? clock_ms - begin_ms
            : clock_ms > end_ms   ? clock_ms - end_ms
                                  : 0;
@@ -215,7 +220,8 @@ static void judge_clocks(struct doctor *d, const struct survey *s, int64_t begin
         const struct survey_node *node = &s->nodes[i];
         int64_t ms = node->status != NULL ? ahead_ms(node->status, begin_ms, end_ms) : 0;
         char by[32], *host = host_of(node->address);
-        bool ours = n_off == n_there && n_there > 1; /* Then it is not they who are wrong. */
+        /* If all nodes differ, the local clock is wrong. */
+        bool ours = n_off == n_there && n_there > 1;
         if (llabs(ms) > CLOCK_MS)
             doctor_find(d, "clock",
                         ours ? xasprintf("This host's clock is %s %s those of all nodes",
@@ -228,13 +234,13 @@ static void judge_clocks(struct doctor *d, const struct survey *s, int64_t begin
                              : xasprintf("on the host that is wrong (%s?): %s", host, mend));
         free(host);
         if (llabs(ms) > CLOCK_MS && ours)
-            return; /* Once is enough. */
+            return; /* Report the local clock only once. */
     }
 }
 
-/* ---- This host's node among them ---------------------------------------------------------------------------- */
+/* ---- Membership of this host's node -------------------------------------------------------- */
 
-/* The members as one of the nodes knows them. */
+/* Find a member in the member list of the most up-to-date node. */
 static const Hf__Member *find_member(const struct survey *s, uint64_t id)
 {
     const Hf__QueryReply *reply = survey_best(s)->reply;
@@ -271,9 +277,9 @@ judge_membership(struct doctor *d, const struct survey *s, const struct doctor_n
                       node->id, self->raft, self->client));
 }
 
-/* ---- Together ------------------------------------------------------------------------------------------------- */
+/* ---- Running the checks -------------------------------------------------------------------- */
 
-/* Nobody says anything: what is at the addresses? */
+/* When no node responds, probe each address to find out why. */
 static void judge_addresses(struct doctor *d, const char *cluster, const struct doctor_node *node)
 {
     char *list = xstrdup(cluster != NULL ? cluster : ""), *rest = list, *address;
@@ -287,7 +293,8 @@ static void judge_addresses(struct doctor *d, const char *cluster, const struct 
     free(list);
 }
 
-/* It says so itself where it runs; and if it does not, it may be about to found a new cluster. */
+/* Report a stopped member whose data directory is empty, because starting it might bootstrap a new
+ * cluster.  A running node reports data loss itself. */
 static void judge_loss(struct doctor *d, const struct survey *s, const struct doctor_node *node)
 {
     const struct survey_node *own = find_node(s, node->id);
@@ -331,7 +338,7 @@ void doctor_cluster(struct doctor *d, const struct doctor_node *node)
         take_problems(d, s, node, explained);
         judge_views(d, s);
         judge_clocks(d, s, begin_ms, end_ms);
-        if (s->majority) /* Else the members are not known. */
+        if (s->majority) /* Without a quorum the member list is unknown. */
             doctor_next_start(d, s);
         if (node->there) {
             judge_membership(d, s, node);

@@ -1,4 +1,5 @@
-/* The node of this host, as far as files tell: who runs it, its certificates, its data. */
+/* File checks of `holdfast doctor` for this host's node: user, certificates, policy and data
+ * directory. */
 #include "tools/cli/doctor/doctor.h"
 
 #include "raftstore/auth/policy.h"
@@ -15,13 +16,15 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define SERVICE_USER "holdfastd" /* That of the unit; also if systemd makes it up. */
+#define SERVICE_USER "holdfastd" /* User of the systemd unit, which may be a dynamic user. */
 #define GROUPS_MAX   256
-#define ROUNDS_MAX   16 /* Of a handshake. */
+#define ROUNDS_MAX   16 /* Maximum message exchanges in a TLS handshake. */
 
-/* ---- As the user of the service ------------------------------------------------------------------ */
+/* ---- Permissions of the service user ------------------------------------------------------- */
 
-/* In a process of its own, since there is no way back.  Return: 0 or errno. */
+/* Call access() as `user`, in a child process because dropping root is irreversible.
+ *
+ * Return: 0 or a positive errno. */
 static int access_as(const struct passwd *user, const char *path, int mode)
 {
     gid_t groups[GROUPS_MAX];
@@ -34,7 +37,7 @@ static int access_as(const struct passwd *user, const char *path, int mode)
     if (pid == 0) {
         if (setgroups((size_t)n, groups) < 0 || setgid(user->pw_gid) < 0 ||
             setuid(user->pw_uid) < 0)
-            _exit(0); /* Not to be found out. */
+            _exit(0); /* Access cannot be tested; report no problem. */
         _exit(access(path, mode) < 0 ? errno : 0);
     }
     while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
@@ -42,9 +45,10 @@ static int access_as(const struct passwd *user, const char *path, int mode)
     return pid > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : 0;
 }
 
-/* What lets the user at a file or directory: a directory above it may be closed to him.  Owned.
+/* Return a command that gives `user` access to `path`, which a parent directory may be blocking.
+ * The caller frees it.
  *
- * @dir: what he should own. */
+ * @dir: the directory that the user should own. */
 static char *opening(const struct passwd *user, const char *path, const char *dir)
 {
     const char *name = user != NULL ? user->pw_name : "USER";
@@ -59,11 +63,11 @@ static char *opening(const struct passwd *user, const char *path, const char *di
     return xasprintf("chown -R %s %s/", name, dir);
 }
 
-/* ---- Certificates -------------------------------------------------------------------------------- */
+/* ---- Certificates -------------------------------------------------------------------------- */
 
-/* Would others of the same authority accept it?  We are both sides of a connection.
+/* Test whether peers with the same CA would accept the certificate, using an in-memory handshake.
  *
- * Return: why not, owned; NULL: they would. */
+ * Return: NULL on success, or an owned error message. */
 static char *try_handshake(struct tls_context *context)
 {
     struct tls_session *sides[2] = {tls_session_new(context, TLS_CLIENT),
@@ -85,7 +89,7 @@ static char *try_handshake(struct tls_context *context)
     return why;
 }
 
-/* How to get a new certificate into `dir`. */
+/* Return instructions for renewing the certificate in `dir`.  The caller frees them. */
 static char *renewal(const char *dir, const char *name, const char *reload)
 {
     char *file = xstrdup(name), *slash = strchr(file, '/');
@@ -100,7 +104,7 @@ static char *renewal(const char *dir, const char *name, const char *reload)
     return text;
 }
 
-/* Return: it is good now. */
+/* Report a certificate that is not valid now or expires soon.  Return: true if it is valid now. */
 static bool judge_times(struct doctor *d,
                         const char *dir,
                         const struct tls_context *context,
@@ -141,7 +145,7 @@ bool doctor_certificate(struct doctor *d, const char *dir, const char *name, con
     int rv = tls_context_load(dir, &context, &sentence);
     if (rv != -EACCES || geteuid() == 0)
         doctor_looked_at(d, xasprintf("the certificates in %s", dir));
-    if (rv < 0 && (rv != -EACCES || geteuid() == 0)) /* Else root can tell. */
+    if (rv < 0 && (rv != -EACCES || geteuid() == 0)) /* Only root can diagnose an unreadable key. */
         doctor_find(d, "certificate", xasprintf("The certificates can't be used: %s", sentence),
                     renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST", reload));
     free(sentence);
@@ -177,13 +181,13 @@ judge_tls_files(struct doctor *d, const struct doctor_node *node, const struct p
                         opening(user, path, node->tls));
         free(path);
         if (closed)
-            return; /* One is enough. */
+            return; /* Report only the first unreadable file. */
     }
 }
 
-/* ---- Policy -------------------------------------------------------------------------------------- */
+/* ---- Policy -------------------------------------------------------------------------------- */
 
-/* A node that runs keeps its old policy when the file is wrong, and does not start again with it. */
+/* Check the policy file.  A running node ignores an invalid file, but then fails to restart. */
 static void
 judge_policy(struct doctor *d, const struct doctor_node *node, const struct passwd *user)
 {
@@ -207,9 +211,9 @@ judge_policy(struct doctor *d, const struct doctor_node *node, const struct pass
     policy_free(policy);
 }
 
-/* ---- Data ----------------------------------------------------------------------------------------- */
+/* ---- Data directory ------------------------------------------------------------------------ */
 
-/* The nearest directory that exists: there the first start makes the rest. */
+/* Return `path` or its nearest existing ancestor, below which the node creates the rest.  Owned. */
 static char *existing(const char *path)
 {
     char *at = xstrdup(path), *slash;
@@ -238,11 +242,11 @@ static void judge_data(struct doctor *d, const struct doctor_node *node, const s
 {
     struct stat st;
     if (stat(node->data, &st) < 0 && errno == EACCES)
-        return; /* Not ours to see. */
+        return; /* This user cannot inspect the directory. */
     doctor_looked_at(d, xasprintf("the data directory %s", node->data));
     judge_room(d, node->data);
     if (stat(node->data, &st) < 0)
-        return; /* The first start makes it. */
+        return; /* The node creates the directory when it first starts. */
     if (!S_ISDIR(st.st_mode))
         doctor_find(d, "data",
                     xasprintf("The node's data directory %s is no directory", node->data),

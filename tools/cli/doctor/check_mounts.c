@@ -1,6 +1,7 @@
-/* Mounts of this host: those that are there, and those that /etc/fstab and the files of services promise.
+/* Mount checks of `holdfast doctor`, for active mounts and those configured in /etc/fstab or as
+ * services.
  *
- * A mount whose daemon hangs would hold up whoever looks: each is asked by a process of its own. */
+ * Each mount is probed from a child process, because a hung daemon would block the caller. */
 #include "tools/cli/doctor/doctor.h"
 
 #include "raftstore/base/config_file.h"
@@ -12,16 +13,16 @@
 #include <stdlib.h>
 
 #define MOUNTS_MAX 64
-#define UNIT       "holdfast-mount@" /* As in packaging/systemd, with its files: */
+#define UNIT       "holdfast-mount@" /* The UNIT constants must match packaging/systemd. */
 #define UNIT_FILES "/etc/holdfast/mounts"
 #define UNIT_END   ".conf"
 
 struct doctor_mount {
-    char *dir, *source, *tls; /* Owned; tls: NULL = none that is known. */
-    char *unit;               /* Owned: NAME of holdfast-mount@NAME; NULL = it is no service. */
-    bool is_in_fstab;         /* Then that mounts it, whatever else there is. */
-    char *next_source;        /* Owned: what it is mounted with next time; NULL = not known. */
-    struct probe *probe;      /* NULL = it is only promised. */
+    char *dir, *source, *tls; /* Owned; `tls` is NULL if unknown. */
+    char *unit;               /* Owned: NAME of holdfast-mount@NAME; NULL if not a service. */
+    bool is_in_fstab;         /* An fstab entry takes precedence over a service. */
+    char *next_source;        /* Owned: node addresses for the next start; NULL if unknown. */
+    struct probe *probe;      /* NULL if the mount is configured but not mounted. */
 };
 
 static bool is_ours(const struct mntent *m)
@@ -29,7 +30,7 @@ static bool is_ours(const struct mntent *m)
     return strcmp(m->mnt_type, "holdfast") == 0 || strcmp(m->mnt_type, "fuse.holdfast") == 0;
 }
 
-/* The value of an option, owned; NULL: it has none. */
+/* Return the value of a mount option, or NULL if it has none.  The caller frees it. */
 static char *option_of(const struct mntent *m, const char *name)
 {
     const char *at = hasmntopt(m, name);
@@ -61,7 +62,7 @@ static unsigned read_mounts(struct doctor_mount *list)
     return n;
 }
 
-/* Return: its place; n: it is not among them. */
+/* Return the index of the mount on `dir`, or `n` if there is none. */
 static unsigned find_dir(const struct doctor_mount *list, unsigned n, const char *dir)
 {
     unsigned i = 0;
@@ -70,7 +71,7 @@ static unsigned find_dir(const struct doctor_mount *list, unsigned n, const char
     return i;
 }
 
-/* Those that are mounted are told what else the file knows of them. */
+/* Merge the Holdfast entries of /etc/fstab into `list`.  Return: the new length. */
 static unsigned read_fstab(struct doctor_mount *list, unsigned n)
 {
     FILE *f = setmntent("/etc/fstab", "re");
@@ -94,7 +95,7 @@ static unsigned read_fstab(struct doctor_mount *list, unsigned n)
     return n;
 }
 
-/* The directory that a unit's name stands for, as systemd has it: "srv-my\x2dlocks" is /srv/my-locks.  Owned. */
+/* Convert a systemd instance name to an owned path: "srv-my\x2dlocks" becomes /srv/my-locks. */
 static char *dir_of_unit(const char *name)
 {
     struct buf dir = BUF_INIT;
@@ -120,7 +121,7 @@ static char *value_in(const struct config_file *config, const char *name)
     return NULL;
 }
 
-/* The same for the files of services, one for each. */
+/* Merge the configuration files of the mount services into `list`.  Return: the new length. */
 static unsigned read_units(struct doctor_mount *list, unsigned n)
 {
     DIR *d = opendir(UNIT_FILES);
@@ -133,7 +134,8 @@ static unsigned read_units(struct doctor_mount *list, unsigned n)
         char *path = xasprintf(UNIT_FILES "/%s", e->d_name);
         char *unit = xasprintf("%.*s", (int)(end - e->d_name), e->d_name), *dir = dir_of_unit(unit);
         unsigned i = find_dir(list, n, dir);
-        (void)config_file_read(path, &config, &sentence); /* The mount says what is wrong. */
+        /* The mount reports syntax errors itself. */
+        (void)config_file_read(path, &config, &sentence);
         char *source = value_in(&config, "source");
         if (i == n)
             list[n++] = (struct doctor_mount){.dir = xstrdup(dir),
@@ -156,13 +158,13 @@ static unsigned read_units(struct doctor_mount *list, unsigned n)
     return n;
 }
 
-/* The file that says what is mounted; owned. */
+/* Return the path of the file that configures a mount.  The caller frees it. */
 static char *file_of(const struct doctor_mount *m)
 {
     return m->unit != NULL ? xasprintf(UNIT_FILES "/%s" UNIT_END, m->unit) : xstrdup("/etc/fstab");
 }
 
-/* What mounts it again; owned. */
+/* Return the command that restarts a mount.  The caller frees it. */
 static char *way_back(const struct doctor_mount *m)
 {
     return m->unit != NULL ? xasprintf("systemctl restart '" UNIT "%s'", m->unit)
@@ -199,7 +201,7 @@ static void find_missing(struct doctor *d, const struct doctor_mount *m)
     free(place);
 }
 
-/* The value of a line "KEY=..." of .holdfast/status; owned. */
+/* Return the value of the line "KEY=..." in .holdfast/status, or "".  The caller frees it. */
 static char *line_of(const char *text, const char *key)
 {
     size_t n = strlen(key);
@@ -211,7 +213,7 @@ static char *line_of(const char *text, const char *key)
     return xstrdup("");
 }
 
-/* Return: it works. */
+/* Check the contents of a mount's .holdfast/status.  Return: true if the mount is connected. */
 static bool judge_text(struct doctor *d, const struct doctor_mount *m, const char *text)
 {
     char *connected = line_of(text, "connected"), *error = line_of(text, "error");
@@ -231,7 +233,7 @@ static bool judge_text(struct doctor *d, const struct doctor_mount *m, const cha
     return !cut_off;
 }
 
-/* Return: it works. */
+/* Check an active mount.  Return: true if it responds and is connected. */
 static bool judge_mount(struct doctor *d, const struct doctor_mount *m)
 {
     char *text = NULL, *back = way_back(m);
@@ -241,7 +243,7 @@ static bool judge_mount(struct doctor *d, const struct doctor_mount *m)
     doctor_looked_at(d, xasprintf("the mount %s", m->dir));
     free(text);
     if (!fine && d->cli->mount != NULL && strcmp(d->cli->mount, m->dir) == 0)
-        d->cli->mount = NULL; /* Who asks there hangs, too. */
+        d->cli->mount = NULL; /* Using this mount would hang the cluster checks too. */
     if (result == PROBE_SILENT)
         doctor_find(
             d, "mount-hangs",
@@ -257,9 +259,9 @@ static bool judge_mount(struct doctor *d, const struct doctor_mount *m)
     return fine;
 }
 
-/* ---- The next start ------------------------------------------------------------------------- */
+/* ---- Configuration for the next start ------------------------------------------------------ */
 
-/* Has a member this address for clients? */
+/* Return true if `address` is a member's client address. */
 static bool is_member(const struct survey *s, const char *address)
 {
     for (unsigned i = 0; i < s->n; i++)
@@ -268,7 +270,8 @@ static bool is_member(const struct survey *s, const char *address)
     return false;
 }
 
-/* How many nodes it finds by these addresses.  One that is no member's and answers may be another name for all. */
+/* Count the nodes that a mount would find through `source`.  A reachable address that matches no
+ * member may be an alias for all nodes, so it counts as all. */
 static unsigned count_found(const struct survey *s, const char *source)
 {
     char *list = xstrdup(source), *rest = list, *address;
@@ -287,7 +290,8 @@ void doctor_next_start(struct doctor *d, const struct survey *s)
     size_t i;
     json_t *m;
     bool is_theirs =
-        !d->is_named && json_array_size(d->starts) == 1; /* Or a mount may be another cluster's. */
+        /* Otherwise a mount may belong to another cluster. */
+        !d->is_named && json_array_size(d->starts) == 1;
     for (unsigned k = 0; k < s->n; k++)
         buf_printf(&all, "%s%s", k > 0 ? "," : "", s->nodes[k].address);
     buf_add(&all, "", 1);
@@ -297,7 +301,8 @@ void doctor_next_start(struct doctor *d, const struct survey *s)
         (void)json_unpack(m, "{s:s, s:s, s:s}", "dir", &dir, "file", &file, "source", &source);
         unsigned n = count_found(s, source);
         if (n > 1 || (n == 1 && s->n_voters < 3) || (n == 0 && !is_theirs))
-            continue; /* A cluster that can't lose a node is gone with it anyway. */
+            /* One address is enough if the cluster cannot survive a node failure anyway. */
+            continue;
         doctor_find(d, "mount-nodes",
                     n == 0 ? xasprintf("The mount %s will not find the cluster when it starts "
                                        "again: no node is at %s any more",
@@ -311,7 +316,7 @@ void doctor_next_start(struct doctor *d, const struct survey *s)
     buf_deinit(&all);
 }
 
-/* ---- Together ------------------------------------------------------------------------------- */
+/* ---- Running the checks -------------------------------------------------------------------- */
 
 void doctor_way_deinit(struct doctor_way *way)
 {
@@ -323,9 +328,9 @@ void doctor_way_deinit(struct doctor_way *way)
 static void
 take_way(struct doctor_way *way, const struct doctor_mount *m, bool works, bool tls_works)
 {
-    /* What somebody has written since it was mounted may name more nodes. */
+    /* Prefer the configuration, which may have gained nodes since the mount started. */
     const char *source = m->next_source != NULL ? m->next_source : m->source;
-    bool has_nodes = strchr(source, ':') != NULL; /* Else it is `local`. */
+    bool has_nodes = strchr(source, ':') != NULL; /* Otherwise the source is `local`. */
     if (way->mount != NULL || (!works && (way->source != NULL || !has_nodes)))
         return;
     doctor_way_deinit(way);

@@ -1,5 +1,5 @@
-/* The options of this host's node.  Whether holdfastd takes them, it says itself; here only what it
- * would find out too late, or not at all. */
+/* Option checks of `holdfast doctor` for this host's node.  holdfastd validates the options itself;
+ * this file adds only the checks that it would make too late or not at all. */
 #include "tools/cli/doctor/doctor.h"
 
 #include "raftstore/base/config_file.h"
@@ -15,19 +15,20 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Both as in the unit, packaging/systemd. */
+/* Both paths must match the unit in packaging/systemd. */
 #define FILE_NAME      "/etc/default/holdfastd"
 #define CONFIG_NAME    "/etc/holdfast/node.conf"
 #define VARIABLE       "HOLDFASTD_OPTIONS="
-#define SERVICE_DATA   "/var/lib/holdfast/node" /* What --config means without --data. */
+#define SERVICE_DATA   "/var/lib/holdfast/node" /* Default data directory with --config. */
 #define SBIN           ":/usr/local/sbin:/usr/sbin:/sbin"
 #define WORDS_MAX      256
 #define FILE_BYTES_MAX 65536
 #define DAEMON_MS      2000
 
-/* ---- The file, as systemd reads it ----------------------------------------------------------- */
+/* ---- Parsing the systemd environment file -------------------------------------------------- */
 
-/* The value of a variable up to the end of its line.  NULL: there is none. */
+/* Return the unquoted value of HOLDFASTD_OPTIONS, or NULL if it is not set.  The caller frees it.
+ */
 static char *value_of(const char *text)
 {
     struct buf value = BUF_INIT;
@@ -36,7 +37,7 @@ static char *value_of(const char *text)
     for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
         line += strspn(line, "\n \t");
         if (strncmp(line, VARIABLE, strlen(VARIABLE)) == 0)
-            at = line + strlen(VARIABLE); /* The last one counts. */
+            at = line + strlen(VARIABLE); /* The last assignment wins. */
     }
     for (; at != NULL && *at != '\0' && (*at != '\n' || quote != '\0'); at++) {
         if (at[0] == '\\' && at[1] == '\n')
@@ -57,8 +58,8 @@ static char *value_of(const char *text)
     return NULL;
 }
 
-/* systemd takes a byte-order mark for a part of the first name, and a line that ends in a backslash and '\r'
- * does not go on. */
+/* Report encodings that systemd misreads: it treats a byte-order mark as part of the first name,
+ * and does not continue a line that ends in a backslash and '\r'. */
 static void judge_text(struct doctor *d, const struct buf *text)
 {
     static const char mark[] = "\xef\xbb\xbf", line_end[] = "\\\r";
@@ -91,7 +92,7 @@ static char *read_options(struct doctor *d)
     return value;
 }
 
-/* ---- What they say --------------------------------------------------------------------------- */
+/* ---- Parsing the options ------------------------------------------------------------------- */
 
 enum {
     NODE_ID = OPTION_ID_FIRST,
@@ -108,7 +109,8 @@ static void set_text(char **target, const char *value)
     *target = xstrdup(value);
 }
 
-/* "ID=RAFT,CLIENT"; whatever is wrong with it, the daemon says. */
+/* Add a member from "ID=RAFT,CLIENT".  Invalid values are skipped, because holdfastd reports them.
+ */
 static void add_member(struct doctor_node *node, const char *text)
 {
     struct doctor_member m = {0};
@@ -149,14 +151,14 @@ static const struct option known[] = {
     {0},
 };
 
-/* What a file says of options that the command line leaves out, all of which has been taken. */
+/* Read from the configuration file the options that the already parsed command line did not set. */
 static void take_file(struct doctor_node *node, const char *path)
 {
     const bool given[] = {node->id != 0, node->data != NULL, node->tls != NULL,
                           node->policy != NULL, node->n_members > 0};
     struct config_file config;
     char *sentence = NULL;
-    (void)config_file_read(path, &config, &sentence); /* The daemon says what is wrong. */
+    (void)config_file_read(path, &config, &sentence); /* holdfastd reports syntax errors. */
     for (unsigned i = 0; i < config.n_lines; i++)
         for (const struct option *o = known; o->val != NODE_CONFIG; o++)
             if (config.lines[i].value != NULL && strcmp(config.lines[i].name, o->name) == 0 &&
@@ -170,8 +172,8 @@ static void parse(struct doctor_node *node, int argc, char **argv)
 {
     const char *path = NULL;
     int id;
-    optind = 0; /* Another command line than main()'s. */
-    opterr = 0; /* There are many more. */
+    optind = 0; /* Reset getopt, which main() has already used. */
+    opterr = 0; /* Ignore the node's other options. */
     while ((id = getopt_long(argc, argv, "", known, NULL)) != -1) {
         take(node, id, optarg);
         path = id == NODE_CONFIG ? optarg : path;
@@ -182,7 +184,7 @@ static void parse(struct doctor_node *node, int argc, char **argv)
         node->data = xstrdup(SERVICE_DATA);
 }
 
-/* ---- What holdfastd says ----------------------------------------------------------------------- */
+/* ---- Validation by holdfastd --------------------------------------------------------------- */
 
 static void __attribute__((noreturn)) become_daemon(char **argv, int out)
 {
@@ -195,7 +197,7 @@ static void __attribute__((noreturn)) become_daemon(char **argv, int out)
     _exit(127);
 }
 
-/* What comes through a pipe in time. */
+/* Read from a pipe until end of file or DAEMON_MS has passed. */
 static void read_answer(int fd, char *out, size_t size)
 {
     uint64_t end = clock_mono_ns(clock_system()) + DAEMON_MS * NS_PER_MS;
@@ -213,10 +215,10 @@ static void read_answer(int fd, char *out, size_t size)
     out[n] = '\0';
 }
 
-/* Ask for its version behind the options: it judges them before, one by one, and starts nothing.
- * Twice, as the last option may want an argument.
+/* Run holdfastd with the options followed by --version, which validates them without starting a
+ * node. --version is passed twice, because the last option may consume one as its argument.
  *
- * Return: what is wrong, owned; NULL: nothing, or it is not installed. */
+ * Return: an owned error message; NULL if the options are valid or holdfastd is not installed. */
 static char *ask_daemon(char **words, int n)
 {
     char *argv[WORDS_MAX + 3] = {0}, text[1024];
@@ -236,7 +238,7 @@ static char *ask_daemon(char **words, int n)
     (void)close(fds[0]);
     if (pid < 0)
         return NULL;
-    (void)kill(pid, SIGKILL); /* It has ended, or hangs. */
+    (void)kill(pid, SIGKILL); /* The child has already exited, unless it hangs. */
     while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
     }
     text[strcspn(text, "\n")] = '\0';
@@ -244,7 +246,7 @@ static char *ask_daemon(char **words, int n)
     return refused ? xstrdup(text) : NULL;
 }
 
-/* ---- Together ---------------------------------------------------------------------------------- */
+/* ---- Running the checks -------------------------------------------------------------------- */
 
 const struct doctor_member *doctor_node_self(const struct doctor_node *node)
 {
@@ -273,7 +275,7 @@ static void judge(struct doctor *d, const struct doctor_node *node, char **words
     free(wrong);
 }
 
-/* Does the file say anything?  As it is installed, it has only comments. */
+/* Return true if node.conf has any settings or errors.  The packaged file has only comments. */
 static bool is_configured(void)
 {
     struct config_file config;
@@ -304,7 +306,7 @@ void doctor_options(struct doctor *d, struct doctor_node *ret)
         if (word[0] != '\0')
             words[n++] = word;
     char *copy[WORDS_MAX + 1];
-    memcpy(copy, words, sizeof copy); /* getopt_long() moves them. */
+    memcpy(copy, words, sizeof copy); /* getopt_long() permutes its arguments. */
     parse(ret, n, copy);
     judge(d, ret, words, n);
     doctor_looked_at(d, xasprintf("the options of node %" PRIu64 "%s", ret->id,

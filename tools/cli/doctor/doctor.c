@@ -18,7 +18,7 @@ void doctor_looked_at(struct doctor *d, char *text)
     free(text);
 }
 
-/* "a, b and c"; owned. */
+/* Join a JSON array of strings as "a, b and c".  The caller frees the result. */
 static char *list_of(const json_t *texts)
 {
     struct buf out = BUF_INIT;
@@ -55,8 +55,8 @@ static bool is_named(const struct doctor_node *node, const char *address)
     return false;
 }
 
-/* A node that joined others, or was joined by them, may have itself alone in its options: a mount of the same
- * cluster knows more.  Appended, with a comma before each. */
+/* Append a mount's other node addresses, each after a comma, if the mount belongs to the node's
+ * cluster.  The options of a node in a cluster that grew by joins may list only the node itself. */
 static void add_others(struct buf *list, const struct doctor_node *node, const char *source)
 {
     char *copy = xstrdup(source), *rest = copy, *address;
@@ -73,8 +73,8 @@ static void add_others(struct buf *list, const struct doctor_node *node, const c
     free(copy);
 }
 
-/* Whom to ask, unless the command line or the environment says it: this host's node knows the
- * others, and a mount can be asked also by those who may not read its key. */
+/* Choose how to reach the cluster, unless the user specified it.  Prefer the members in the node's
+ * options.  Otherwise use a mount, which works even for users who cannot read its key. */
 static void
 choose_way(struct cli *cli, const struct doctor_node *node, const struct doctor_way *way)
 {
@@ -103,12 +103,12 @@ choose_way(struct cli *cli, const struct doctor_node *node, const struct doctor_
     buf_deinit(&list);
 }
 
-/* Nobody could be asked about the cluster.  Is there one? */
+/* Report that no cluster could be queried. */
 static void
 find_nobody(struct doctor *d, const struct doctor_node *node, const struct doctor_way *way)
 {
     if (json_array_size(d->findings) > 0)
-        return; /* That is why. */
+        return; /* The existing findings explain why. */
     if (node->n_members > 0 || way->source != NULL)
         doctor_find(
             d, "not-asked",
@@ -143,7 +143,7 @@ int cli_doctor(struct cli *cli, int n, char **words)
         doctor_cluster(&d, &node);
     else
         find_nobody(&d, &node, &way);
-    cli_disconnect(cli); /* Before what it was given is gone. */
+    cli_disconnect(cli); /* The client borrows from `node` and `way`, so close it first. */
     bool well = json_array_size(d.findings) == 0;
     if (cli->json)
         (void)print_json(json_pack("{s:b, s:O, s:O}", "well", (int)well, "findings", d.findings,

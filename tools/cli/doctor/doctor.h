@@ -1,12 +1,11 @@
-/* `holdfast doctor`: what is wrong with Holdfast on this host and in its cluster, and what mends it.
- * It changes nothing, and nothing that hangs holds it up for more than some seconds.
+/* `holdfast doctor`: diagnoses this host and its cluster and suggests fixes.  It changes nothing,
+ * and every check that can hang has a timeout of a few seconds.
  *
- *     doctor.c           the command: who is asked in which order; what is printed
+ *     doctor.c          runs the checks and prints the findings
  *     check_options.c   the options of this host's node
- *     check_host.c      its user, certificates and data directory
- *     check_mounts.c    mounts, and those that /etc/fstab and services promise
- *     check_cluster.c   what the nodes say of themselves and of each other; clocks
- *     tools/cli/core/probe.c     names and ports, and files that may never answer */
+ *     check_host.c      the node's user, certificates, policy and data directory
+ *     check_mounts.c    active mounts, and those configured in /etc/fstab or as services
+ *     check_cluster.c   node status, connectivity and clocks */
 #ifndef HOLDFAST_TOOLS_CLI_DOCTOR_DOCTOR_H
 #define HOLDFAST_TOOLS_CLI_DOCTOR_DOCTOR_H
 
@@ -15,20 +14,19 @@
 
 struct doctor {
     struct cli *cli;
-    bool is_named; /* Somebody said which cluster it is about. */
+    bool is_named; /* The user specified a cluster or mount. */
     json_t *findings;
-    json_t *looked_at; /* Texts. */
-    json_t *
-        starts; /* Of each mount that will be mounted again: dir, file and source, as that file has it. */
+    json_t *looked_at; /* Descriptions of the things checked. */
+    json_t *starts; /* {"dir", "file", "source"} of each mount that is configured to start again. */
 };
 
-/* One thing that is wrong.  Both texts are owned by the callee from now on.
+/* Record a finding.  Takes ownership of `text` and `remedy`.
  *
- * @word: of one kind of finding, for programs.
- * @remedy: commands, or what else there is to do. */
+ * @word: machine-readable type of the finding.
+ * @remedy: commands or instructions that fix the problem. */
 void doctor_find(struct doctor *d, const char *word, char *text, char *remedy);
 
-/* Something was there to be looked at.  Takes the text over. */
+/* Record that something was checked.  Takes ownership of `text`. */
 void doctor_looked_at(struct doctor *d, char *text);
 
 /* ---- check_options.c ----------------------------------------------------------------------- */
@@ -38,57 +36,59 @@ struct doctor_member {
     char *raft, *client; /* Owned. */
 };
 
-/* This host's node, as its options have it. */
+/* This host's node, as its options describe it. */
 struct doctor_node {
     bool there;
-    bool is_service;           /* By the file of the systemd unit, not by the command line. */
-    uint64_t id;               /* 0 = not given. */
+    bool is_service; /* The options come from the systemd service, not the command line. */
+    uint64_t id;     /* 0 = not given. */
     char *data, *tls, *policy; /* Owned; NULL = not given. */
     bool tls_works;
     struct doctor_member members[SURVEY_NODES_MAX];
     unsigned n_members;
 };
 
-/* Read and judge the options behind "--", or else those of the service, if there is one. */
+/* Read and validate the node options given after "--", or else those of the service, if configured.
+ */
 void doctor_options(struct doctor *d, struct doctor_node *ret);
 void doctor_node_deinit(struct doctor_node *node);
 
-/* Its own addresses; NULL: not given. */
+/* Return the node's own --member entry, or NULL if it has none. */
 const struct doctor_member *doctor_node_self(const struct doctor_node *node);
 
 /* ---- check_host.c -------------------------------------------------------------------------- */
 
 void doctor_host(struct doctor *d, struct doctor_node *node);
 
-/* Has it no data, as far as can be seen? */
+/* Return true if the node's data directory is known to be empty or missing. */
 bool doctor_data_is_empty(const struct doctor_node *node);
 
-/* The certificate of a directory: is all there, does it fit together, for how long?
+/* Check that a certificate directory is complete, consistent and not about to expire.
  *
- * @name: whom it must name, as "node/1"; or its kind, "mount".
- * @reload: what makes its user read it again.
- * Return: it can be used. */
+ * @name: the required identity, such as "node/1", or only its kind, such as "mount".
+ * @reload: the command that makes the program reload the certificate.
+ * Return: true if the certificate is usable. */
 bool doctor_certificate(struct doctor *d, const char *dir, const char *name, const char *reload);
 
 /* ---- check_mounts.c ------------------------------------------------------------------------ */
 
-/* By which mount, or with what is said of one, the cluster can be asked; NULL: by none. */
+/* A way to reach the cluster, derived from this host's mounts.  Unknown fields are NULL. */
 struct doctor_way {
-    char *mount;  /* Owned: it answers. */
-    char *source; /* Owned: HOST:PORT,... of one that does not. */
-    char *tls;    /* Owned: its certificates. */
+    char *mount;  /* Owned: directory of a working mount. */
+    char *source; /* Owned: the mount's node addresses. */
+    char *tls;    /* Owned: the mount's certificate directory. */
     bool tls_works;
 };
 
 void doctor_mounts(struct doctor *d, struct doctor_way *ret_way);
 void doctor_way_deinit(struct doctor_way *way);
 
-/* Will those mounts find the cluster when they start again?  While they run they learn of nodes that come. */
+/* Check that each configured mount can find the cluster after a restart.  A running mount discovers
+ * new nodes, but its configuration may be outdated. */
 void doctor_next_start(struct doctor *d, const struct survey *s);
 
 /* ---- check_cluster.c ----------------------------------------------------------------------- */
 
-/* @node: this host's, if it is there. */
+/* Check the cluster.  @node: this host's node, if node->there is set. */
 void doctor_cluster(struct doctor *d, const struct doctor_node *node);
 
 #endif

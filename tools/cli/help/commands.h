@@ -1,13 +1,13 @@
-/* The commands of `holdfast` as one table, and what is made from it:
+/* The table of `holdfast` subcommands and options, and the code that is driven by it:
  *
- *     main.c          what is accepted; its getopt_long() table
- *     help.c          `holdfast help`, and the same in JSON, of which packaging/man/commands.py makes
- *                     a part of the man page
- *     suggest.c       "did you mean"
- *     completion.c    scripts for shells
+ *     main.c          option parsing and dispatch
+ *     help.c          `holdfast help`; packaging/man/commands.py turns its JSON output into part of
+ *                     the man page
+ *     suggest.c       "did you mean" suggestions
+ *     completion.c    shell completion scripts
  *
- * So a new command or option is a row here, and is described nowhere else but for the section
- * OPTIONS of the man page, which a test compares. */
+ * A new command or option needs a row here.  An option also needs an entry in the OPTIONS section
+ * of the man page, which a test compares with this table. */
 #ifndef HOLDFAST_TOOLS_CLI_HELP_COMMANDS_H
 #define HOLDFAST_TOOLS_CLI_HELP_COMMANDS_H
 
@@ -65,46 +65,48 @@ enum option_id {
 
 struct command_row {
     const char *name; /* NULL ends the table. */
-    const char *verb; /* The second word, as in `member add`; NULL = it has none. */
-    int (*run)(struct cli *cli, int n, char **words); /* The verb is the first of the words. */
-    const char *group;     /* Heading; rows of a group follow each other. */
-    const char *arguments; /* What follows in the usage; options that are named here are needed. */
+    const char *verb; /* Second word, as in `member add`; NULL = none. */
+    int (*run)(struct cli *cli, int n, char **words); /* words[0] is the verb, if there is one. */
+    const char *group;     /* Heading in the help; rows of a group must be adjacent. */
+    const char *arguments; /* Usage after the name; options listed in it are required. */
     const char *summary;   /* A phrase of at most 52 bytes. */
-    const char *text;      /* Paragraphs, with "\n" between; 'what is typed' in quotes. */
-    const char *instead;   /* Other words that people type, with spaces around each; or "". */
-    const struct option_row *options; /* Beyond those of all. */
-    uint64_t refused;                 /* OPTION_BIT()s of all that it has no use for. */
-    bool asks_nobody;                 /* No cluster: its exit statuses are fewer. */
-    bool own_exits;                   /* What goes for all is not for it. */
-    bool takes_line;                  /* Behind "--" there is a command line of another program. */
+    const char *text; /* Description; "\n" separates paragraphs, and 'quotes' mark literal input. */
+    const char *instead; /* Synonyms for suggestions, each surrounded by spaces; or "". */
+    const struct option_row *options; /* In addition to the common options. */
+    uint64_t refused;                 /* OPTION_BIT()s of the common options that do not apply. */
+    bool asks_nobody; /* Does not contact a cluster, so it has fewer exit statuses. */
+    bool own_exits;   /* The common exit statuses do not apply. */
+    bool takes_line;  /* Another program's command line follows "--". */
 };
 
 extern const struct command_row commands[];
-extern const struct option_row command_options[]; /* Of all commands. */
+extern const struct option_row command_options[]; /* Options common to all commands. */
 
-/* One exit status of one command, or of several. */
+/* Documentation of one exit status for one command or a class of commands. */
 struct exit_row {
-    const char *status;     /* NULL ends the table; the same ones follow each other. */
-    const char *command;    /* "show", "policy check"; or one of these: */
-#define EXIT_OF_ALL    "*"  /* But `run`, which has its own. */
-#define EXIT_OF_ASKERS "**" /* And not of those that ask nobody. */
+    const char *status;     /* NULL ends the table; rows with equal status must be adjacent. */
+    const char *command;    /* A command such as "policy check", or an EXIT_OF_* class. */
+#define EXIT_OF_ALL    "*"  /* All commands except those with own_exits. */
+#define EXIT_OF_ASKERS "**" /* Like EXIT_OF_ALL, but without offline commands. */
     const char *text;
 };
 extern const struct exit_row command_exits[];
 
-/* Does it belong to this command?  What is said of the command itself comes in the place of what
- * goes for all. */
+/* Return true if an exit status row applies to a command.  A command's own row overrides a common
+ * row with the same status. */
 bool command_exit_fits(const struct exit_row *row, const struct command_row *command);
 
-/* The row of these words; with a NULL verb the first of that name.  NULL: there is none. */
+/* Find a command.  With a NULL verb, return the first row with that name.  Return: NULL if not
+ * found. */
 const struct command_row *command_find(const char *name, const char *verb);
 
-/* "member add"; owned by the caller. */
+/* Return the command's full name, such as "member add".  The caller frees it. */
 char *command_name(const struct command_row *row);
 
 /* ---- help.c ------------------------------------------------------------------------------- */
 
-/* All commands, or one; of `member` alone its verbs. */
+/* Print the general help, or that of one command.  Without `with_verb`, help_print() lists the
+ * verbs of a command that has several. */
 void help_print_all(void);
 void help_print(const struct command_row *row, bool with_verb);
 
@@ -112,31 +114,36 @@ void help_print(const struct command_row *row, bool with_verb);
 
 #define SUGGESTIONS_MAX 3u
 
-/* What somebody may have meant: the nearest of those that were offered. */
+/* The candidates that are closest to a mistyped word. */
 struct suggestions {
     const char *typed;
     char *list[SUGGESTIONS_MAX]; /* Owned. */
     unsigned n;
-    unsigned distance; /* Of those in the list. */
+    unsigned distance; /* Edit distance of the candidates in `list`. */
 };
 
-/* Offer one.
+/* Consider one candidate.
  *
- * @known: what it is compared with.  @shown: what to say then. */
+ * @known: the word to compare with s->typed.
+ * @shown: the text to suggest if it is close enough. */
 void suggest_offer(struct suggestions *s, const char *known, const char *shown);
-/* The same with words that have spaces around them: one that is exactly what was typed. */
+/* Suggest `shown` if s->typed is exactly one of `words`, each of which is surrounded by spaces. */
 void suggest_offer_words(struct suggestions *s, const char *words, const char *shown);
 
-/* ": did you mean 'acquire' or 'run'?", or "" without any.  Owned by the caller; frees the list. */
+/* Return ": did you mean 'acquire' or 'run'?", or "", and clear the list.  The caller frees the
+ * text. */
 char *suggest_text(struct suggestions *s);
 
-/* Say that there is no such command, verb or option.  Return: EXIT_USAGE. */
+/* Report an unknown command or verb, with suggestions.  Return: EXIT_USAGE. */
 int suggest_command(const char *typed);
 int suggest_verb(const char *name, const char *typed);
-/* @row: the options of this command; NULL = of any.  @typed: with its dashes. */
+/* Report an unknown option, with suggestions.  Return: EXIT_USAGE.
+ *
+ * @row: the command whose options to suggest; NULL = all commands.
+ * @typed: the option, including its dashes. */
 int suggest_option(const struct command_row *row, const char *typed);
 
-/* ---- The commands that are about the others ------------------------------------------------- */
+/* ---- The help and completion subcommands --------------------------------------------------- */
 
 int cli_help(struct cli *cli, int n, char **words);
 int cli_completion(struct cli *cli, int n, char **words);

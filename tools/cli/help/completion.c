@@ -1,19 +1,20 @@
-/* completion: scripts by which shells complete commands, options and files.
+/* `holdfast completion`: generates completion scripts for bash, zsh and fish.
  *
- * All three look for the same `key`: the command before the cursor with its verb, as in "member
- * add"; "" while there is none, and "member" while there is no verb.  An option's argument is not
- * taken for a command, and behind "--" the line of another program begins. */
+ * Each script computes a `key` from the words before the cursor: "" before the command, then
+ * "member", then "member add".  Option arguments are skipped, and another program's command line
+ * starts after "--". */
 #include "tools/cli/help/commands.h"
 
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-/* ---- What the table says ------------------------------------------------------------------- */
+/* ---- Reading the command table ------------------------------------------------------------- */
 
 enum files { FILES_NONE, FILES_ANY, FILES_DIRECTORIES };
 
-/* What an argument called so is.  A lock's path is a file on a mount. */
+/* Return the kind of file that completes an argument placeholder.  A lock's PATH is a file on a
+ * mount. */
 static enum files files_of(const char *argument)
 {
     return argument == NULL                     ? FILES_NONE
@@ -29,7 +30,7 @@ static bool begins_name(const struct command_row *row)
     return row == commands || strcmp(row[-1].name, row->name) != 0;
 }
 
-/* Call it for each word that may stand where `key` ends; `text` is its summary or "". */
+/* Callback for each word that may follow `key`.  `text` is the word's summary, or "". */
 typedef void (*word_fn)(const char *key, const char *word, const char *text);
 
 static void each_name(const char *key, word_fn fn)
@@ -48,7 +49,7 @@ static void each_verb(const char *name, word_fn fn)
             fn(name, row->verb, row->summary);
 }
 
-/* "bash|zsh|fish", or the commands for "[COMMAND]". */
+/* Visit a command's literal arguments, such as "bash|zsh|fish", or all commands for "[COMMAND]". */
 static void each_argument(const struct command_row *row, const char *key, word_fn fn)
 {
     if (strcmp(row->arguments, "[COMMAND]") == 0)
@@ -75,7 +76,8 @@ print_rows_with(const struct option_row *rows, bool directory, const char *betwe
     }
 }
 
-/* For a `case` of a shell: options that take an argument, a directory or anything else. */
+/* Print a shell `case` pattern of the options that take a directory, or that take any other
+ * argument. */
 static void print_options_with(bool directory, const char *between)
 {
     uint64_t seen = 0;
@@ -84,7 +86,7 @@ static void print_options_with(bool directory, const char *between)
         print_rows_with(row->options, directory, between, &seen);
 }
 
-/* Names that a verb has to follow. */
+/* Print the commands that require a verb. */
 static void print_names_with_verbs(const char *between)
 {
     const char *before = "";
@@ -96,7 +98,7 @@ static void print_names_with_verbs(const char *between)
     }
 }
 
-/* In single quotes. */
+/* Print `text` in single quotes, replacing each embedded quote with `quote`. */
 static void print_quoted(const char *text, const char *quote)
 {
     (void)putchar('\'');
@@ -342,7 +344,7 @@ static void fish_option(const struct option_row *row, const char *condition)
     (void)putchar('\n');
 }
 
-/* Options of all, but for those that have no use for them. */
+/* Print the completion of a common option, excluding the commands that reject it. */
 static void fish_common(const struct option_row *row)
 {
     struct buf condition = BUF_INIT;

@@ -1,4 +1,4 @@
-/* help: what the table of commands says, for people and, with --json, for programs. */
+/* `holdfast help`: prints the command table as text or, with --json, as JSON. */
 #include "tools/cli/help/commands.h"
 
 #include <stdio.h>
@@ -21,7 +21,8 @@ static const char tail[] =
     "'holdfast help COMMAND' has the options and exit statuses of a command, and\n"
     "holdfast(1) has more.\n";
 
-/* Lines of at most COLUMNS, each as far to the right as `column`, where the first begins already. */
+/* Print text wrapped at COLUMNS and indented to `column`.  The cursor must already be at `column`.
+ */
 static void print_wrapped(const char *text, int column)
 {
     int at = column, n_spaces = 0;
@@ -149,7 +150,7 @@ static json_t *options_json(const struct option_row *rows, uint64_t refused)
         (void)snprintf(name, sizeof name, "--%s", row->name);
         json_t *o = json_pack("{s:s, s:s?, s:s}", "option", name, "argument", row->argument, "help",
                               row->help);
-        if (row->name[1] == '\0') /* "-n" means the same. */
+        if (row->name[1] == '\0') /* A one-letter option also has a short form. */
             (void)json_object_set_new(o, "short", json_string(name + 1));
         (void)json_array_append_new(list, o);
     }
@@ -166,7 +167,7 @@ static json_t *exits_json(const struct command_row *row)
     return list;
 }
 
-/* With null for what goes for all commands but `run`. */
+/* Return all exit statuses as JSON.  "command" is null for the common ones. */
 static json_t *all_exits_json(void)
 {
     json_t *list = json_array();
@@ -189,7 +190,8 @@ static json_t *command_json(const struct command_row *row)
     return o;
 }
 
-/* Those of the table, or only those of one name, or only one. */
+/* Return the command table as JSON: all of it, the verbs of `only`, or with `with_verb` just
+ * `only`. */
 static json_t *table_json(const struct command_row *only, bool with_verb)
 {
     json_t *list = json_array();

@@ -1,4 +1,4 @@
-/* "Did you mean": for commands, their verbs and options. */
+/* "Did you mean" suggestions for mistyped commands, verbs and options. */
 #include "tools/cli/help/commands.h"
 
 #include "raftstore/base/suggest.h"
@@ -31,7 +31,7 @@ void suggest_offer(struct suggestions *s, const char *known, const char *shown)
     size_t n = strlen(s->typed);
     unsigned how_far;
     if (n > 0 && strncmp(s->typed, known, n) == 0)
-        offer(s, 1, shown); /* The beginning of it. */
+        offer(s, 1, shown); /* A prefix counts as one edit. */
     else if (similar_words(s->typed, known, &how_far))
         offer(s, how_far, shown);
 }
@@ -103,7 +103,8 @@ int suggest_verb(const char *name, const char *typed)
     return code;
 }
 
-/* Long options that begin with what was typed: getopt_long() takes it if there is only one. */
+/* Offer the long options in `rows` as candidates.  Return: the number that start with the typed
+ * text; getopt_long() accepts an abbreviation only if it is unique. */
 static unsigned
 offer_options(struct suggestions *s, const struct option_row *rows, uint64_t refused)
 {

@@ -1,7 +1,7 @@
-/* events: a line for each thing that happens to locks, from now on.
+/* `holdfast events`: prints one line per lock event until interrupted.
  *
- * Lines are those of a mount's file `.holdfast/events`; what this program itself has to say of the
- * stream has `from=client`, and if events are missing, a sentence on standard error says so, too. */
+ * The lines have the format of a mount's `.holdfast/events` file.  Lines that the CLI itself adds
+ * carry `from=client`.  Missed events are also reported on stderr. */
 #include "tools/cli/core/subscribe.h"
 #include "tools/cli/term/async_stdout.h"
 
@@ -13,18 +13,18 @@
 #include <stdlib.h>
 
 #define LOOK_MS   500
-#define SILENT_MS 3000 /* An election is no outage. */
+#define SILENT_MS 3000 /* Report an outage only after this long, to ignore elections. */
 
 struct event_stream {
     struct cli *cli;
     struct follow follow;
     struct outflow out;
     uv_timer_t timer;
-    uint64_t silent_ms; /* Loop time since when nobody answers; 0: somebody does. */
+    uint64_t silent_ms; /* Loop time at which contact was lost; 0 while connected. */
     bool silence_told;
 };
 
-/* A line of our own, with a number if there is a key for one. */
+/* Append a `from=client` line, with the field `key`=`value` unless `key` is NULL. */
 static void
 add_own(const struct cli *cli, const char *event, const char *key, uint64_t value, struct buf *out)
 {
@@ -73,7 +73,7 @@ static void on_event(void *arg, const Hf__Event *event)
     buf_deinit(&line);
 }
 
-/* Sentences of a program that goes on; cli_fail() keeps those of one that ends. */
+/* Print a non-fatal notice.  Unlike cli_fail(), this does not record it for --errors. */
 static void tell(const char *sentence, const char *why)
 {
     (void)fprintf(stderr, "holdfast: %s%s\n", sentence, why);
@@ -116,11 +116,11 @@ static void on_look(uv_timer_t *timer)
     s->silence_told = true;
 }
 
-/* Return: how it ended. */
+/* Stream events until interrupted or stdout closes.  Return: the exit code. */
 static int go_on(struct event_stream *s)
 {
     struct cli *cli = s->cli;
-    (void)uv_timer_init(&cli->loop, &s->timer); /* These never fail. */
+    (void)uv_timer_init(&cli->loop, &s->timer); /* These libuv calls cannot fail. */
     s->timer.data = s;
     (void)uv_timer_start(&s->timer, on_look, LOOK_MS, LOOK_MS);
     bool ended = cli_run(cli, &s->out.ended);
@@ -146,7 +146,7 @@ int cli_events(struct cli *cli, int n, char **words)
     int code = follow_begin(&s->follow, cli, "events", n, words);
     if (code == EXIT_DONE)
         code = go_on(s);
-    cli_disconnect(cli); /* Closes the handles, too. */
+    cli_disconnect(cli); /* Also finishes closing the libuv handles. */
     follow_deinit(&s->follow);
     free(s);
     return code;

@@ -1,4 +1,4 @@
-/* Small files, as `show` and `ls` tell of them. */
+/* Formats small files for `holdfast show` and `holdfast ls`. */
 #include "tools/cli/core/cli.h"
 
 #include <stdio.h>
@@ -35,7 +35,8 @@ json_t *file_json(const Hf__File *f, bool with_text)
     return o;
 }
 
-/* Each line further to the right than all that we say ourselves. */
+/* Print a file's contents, indented further than any field so that they cannot be mistaken for one.
+ */
 static void print_text(struct bytes text)
 {
     const char *p = text.data, *end = text.size > 0 ? p + text.size : p;

@@ -1,5 +1,4 @@
-/* A lock as `holdfast show --json` and `ls --json` print it, and what happened to it as `events --json`
- * does: holdfast-json(5) has every field. */
+/* JSON output of locks and events for `holdfast show`, `ls` and `events`; see holdfast-json(5). */
 #include "tools/cli/core/cli.h"
 
 #include "raftstore/wire/event_line.h"
@@ -17,7 +16,7 @@ static void set_number(json_t *o, const char *key, uint64_t value)
     (void)json_object_set_new(o, key, json_integer((json_int_t)value));
 }
 
-/* For numbers above 2^53, which JavaScript and others would round. */
+/* Store a number as a string, because JavaScript and others round integers above 2^53. */
 static void set_digits(json_t *o, const char *key, uint64_t value)
 {
     char digits[24];

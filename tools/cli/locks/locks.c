@@ -1,4 +1,4 @@
-/* acquire, renew, release, break, show, ls. */
+/* The lock subcommands: acquire, renew, release, break, show and ls. */
 #include "raftstore/client/session_retry.h"
 #include "tools/cli/core/cli.h"
 
@@ -10,10 +10,11 @@
 #define TTL_MS_DEFAULT 30000
 #define PAGE           1000
 
-/* ---- Changing -------------------------------------------------------------------------- */
+/* ---- acquire, renew, release, break -------------------------------------------------------- */
 
-/* What was asked for in a session that has ended, or was granted and ended before we heard of it,
- * is asked for anew: if its owner holds it all the same, he gets the same hold. */
+/* Send a command.  Retry an acquire or renew if the session was lost or the grant expired before
+ * the response arrived.  The retry is safe: an owner that already holds the lock gets the same
+ * hold. */
 static void ask(struct cli *cli, Hf__Command *command, struct cli_result *ret_result)
 {
     bool may_repeat = command->op == WIRE_OP_ACQUIRE || command->op == WIRE_OP_RENEW;
@@ -29,7 +30,7 @@ static void ask(struct cli *cli, Hf__Command *command, struct cli_result *ret_re
     }
 }
 
-/* One command about one path.  On success nothing is printed. */
+/* Connect and send a command for one path.  Only errors are printed. */
 static int run_command(struct cli *cli,
                        const char *what,
                        const char *argument,
@@ -88,7 +89,8 @@ static int print_done(struct cli *cli, const char *key, const char *path)
     return print_json(json_pack("{s:o, s:b}", "path", text_json(bytes_str(path)), key, 1));
 }
 
-/* Was it granted so late that by our own deadline the lease can be over, and another's? */
+/* Return true if the grant arrived after its local deadline, so the lease may already have expired.
+ */
 static bool too_late(const struct cli_result *r)
 {
     return r->status == 0 && r->code == WIRE_CODE_OK && r->remaining_ms == 0;
@@ -102,7 +104,7 @@ static int fail_too_late(const char *what, const char *path)
                     what, path);
 }
 
-/* After an acquire that came to nothing: may the lock be held all the same? */
+/* Return true if the lock may be held although the acquire failed. */
 static bool is_unknown(struct cli *cli, const struct cli_result *r)
 {
     bool unsettled =
@@ -156,7 +158,7 @@ int cli_acquire(struct cli *cli, int n, char **words)
     return code;
 }
 
-/* Which hold: by --token or by --owner. */
+/* Select the hold that the command applies to, from --token or --owner. */
 static int identify(struct cli *cli, const char *what, int n, Hf__Command *command)
 {
     if (n != 1)
@@ -228,7 +230,7 @@ int cli_break(struct cli *cli, int n, char **words)
     return code;
 }
 
-/* ---- Looking --------------------------------------------------------------------------- */
+/* ---- show ---------------------------------------------------------------------------------- */
 
 static void print_field(const char *key, struct bytes value)
 {
@@ -306,7 +308,7 @@ struct looking {
     const char *path;
 };
 
-/* Nobody holds it.  Could it be had?  malloc()ed. */
+/* Return a message suffix that names the lock, if any, that blocks this free lock.  Owned. */
 static char *free_text(const Hf__QueryReply *q)
 {
     struct buf out = BUF_INIT;
@@ -319,7 +321,7 @@ static char *free_text(const Hf__QueryReply *q)
     return (char *)out.data;
 }
 
-/* The exit status tells whether it is held: a file that only stands there is shown all the same. */
+/* Print the result of `show`.  An unlocked small file is printed too, but with EXIT_NOTHING. */
 static void on_show(void *arg, const struct client_reply *reply)
 {
     struct looking *l = arg;
@@ -374,14 +376,14 @@ int cli_show(struct cli *cli, int n, char **words)
 
 struct listing {
     struct table table;
-    struct table files; /* That nobody holds. */
+    struct table files; /* Small files that are not locked. */
     json_t *locks;
     json_t *json_files;
     json_t *directories;
     bool json;
     bool more;
     uint32_t code;
-    struct buf after; /* The last path seen. */
+    struct buf after; /* Pagination cursor: the last path received. */
 };
 
 static void list_lock(struct listing *l, const Hf__Node *node)
@@ -412,7 +414,7 @@ static void list_lock(struct listing *l, const Hf__Node *node)
     }
 }
 
-/* Locks, and directories that stand for one. */
+/* Return true for a lock, or for a directory that has holders or waiters. */
 static bool is_lock(const Hf__Node *node)
 {
     return node->type == WIRE_NODE_DIRECTORY ? node->holds_total + node->waiters_total > 0
@@ -473,13 +475,13 @@ static int list_all(struct cli *cli, const char *prefix, struct listing *l)
     do {
         query.after = pack_binary(bytes_of(l->after.data, l->after.size));
         l->more = false;
-        /* The answer is copied to `after`, which the next question uses: not while it is asked. */
+        /* The query points into the old cursor, so on_list() must write to a new buffer. */
         struct buf asked = l->after;
         l->after = BUF_INIT;
         status = cli_query(cli, &query, on_list, l);
         buf_deinit(&asked);
     } while (status == 0 && l->more);
-    if (status == -EACCES && cli->socket != NULL) /* Through a mount, as its files let him. */
+    if (status == -EACCES && cli->socket != NULL) /* A mount may allow listing by directory. */
         status = cli_walk(cli, prefix, list_node, l);
     if (status != 0)
         return cli_fail_status(cli, status, "ls", NULL);
@@ -492,7 +494,7 @@ static void print_listing(struct listing *l)
 {
     table_print(&l->table);
     if (l->files.n_cells == l->files.n_columns)
-        return; /* None but the heading. */
+        return; /* The table has only its heading. */
     (void)puts("");
     table_print(&l->files);
 }

@@ -1,12 +1,12 @@
-/* run: getting the locks.
+/* Lock acquisition for `holdfast run`.
  *
- *     all of them:    one request, which waits in all lines and holds nothing meanwhile
- *     any one:        one request, and the lock table chooses.  Below feature level 5 the locks are
- *                     tried in turn and then awaited by a request each; surplus grants are released.
+ *     all locks:   one request, which waits in every queue and holds nothing meanwhile
+ *     any lock:    one request, and the lock table chooses.  Below feature level 5 the locks are
+ *                  tried in turn and then awaited with one request each; extra grants are released.
  *
- * A waiting request ends with our session.  So does what it is granted; but not a lease, which for
- * that reason begins with the session's ttl, whatever --at-least says: who waits and is killed keeps
- * nobody from the lock for longer than that. */
+ * A queued request and a session-bound hold disappear with the session, but a lease does not.  A
+ * lease therefore starts with the session's TTL regardless of --at-least, so that a killed waiter
+ * cannot block the lock for longer than that. */
 #include "raftstore/client/session_retry.h"
 #include "tools/cli/run/run.h"
 
@@ -14,27 +14,27 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define WAITING_MS 500 /* From the request to a word about who is in the way. */
-#define AGAIN_MS   50  /* From a session's end to the next request. */
+#define WAITING_MS 500 /* Delay before reporting which holder blocks the request. */
+#define AGAIN_MS   50  /* Delay before retrying after a session is lost. */
 
-/* One acquire. */
+/* An acquire request in flight. */
 struct run_request {
     TAILQ_ENTRY(run_request) entry; /* In run.requests. */
     struct run *run;
     uint64_t handle;
-    unsigned first, n; /* Of its places. */
-    bool is_pool;      /* It asks for any one of them. */
-    bool unwanted;     /* Something else was decided: what it gets is given back. */
+    unsigned first, n; /* Range of run.places that is requested. */
+    bool is_pool;      /* Any one lock of the range is enough. */
+    bool unwanted;     /* The request was canceled; release whatever it is granted. */
 };
 
-/* ---- Asking ----------------------------------------------------------------------------- */
+/* ---- Requests ------------------------------------------------------------------------------ */
 
 static bool is_granted(const struct cli_result *answer)
 {
     return answer->status == 0 && answer->code == WIRE_CODE_OK;
 }
 
-/* Others have it, or had it until just now. */
+/* Return true if the lock is busy or in its lock-delay. */
 static bool is_taken(const struct cli_result *answer)
 {
     return answer->status == 0 &&
@@ -60,7 +60,7 @@ static void on_answer(void *arg, const struct client_result *result)
     } else {
         r->answer = answer;
         r->answered = !is_taken(&answer) || TAILQ_EMPTY(&r->requests);
-        if (!is_taken(&answer)) { /* What we have, or what is wrong. */
+        if (!is_taken(&answer)) { /* Record which locks were granted or caused the error. */
             r->first = q->first;
             r->n = q->n;
         }
@@ -116,7 +116,8 @@ static void ask(struct run *r, unsigned first, unsigned n, uint64_t wait_ms)
     }
 }
 
-/* Until one answer decides, or all say that it is taken.  The other requests end. */
+/* Wait for a grant, an error, or all requests to report a busy lock.  Cancel the remaining
+ * requests. */
 static void await(struct run *r)
 {
     struct run_request *q;
@@ -131,7 +132,7 @@ static void await(struct run *r)
     }
 }
 
-/* Milliseconds of --wait that are left. */
+/* Return the milliseconds that remain of --wait. */
 static uint64_t wait_left(const struct run *r, uint64_t begin_ns)
 {
     const struct cli *cli = r->cli;
@@ -149,8 +150,8 @@ static void ask_for_all(struct run *r, uint64_t begin_ns)
     await(r);
 }
 
-/* One at a time, as long as none is waited for: several at once could all be granted, and others who
- * look for one at that moment would find none. */
+/* Try the locks one at a time, then wait for all.  Concurrent tries could all be granted, and
+ * another client would briefly find no free lock. */
 static void ask_for_each(struct run *r, uint64_t begin_ns)
 {
     for (unsigned i = 0; i < r->n_words; i++) {
@@ -162,7 +163,7 @@ static void ask_for_each(struct run *r, uint64_t begin_ns)
     }
     uint64_t wait_ms = wait_left(r, begin_ns);
     if (wait_ms == 0) {
-        if (r->cli->wait_ms > 0) /* The questions took all of it. */
+        if (r->cli->wait_ms > 0) /* The tries used up --wait. */
             r->answer.code = WIRE_CODE_TIMEOUT;
         return;
     }
@@ -182,14 +183,14 @@ static void ask_for_any(struct run *r, uint64_t begin_ns)
         ask_for_each(r, begin_ns);
 }
 
-/* ---- What it came to -------------------------------------------------------------------- */
+/* ---- Results ------------------------------------------------------------------------------- */
 
 bool run_is_pool(const struct run *r)
 {
     return r->cli->any && r->n_words > 1;
 }
 
-/* Others have the locks: that is no fault, and --quiet says nothing of it. */
+/* Report that the locks are busy, unless --quiet is set.  Return: the conflict exit code. */
 static int fail_taken(const struct run *r, const char *names)
 {
     const struct cli *cli = r->cli;
@@ -230,7 +231,8 @@ static int fail(struct run *r)
     return code;
 }
 
-/* What was granted is to be relied on from here on; or else given back, and perhaps asked for again. */
+/* Start holding the granted locks.  If that fails, release them and set *ret_again if a retry can
+ * help. */
 static int begin_to_hold(struct run *r, bool *ret_again)
 {
     int status = run_hold_begin(r);
@@ -253,8 +255,9 @@ static int acquire_them(struct run *r)
         unsigned n_ended = r->n_ended;
         r->first = 0;
         r->n = r->n_words;
-        /* An owner that asks again for what it holds gets the same hold.  That is right for a lease
-         * that was granted without an answer, but not for what hangs on a session that has ended. */
+        /* An owner that requests a lock it already holds gets the same hold.  That is right for a
+         * lease whose grant was not received, but not for a hold that is bound to a lost session.
+         */
         if (r->owner[0] == '\0' || !run_leases(r))
             cli_make_owner(r->owner);
         cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
@@ -262,21 +265,23 @@ static int acquire_them(struct run *r)
             ask_for_any(r, begin_ns);
         else
             ask_for_all(r, begin_ns);
-        /* A session that ended took its place in the queue with it, or what it was granted. */
+        /* A lost session takes its queued requests and its grants with it. */
         bool ended = r->answer.status == 0 && (client_is_session_loss(r->answer.code) ||
                                                (!run_leases(r) && n_ended != r->n_ended));
         if (!ended && !is_granted(&r->answer))
             return fail(r);
         if (!ended) {
-            /* We may have slept beyond the session's deadline, but it is kept, with what it was
-             * granted, while nobody else wants that: we would wait for ourselves. */
+            /* The session's deadline may have passed while this process was stopped.  The cluster
+             * keeps such a session's holds until another client wants them, so release them before
+             * a retry, which would otherwise wait for its own lock. */
             bool again = false;
             r->token = r->answer.token;
             int code = begin_to_hold(r, &again);
             if (!again)
                 return code;
         }
-        if (!cli->interrupted && run_leases(r)) /* What is given back is this owner's, too. */
+        /* The retry reuses the owner, so finish releasing first. */
+        if (!cli->interrupted && run_leases(r))
             (void)cli_settle(cli);
         if (!cli->interrupted)
             cli_sleep(cli, AGAIN_MS);
@@ -289,11 +294,11 @@ int run_acquire(struct run *r)
 {
     r->waits = isatty(STDERR_FILENO) != 0 && !r->cli->quiet;
     if (r->waits)
-        (void)uv_timer_start(&r->patience, run_on_waiting, WAITING_MS, 0); /* Never fails. */
+        (void)uv_timer_start(&r->patience, run_on_waiting, WAITING_MS, 0); /* Cannot fail. */
     int code = acquire_them(r);
     (void)uv_timer_stop(&r->patience);
     r->waits = false;
-    /* What hangs on the session ends with it; a lease would stay, and nobody know of it. */
+    /* A session-bound hold is released with the session, but a lease would stay held unnoticed. */
     if (!r->held && run_leases(r))
         (void)cli_settle(r->cli);
     return code;

@@ -1,10 +1,10 @@
-/* The command of `holdfast run` as a process.
+/* Starts the command of `holdfast run` and forwards signals to it.
  *
- * It stays in our process group, as under env(1) or flock(1), so that pipelines, the terminal and
- * the shell's job control see no difference: Ctrl-C and Ctrl-Z reach it from the terminal itself.
- * What is sent to us alone is passed on, and what is to end it, to all its descendants.  When it stops
- * for the terminal's sake, we stop, so that the shell sees the job stop; when it is stopped by SIGSTOP
- * we go on keeping its locks. */
+ * The command stays in this process group, as under env(1) or flock(1), so pipelines and job
+ * control work as usual, and Ctrl-C and Ctrl-Z reach it directly.  Signals sent only to this
+ * process are forwarded; termination signals go to all descendants.  If the terminal stops the
+ * command, this process stops too, so that the shell sees the job stop.  If SIGSTOP stops the
+ * command, this process keeps running and holding the locks. */
 #include "tools/cli/run/run.h"
 
 #include <errno.h>
@@ -15,18 +15,18 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Those that go on to the command. */
+/* Signals that are forwarded to the command. */
 static const int forwarded[] = {SIGTERM, SIGINT,  SIGHUP,  SIGQUIT,
                                 SIGUSR1, SIGUSR2, SIGCONT, SIGTSTP};
 #define N_FORWARDED (sizeof forwarded / sizeof forwarded[0])
 
-/* Those that this process sets for itself; as in child.old. */
+/* Signals whose disposition this process changes, in the order of child.old. */
 static const int changed[] = {SIGCHLD, SIGPIPE, SIGTTIN, SIGTTOU};
 #define N_CHANGED (sizeof changed / sizeof changed[0])
 
-/* ---- Signals of ours -------------------------------------------------------------------- */
+/* ---- Signal handling ----------------------------------------------------------------------- */
 
-/* SIGSTOP comes back when we are continued; SIGCONT is then read like any other signal. */
+/* Stop this process, except during the grace period.  SIGCONT then arrives through the signalfd. */
 static void stop_self(const struct child *c)
 {
     if (!c->in_grace)
@@ -43,14 +43,15 @@ static bool is_to_end(int number)
     return number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT;
 }
 
-/* The command, and its descendants that lost their parents. */
+/* Reap the command and any orphaned descendants. */
 static void reap(struct child *c)
 {
     int status;
     pid_t pid;
     bool obeyed = false;
     while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
-        bool is_command = pid == c->pid && !c->ended; /* Afterwards its number may be another's. */
+        /* The PID may be reused after the command exits. */
+        bool is_command = pid == c->pid && !c->ended;
         if (WIFSTOPPED(status)) {
             if (is_command && is_terminal_stop(WSTOPSIG(status)))
                 stop_self(c);
@@ -64,19 +65,21 @@ static void reap(struct child *c)
         }
     }
     c->over = c->ended && (c->command_only || !descendants_are_left(&c->descendants));
-    if (obeyed && c->ended && !c->over) /* Whom he left, or had only just started. */
+    if (obeyed && c->ended && !c->over) /* Signal orphaned or newly forked processes. */
         descendants_signal(&c->descendants, c->ending, 0);
 }
 
-/* A signal of ours, but not to stop or to continue, while not all is over.
+/* Forward a signal to the command or its remaining descendants.
  *
- * The terminal, and who signals the whole group, have reached the group already.  What comes of that
- * is, as without us, for the command to say: the others are told if it ends by it. */
+ * A signal from the terminal has already reached the process group, and one from the command is
+ * assumed to have.  The command then decides what happens: descendants outside the group are
+ * signaled only if the signal terminates it. */
 static void pass_on(struct child *c, const struct signalfd_siginfo *info)
 {
     int number = (int)info->ssi_signo;
     pid_t command = c->ended ? 0 : c->pid;
-    bool told_us = command != 0 && info->ssi_pid == (uint32_t)command; /* What it knows. */
+    /* The command is the sender. */
+    bool told_us = command != 0 && info->ssi_pid == (uint32_t)command;
     bool group_knows = info->ssi_code > 0 || told_us;
     bool knows = told_us || (group_knows && getpgid(command) == getpgrp());
     if (c->command_only || !is_to_end(number)) {
@@ -113,7 +116,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 {
     struct child *c = poll->data;
     struct signalfd_siginfo info;
-    (void)status; /* Reading tells. */
+    (void)status; /* read() reports any error. */
     (void)events;
     while (read(c->signal_fd, &info, sizeof info) == (ssize_t)sizeof info)
         on_one(c, &info);
@@ -131,14 +134,14 @@ int child_init(struct child *c,
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGCHLD);
     for (size_t i = 0; i < N_FORWARDED; i++) {
-        /* What is ignored (nohup, a shell's background) stays so, for the command too. */
+        /* Signals ignored at startup (nohup, background jobs) stay ignored, also in the command. */
         (void)sigaction(forwarded[i], NULL, &old);
         if (old.sa_handler != SIG_IGN)
             (void)sigaddset(&set, forwarded[i]);
     }
     for (size_t i = 0; i < N_CHANGED; i++)
         (void)sigaction(changed[i], changed[i] == SIGCHLD ? &normal : &ignore, &c->old[i]);
-    c->old[1] = *old_pipe; /* Ignored since the program's start. */
+    c->old[1] = *old_pipe; /* main() has already set SIGPIPE to ignored. */
     if (sigprocmask(SIG_BLOCK, &set, &c->old_mask) < 0)
         return -errno;
     c->signal_fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
@@ -150,7 +153,7 @@ int child_init(struct child *c,
         return rc;
     }
     c->poll.data = c;
-    uv_unref((uv_handle_t *)&c->poll); /* The loop goes on for the client's sake. */
+    uv_unref((uv_handle_t *)&c->poll); /* Only the client keeps the loop alive. */
     return uv_poll_start(&c->poll, UV_READABLE, on_readable);
 }
 
@@ -166,7 +169,8 @@ void child_deinit(struct child *c)
 
 /* ---- The command ------------------------------------------------------------------------ */
 
-/* After fork(): only what may be done between it and exec. */
+/* Execute the command in the child.  Only calls that are safe between fork() and exec are allowed.
+ */
 static void become(const struct child *c, char **command, pid_t parent, int error_fd)
 {
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || getppid() != parent)
@@ -176,7 +180,7 @@ static void become(const struct child *c, char **command, pid_t parent, int erro
     (void)sigprocmask(SIG_SETMASK, &c->old_mask, NULL);
     (void)execvp(command[0], command);
     int error = errno;
-    (void)!write(error_fd, &error, sizeof error); /* Else the exit code has to do. */
+    (void)!write(error_fd, &error, sizeof error); /* If this fails, the exit code suffices. */
     _exit(error == ENOENT ? EXIT_NOT_FOUND : EXIT_NOT_EXECUTABLE);
 }
 

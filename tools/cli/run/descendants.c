@@ -1,8 +1,8 @@
-/* Who descends from the command of `holdfast run`.
+/* Finds and signals the descendants of the command that `holdfast run` starts.
  *
- * This process is their reaper (PR_SET_CHILD_SUBREAPER): whoever loses his parent becomes its child,
- * however he was forked and whatever session he made.  So all of them are gone when it has no child
- * any more, and until then /proc shows them as a tree below it. */
+ * This process is a subreaper (PR_SET_CHILD_SUBREAPER), so every orphaned descendant becomes its
+ * child, even after a double fork or setsid().  All descendants have therefore exited once it has
+ * no children, and until then /proc shows them as a tree below it. */
 #include "tools/cli/run/run.h"
 
 #include <dirent.h>
@@ -16,8 +16,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#define PASSES_MAX  16   /* Rounds of signalling those who may make new ones meanwhile. */
-#define ABOVE_MAX   1000 /* Processes above us that are looked at. */
+#define PASSES_MAX  16   /* Maximum rounds of signaling processes that keep forking. */
+#define ABOVE_MAX   1000 /* Maximum number of ancestors to inspect. */
 #define RETRY_NS    (50 * 1000 * 1000) /* Pause before /proc is scanned again after an error. */
 #define RETRIES_MAX 10
 
@@ -25,8 +25,8 @@ struct process {
     pid_t pid;
     pid_t parent;
     pid_t group;
-    char state;    /* As of ps(1): T = stopped. */
-    char name[16]; /* Shortened. */
+    char state;    /* State letter as in ps(1); 'T' = stopped. */
+    char name[16]; /* Command name, possibly truncated. */
 };
 
 struct processes {
@@ -38,7 +38,7 @@ struct processes {
 /* Closed during a scan of /proc, so that the scan works even if no other descriptor is free. */
 static int spare_fd = -1;
 
-/* ---- What /proc tells ------------------------------------------------------------------- */
+/* ---- Reading /proc ------------------------------------------------------------------------- */
 
 /* Return: false with errno set on failure. */
 static bool read_file(pid_t pid, const char *name, char *text, size_t size)
@@ -62,7 +62,7 @@ static bool read_process(pid_t pid, struct process *ret)
     if (!read_file(pid, "stat", text, sizeof text))
         return false;
     char *name = strchr(text, '('),
-         *behind = strrchr(text, ')'); /* Between them may be anything. */
+         *behind = strrchr(text, ')'); /* The name may contain parentheses. */
     if (name == NULL || behind == NULL ||
         sscanf(behind + 1, " %c %d %d", &p.state, &p.parent, &p.group) != 3)
         return false;
@@ -85,7 +85,7 @@ static int by_parent(const void *a, const void *b)
                                   : by_pid(a, b);
 }
 
-/* In another PID namespace than the one /proc was mounted for, numbers there mean others. */
+/* Return true if /proc belongs to this PID namespace.  Otherwise its PIDs name other processes. */
 static bool proc_is_ours(void)
 {
     char name[24];
@@ -105,7 +105,7 @@ bool process_is_above(pid_t pid)
     return known && p.parent == pid;
 }
 
-/* What a variable was when that process began to execute its program.  Owned by the caller; or NULL. */
+/* Return an environment variable of a process as of its exec, or NULL.  The caller frees it. */
 static char *first_value(pid_t pid, const char *name)
 {
     char path[64], *entry = NULL, *value = NULL;
@@ -165,7 +165,7 @@ static struct processes list_pids(void)
     return all;
 }
 
-/* All processes, in the order of their parents.  Uses one descriptor at a time. */
+/* List all processes, sorted by parent PID.  Uses one descriptor at a time. */
 static struct processes list_all(void)
 {
     if (spare_fd >= 0)
@@ -210,8 +210,8 @@ static void pids_remove(struct pids *pids, pid_t pid)
 
 enum whom {
     EVERYBODY,
-    TO_BE_TOLD, /* Another `holdfast run` tells those below it what it is told. */
-    UNTOLD,     /* Of these.  What is below one who was told is his. */
+    TO_BE_TOLD, /* Skip the children of a nested `holdfast run`, which forwards signals itself. */
+    UNTOLD,     /* Like TO_BE_TOLD, but also skip signaled processes and their subtrees. */
 };
 
 static void add_children(const struct descendants *d,
@@ -244,7 +244,8 @@ static bool is_run(pid_t pid)
            own.st_dev == other.st_dev && own.st_ino == other.st_ino;
 }
 
-/* Parents before their children: a shell that saw its command killed would start the next one. */
+/* List descendants with parents first: a shell whose child is killed first starts its next command.
+ */
 static struct processes list_tree(const struct descendants *d, enum whom whom)
 {
     struct processes all = list_all();
@@ -272,7 +273,7 @@ static struct processes list_tree_retrying(const struct descendants *d, enum who
     return tree;
 }
 
-/* ---- For the command -------------------------------------------------------------------- */
+/* ---- Public functions ---------------------------------------------------------------------- */
 
 static bool have_children(void)
 {
@@ -332,7 +333,7 @@ char *descendants_text(const struct descendants *d)
     if (tree.n > 0) {
         buf_printf(&out, "%s%ld (", tree.n == 1 ? "process " : "", (long)tree.list[0].pid);
         text_add(&out, bytes_str(tree.list[0].name));
-        buf_add(&out, ")", 2); /* With its end. */
+        buf_add(&out, ")", 2); /* Includes the NUL. */
     }
     free(tree.list);
     return (char *)out.data;
@@ -352,7 +353,8 @@ void descendants_know(struct descendants *d, pid_t group)
 
 void descendants_signal(struct descendants *d, int number, pid_t command)
 {
-    struct processes tree = list_tree_retrying(d, UNTOLD); /* Before cleanup begins. */
+    /* List before cleanup processes start. */
+    struct processes tree = list_tree_retrying(d, UNTOLD);
     if (command != 0)
         (void)kill(command, number);
     for (size_t i = 0; i < tree.n; i++) {
@@ -368,7 +370,7 @@ void descendants_stop(const struct descendants *d, int number, pid_t command)
     struct processes told = {0};
     bool again = true;
     if (command != 0)
-        (void)kill(command, number); /* At once. */
+        (void)kill(command, number); /* Do not wait for the /proc scan. */
     for (unsigned i = 0; again && i < PASSES_MAX; i++) {
         struct processes now = list_tree_retrying(d, EVERYBODY);
         again = false;
@@ -379,7 +381,7 @@ void descendants_stop(const struct descendants *d, int number, pid_t command)
             if (p->pid != command)
                 (void)kill(p->pid, number);
             if (p->state == 'T')
-                (void)kill(p->pid, SIGCONT); /* Or it would not hear that. */
+                (void)kill(p->pid, SIGCONT); /* A stopped process cannot handle the signal. */
             again = true;
         }
         free(told.list);
@@ -390,7 +392,7 @@ void descendants_stop(const struct descendants *d, int number, pid_t command)
     free(told.list);
 }
 
-/* ---- Who can't act on a signal ---------------------------------------------------------- */
+/* ---- Unresponsive processes ---------------------------------------------------------------- */
 
 static uint64_t mask_of(const char *status, const char *name)
 {

@@ -1,17 +1,17 @@
-/* run: the locks while they are held, and their end.
+/* Renews and releases the locks of `holdfast run`.
  *
- * They hang on this process's session, and end with it.  --at-least wants more: that they stay when
- * the command has ended, and this process or its host right after it.  Nothing that is done then could
- * see to that, so they are leases from the beginning:
+ * Normally the locks are bound to this process's session.  With --at-least they must stay held even
+ * if this process or its host dies right after the command exits, so they are leases from the
+ * start:
  *
- *     granted for --ttl --> renewed once, for --at-least --> the command runs
- *         --> when less than --ttl is left: renewed for that again and again, as a session would be
- *         --> the command ends --> released, or what is left of --at-least stays as their ttl
+ *     granted for --ttl --> renewed once for --at-least --> the command runs
+ *         --> when less than --ttl remains: renewed for --ttl repeatedly, like a session
+ *         --> the command exits --> released, or left to expire at the end of --at-least
  *
- * Whatever dies on the way, there is no moment in which a lock is free too early, and none is kept for
- * longer than --at-least or, after the last sign of life, --ttl.  While the command runs, each
- * lease has the grace period added to its ttl.  A lock-delay is unsuitable: it would also apply
- * when --at-least expires after the command has exited. */
+ * A crash at any point neither frees a lock early nor keeps it beyond --at-least or, after the last
+ * renewal, --ttl.  While the command runs, the grace period is added to each lease's TTL.  A
+ * lock-delay is unsuitable: it would also apply when --at-least expires after the command has
+ * exited. */
 #include "tools/cli/run/run.h"
 
 #include "raftstore/client/deadline.h"
@@ -20,8 +20,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define ANSWER_MS 5000 /* Then they end by themselves. */
-#define LOOK_MS   1000 /* From one look at leases to the next, at most. */
+#define ANSWER_MS 5000 /* Request timeout; after it, the locks are left to expire. */
+#define LOOK_MS   1000 /* Maximum interval between lease checks. */
 
 bool run_leases(const struct run *r)
 {
@@ -60,7 +60,7 @@ static void on_ordered(void *arg, const struct client_result *result)
     r->ordered = --r->n_orders == 0;
 }
 
-/* Wait for the answers.  Return: were all there in time? */
+/* Send `command` for each held lock and wait.  Return: true if all responses arrived in time. */
 static bool order(struct run *r, Hf__Command *command)
 {
     r->ordered = r->timed_out = false;
@@ -86,7 +86,8 @@ void run_give_back(struct run *r, unsigned first, unsigned n, uint64_t token)
         command.paths = &path;
         command.n_paths = 1;
         command.token = token + i;
-        /* Refused: the client is closing.  It ends with the session, or soon after it. */
+        /* This fails only while the client is closing.  The hold then expires with the session, or
+         * soon after. */
         (void)client_command(r->cli->client, &command, CLIENT_NO_TIMEOUT, NULL, NULL, NULL);
     }
 }
@@ -105,7 +106,7 @@ static void on_kept(void *arg, const struct client_result *result)
     struct run_hold *h = arg;
     h->asked = false;
     if (h->lease == NULL || result->status != 0)
-        return; /* It is asked again. */
+        return; /* The next lease check retries. */
     if (result->result->code == WIRE_CODE_OK) {
         client_lease_renewed(h->lease, result->result->stamp_ns, result->result->ttl_ms,
                              result->deadline_boot_ns);
@@ -117,7 +118,7 @@ static void on_kept(void *arg, const struct client_result *result)
     }
 }
 
-/* It was to last for --at-least; from now on, for as long as we live. */
+/* Switch a lease from its --at-least TTL to auto-renewal for --ttl. */
 static void keep(struct run_hold *h, unsigned i)
 {
     struct run *r = h->run;
@@ -145,7 +146,7 @@ static void on_look(uv_timer_t *timer)
     }
 }
 
-/* Nobody looks after the leases any more. */
+/* Stop tracking and renewing the leases. */
 static void forget(struct run *r)
 {
     (void)uv_timer_stop(&r->keeper);
@@ -162,7 +163,7 @@ static int begin_leases(struct run *r)
     command.op = WIRE_OP_RENEW;
     command.ttl_ms = longest_ttl_ms(r);
     bool ordered = order(r, &command);
-    if (r->cli->interrupted) /* Perhaps in the moment of the answer. */
+    if (r->cli->interrupted) /* The signal may have arrived together with the response. */
         return -EINTR;
     if (!ordered)
         return -ETIMEDOUT;
@@ -179,7 +180,7 @@ static int begin_leases(struct run *r)
         client_lease_reserve_grace(h->lease);
     }
     look_ms = look_ms < LOOK_MS ? look_ms : LOOK_MS;
-    (void)uv_timer_start(&r->keeper, on_look, look_ms, look_ms); /* Never fails. */
+    (void)uv_timer_start(&r->keeper, on_look, look_ms, look_ms); /* Cannot fail. */
     return 0;
 }
 
@@ -215,7 +216,7 @@ uint64_t run_hold_grace_end_boot_ns(const struct run *r)
     return first_ns;
 }
 
-/* ---- The end ---------------------------------------------------------------------------- */
+/* ---- Releasing ----------------------------------------------------------------------------- */
 
 void run_release(struct run *r)
 {
@@ -223,15 +224,15 @@ void run_release(struct run *r)
     command.op = WIRE_OP_RELEASE;
     forget(r);
     if (run_leases(r))
-        r->cli->interrupted = false; /* Without a session to end with they need it more. */
-    (void)order(r, &command);        /* Interrupted: they end with the session. */
+        r->cli->interrupted = false; /* Leases outlive the session, so wait despite a signal. */
+    (void)order(r, &command); /* If interrupted, session-bound holds expire with the session. */
     if (r->timed_out)
         (void)cli_fail(0,
                        "the cluster does not answer; what was locked becomes free within %llu ms",
                        (unsigned long long)longest_ttl_ms(r));
 }
 
-/* Whoever asks why the lock is held is told that nobody works any more. */
+/* Update the locks' note to show that the command has exited. */
 static void leave_note(struct run *r, int exit_code)
 {
     char note[WIRE_NOTE_BYTES_MAX + 1];
@@ -240,7 +241,7 @@ static void leave_note(struct run *r, int exit_code)
                    run_note(r));
     command.op = WIRE_OP_NOTE;
     command.note = pack_binary(bytes_str(note));
-    (void)order(r, &command); /* Else the old one stays. */
+    (void)order(r, &command); /* On failure the old note stays. */
 }
 
 void run_hold_end(struct run *r, int exit_code)
@@ -255,7 +256,8 @@ void run_hold_end(struct run *r, int exit_code)
     forget(r);
     command.op = WIRE_OP_RENEW;
     command.ttl_ms = left_ms > WIRE_TTL_MS_MIN ? left_ms : WIRE_TTL_MS_MIN;
-    if (order(r, &command)) /* Else they stay as they are: for as long, or a --ttl longer. */
+    /* On failure the leases keep their TTL, which is at most --ttl longer. */
+    if (order(r, &command))
         leave_note(r, exit_code);
 }
 

@@ -1,4 +1,4 @@
-/* From a file name to the mount it is on, and the lock's name there. */
+/* Resolves a path given to `holdfast run` to its mount and lock name. */
 #include "tools/cli/run/run.h"
 
 #include "raftstore/base/lock_name.h"
@@ -46,14 +46,15 @@ static int fail_mount(const char *directory)
     return cli_fail(EXIT_AWAY, "the mount at %s does not answer: %s", directory, strerror(errno));
 }
 
-/* An error by which a directory says that it is no mount of ours, or that it isn't there. */
+/* Return true if this errno means that a directory is inaccessible or not on a Holdfast mount. */
 static bool is_no_mount(int error)
 {
     return error == ENODATA || error == ENOTSUP || error == ENOENT || error == ENOTDIR ||
            error == EACCES || error == EPERM || error == ELOOP || error == ENAMETOOLONG;
 }
 
-/* What is called `rest` as seen from a directory of a mount.  Takes `root` and `cluster` over. */
+/* Build the place for `rest`, relative to `root` on a mount.  Takes ownership of `root` and
+ * `cluster`. */
 static struct place place_on_mount(char *root, const char *rest, char *cluster)
 {
     struct place p = {.root = root, .cluster = cluster};
@@ -61,10 +62,10 @@ static struct place place_on_mount(char *root, const char *rest, char *cluster)
     return p;
 }
 
-/* Is a directory of a mount among those of an absolute path, or the path itself?  From the top, so
- * that nothing in the mount has to be asked for.
+/* Find the first component of an absolute path that is on a mount.  The search starts at "/", so it
+ * needs no lookups inside the mount.
  *
- * Return: EXIT_DONE, also with nothing found; EXIT_AWAY with a sentence printed. */
+ * Return: EXIT_DONE, even if no mount was found; EXIT_AWAY after printing an error. */
 static int find_root(const char *file, struct place *ret)
 {
     for (size_t n = 0; file[n] != '\0';) {
@@ -88,7 +89,8 @@ static int find_root(const char *file, struct place *ret)
     return EXIT_DONE;
 }
 
-/* The directory of a file name, resolved, and behind it the name.  NULL with errno set. */
+/* Apply realpath() to the directory part of `name`.  Return: an owned path, or NULL with errno set.
+ */
 static char *resolve_directory(const char *name)
 {
     const char *slash = strrchr(name, '/');
@@ -107,7 +109,8 @@ static char *resolve_directory(const char *name)
     return file;
 }
 
-/* What a symbolic link stands for, seen from its place; NULL: it is none. */
+/* Return the target of a symbolic link as an owned absolute path, or NULL if `file` is not a link.
+ */
 static char *follow_link(const char *file)
 {
     char target[PATH_MAX];
@@ -129,9 +132,9 @@ static int fail_elsewhere(const char *argument, int error)
                     argument, error != 0 ? ", " : "", error != 0 ? strerror(error) : "");
 }
 
-/* Follow the names until a mount comes by.
+/* Resolve the path `begin`, following symbolic links until it reaches a mount.
  *
- * @argument: what is said to be wrong. */
+ * @argument: the path to show in error messages. */
 static int search(const char *argument, const char *begin, struct place *ret)
 {
     char here[PATH_MAX];
@@ -169,14 +172,15 @@ static int search(const char *argument, const char *begin, struct place *ret)
     return code;
 }
 
-/* May a file be locked that is there already? */
+/* Return true if the file exists and the user may open it, and therefore lock it. */
 static bool opens(const char *file)
 {
     return faccessat(AT_FDCWD, file, R_OK, AT_EACCESS) == 0 ||
            faccessat(AT_FDCWD, file, W_OK, AT_EACCESS) == 0;
 }
 
-/* Whoever locks a tree keeps others from what is theirs: in a directory like /tmp nobody can. */
+/* Return true for another user's sticky directory, like /tmp.  A tree lock on it is denied, because
+ * it would block other users' files. */
 static bool is_sticky_for_us(const char *directory)
 {
     struct stat st;
@@ -184,15 +188,15 @@ static bool is_sticky_for_us(const char *directory)
            st.st_uid != geteuid();
 }
 
-/* The mount would not let everybody make a lock in each directory, so neither do we. */
+/* Apply the permission checks that the mount would apply to creating or opening the lock file. */
 static int check_access(const char *argument, const struct place *p)
 {
     char *file = place_join(p->root, p->path + p->above);
     int error = 0;
     if (file == NULL)
-        return EXIT_DONE; /* Its name is refused for that. */
+        return EXIT_DONE; /* Name validation rejects "..". */
     char *directory = xstrdup(file);
-    strrchr(directory, '/')[1] = '\0'; /* With its slash: what is no directory is told so. */
+    strrchr(directory, '/')[1] = '\0'; /* Keep the slash to get ENOTDIR for a non-directory. */
     if (faccessat(AT_FDCWD, directory, W_OK | X_OK, AT_EACCESS) < 0)
         error = errno;
     bool tree = lock_name_is_tree(bytes_str(p->path));
@@ -223,7 +227,7 @@ static int check_access(const char *argument, const struct place *p)
     return fail_mount(p->root);
 }
 
-/* The file that stands for the lock of a directory. */
+/* Return the path of the file that represents a directory's tree lock.  The caller frees it. */
 static char *file_of_tree(const char *directory)
 {
     size_t n = strlen(directory);
@@ -232,7 +236,8 @@ static char *file_of_tree(const char *directory)
     return xasprintf("%.*s/%s", (int)n, directory, LOCK_COMPONENT_RESERVED);
 }
 
-/* Did we end at such a file?  Elsewhere its name may be a link to anything. */
+/* Return true if the resolved path names a tree lock.  Outside a mount, `.holdfast` could be a link
+ * to any lock. */
 static bool is_file_of_tree(const char *path)
 {
     const char *slash = strrchr(path, '/');

@@ -1,11 +1,11 @@
-/* run: what the runs above this one hold.
+/* Detects a nested `holdfast run` that would deadlock on a lock held by an enclosing one.
  *
- * A command of `holdfast run` may start another one.  The outer one waits for all that descends from its
- * command, so an inner one that waits for the same lock would wait for ever, and both with it.
+ * The outer run waits for all descendants of its command, so an inner run that waits for the same
+ * lock would block both forever.
  *
- * $HOLDFAST_HELD has the tokens of all locks above.  Some of them may have ended, and the variable also
- * gets to programs that nobody waits for: at(1) and batch systems keep the environment of whoever gives
- * them a job.  So the cluster is asked what is held, and /proc whether its holder is above us.
+ * $HOLDFAST_HELD lists the tokens of the enclosing runs.  Some may be stale, and at(1) and batch
+ * systems pass the variable to jobs that are not descendants.  Each token is therefore checked: the
+ * cluster confirms that it is held, and /proc that its holder is an ancestor.
  *
  * A tree lock that flock(1) holds is found through the descriptor that this process inherited. */
 #include "tools/cli/run/run.h"
@@ -20,30 +20,31 @@
 #include <unistd.h>
 
 #define HELD       "HOLDFAST_HELD"
-#define TOKENS_MAX 64u /* Of more, the newest. */
-#define AGAIN_MS   50  /* From a question that was refused for load to the next. */
+#define TOKENS_MAX 64u /* Only this many of the newest tokens are kept. */
+#define AGAIN_MS   50  /* Delay before retrying a query that failed with EBUSY. */
 
-/* What is left of a lock for those below. */
+/* How much of one lock the ancestors leave available to this run. */
 struct rest {
-    bool none; /* It is free when they have ended, and not before. */
+    bool none; /* The lock cannot be acquired until the ancestors exit. */
 
-    uint64_t n_slots; /* So many places of a semaphore are taken, */
-    uint64_t limit;   /* of so many. */
+    uint64_t n_slots; /* Semaphore slots that ancestors hold. */
+    uint64_t limit;   /* Total slots of the semaphore. */
 };
 
 struct above {
     struct run *run;
-    struct rest rests[RUN_POOL_MAX]; /* As run.places. */
-    size_t common;  /* Bytes of the directory that run.beside shares with a path. */
-    struct buf why; /* The first lock that leaves nothing, for a sentence; or empty. */
+    struct rest rests[RUN_POOL_MAX]; /* Indexed like run.places. */
+    /* Length of the longest directory prefix shared by an ancestor's lock and a path. */
+    size_t common;
+    struct buf why; /* Description of the first blocking lock, or empty. */
 };
 
 struct tokens {
-    uint64_t list[TOKENS_MAX]; /* The newest last. */
+    uint64_t list[TOKENS_MAX]; /* Oldest first. */
     unsigned n;
 };
 
-/* ---- The variable ----------------------------------------------------------------------- */
+/* ---- $HOLDFAST_HELD ------------------------------------------------------------------------ */
 
 static void tokens_add(struct tokens *t, uint64_t token)
 {
@@ -55,7 +56,8 @@ static void tokens_add(struct tokens *t, uint64_t token)
 static struct tokens tokens_above(void)
 {
     struct tokens t = {0};
-    char *above = getenv(HELD) == NULL ? environment_above(HELD) : NULL; /* sudo drops it. */
+    /* sudo clears the variable. */
+    char *above = getenv(HELD) == NULL ? environment_above(HELD) : NULL;
     const char *at = above != NULL ? above : getenv(HELD);
     while (at != NULL) {
         char *end;
@@ -90,7 +92,7 @@ void run_tell_below(const struct run *r)
 {
     struct tokens t = tokens_above();
     struct buf text = BUF_INIT;
-    if (r->cli->command_only) /* What the command leaves behind may well wait for our end. */
+    if (r->cli->command_only) /* Descendants may wait for these locks without a deadlock. */
         return;
     for (unsigned i = 0; i < r->n; i++)
         tokens_add(&t, r->token + i);
@@ -101,9 +103,10 @@ void run_tell_below(const struct run *r)
     buf_deinit(&text);
 }
 
-/* ---- What is held ----------------------------------------------------------------------- */
+/* ---- Locks held by ancestors --------------------------------------------------------------- */
 
-/* @same: it is held itself, and not a directory above or a lock below. */
+/* Account for an ancestor's hold.  @same: the hold is on the requested lock itself, not one that
+ * overlaps it through a tree lock. */
 static void take(struct rest *rest, const struct cli *cli, const Hf__Hold *h, bool same)
 {
     if (h->mode == WIRE_MODE_SHARED && cli->shared)
@@ -139,7 +142,7 @@ static void on_hold(void *arg, const struct client_reply *reply)
         struct bytes wanted = bytes_str(r->places[i].path);
         bool same = bytes_equal(held, wanted);
         size_t common = lock_name_common(held, wanted);
-        if (common > a->common) { /* Who waits for that directory waits for us, too. */
+        if (common > a->common) { /* Waiters for the shared directory already wait for this run. */
             a->common = common;
             r->beside = h->token;
         }
@@ -150,7 +153,7 @@ static void on_hold(void *arg, const struct client_reply *reply)
     }
 }
 
-/* ---- What follows ----------------------------------------------------------------------- */
+/* ---- Deadlock check ------------------------------------------------------------------------ */
 
 static int judge(struct above *a)
 {
@@ -161,7 +164,7 @@ static int judge(struct above *a)
         n_none += a->rests[i].none;
     if (n_none == 0 || (cli->any && n_none < r->n_words))
         return EXIT_DONE;
-    /* With a time limit it is the answer that would come at its end. */
+    /* With --wait, return the status that the timeout would produce. */
     int code = cli->wait_given ? cli->busy_status : EXIT_USAGE;
     if (cli->wait_given && cli->quiet)
         return code;
@@ -174,7 +177,7 @@ static int judge(struct above *a)
     return code;
 }
 
-/* Whoever may not read it is not told, and waits. */
+/* Look up the hold with this token.  If access is denied, the run skips the check and waits. */
 static int ask(struct above *a, uint64_t token)
 {
     struct cli *cli = a->run->cli;
@@ -182,7 +185,7 @@ static int ask(struct above *a, uint64_t token)
     query.what = HF__QUERY__WHAT__TOKEN;
     query.token = token;
     int status = cli_query(cli, &query, on_hold, a);
-    while (status == -EBUSY && cli_left_ms(cli) > 0) { /* That says nothing. */
+    while (status == -EBUSY && cli_left_ms(cli) > 0) { /* The node is overloaded; retry. */
         cli_sleep(cli, AGAIN_MS);
         status = cli_query(cli, &query, on_hold, a);
     }

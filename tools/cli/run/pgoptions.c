@@ -1,10 +1,9 @@
-/* Fencing tokens on their way to PostgreSQL: its client library sends $PGOPTIONS with each
- * connection, whatever program it is in. */
+/* Passes fencing tokens to PostgreSQL in $PGOPTIONS, which libpq sends with every connection. */
 #include "tools/cli/run/run.h"
 
-/* The name of the setting for a lock.  PostgreSQL allows letters, digits, '_' and '$' there, and
- * does not tell capital letters from small ones; so all but small letters, digits and '_' is "$XX".
- * holdfast.setting_of() in packaging/postgresql/fencing.sql does the same. */
+/* Append the name of the PostgreSQL setting for a lock.  Setting names are case-insensitive and
+ * allow only letters, digits, '_' and '$', so every byte outside [a-z0-9_] is encoded as "$XX".
+ * This must match holdfast.setting_of() in packaging/postgresql/fencing.sql. */
 static void add_setting(struct buf *out, const char *lock)
 {
     buf_printf(out, "holdfast.token_");

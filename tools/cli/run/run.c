@@ -1,9 +1,9 @@
-/* run: hold locks for as long as a command runs, or anything that descends from it.
+/* `holdfast run`: holds locks while a command or any of its descendants is running.
  *
- * The locks hang on a session of this process's own, kept alive while it lives.  By this machine's
- * clock it knows until when they can be relied on; when that moment comes without an answer of the
- * cluster, or when a lock is taken away, the command is signalled.  It is killed when the grace
- * period ends, and the cluster grants an expired lock only after that. */
+ * The locks are bound to this process's session.  The local clock determines how long they remain
+ * valid.  If that deadline passes without a response from the cluster, or a lock is broken, the
+ * command is signaled.  It is killed when the grace period ends, and only then does the cluster
+ * grant an expired lock to another client. */
 #include "tools/cli/run/run.h"
 
 #include <errno.h>
@@ -12,9 +12,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define AGAIN_MS 500   /* From a question that was refused for load to the next. */
-#define LEFT_MS  5000  /* From the command's end to a word about who goes on. */
-#define LATE_MS  10000 /* From the last signal to a check for processes that are still running. */
+#define AGAIN_MS 500   /* Delay before retrying a query that failed with EBUSY. */
+#define LEFT_MS  5000  /* Delay after the command exits before reporting remaining descendants. */
+#define LATE_MS  10000 /* Interval after the last signal between checks for remaining processes. */
 
 char *run_names(const struct run *r)
 {
@@ -27,7 +27,7 @@ char *run_names(const struct run *r)
     return (char *)out.data;
 }
 
-/* ---- What becomes of the locks ---------------------------------------------------------- */
+/* ---- Loss of the locks --------------------------------------------------------------------- */
 
 static bool relies(const struct run *r)
 {
@@ -47,7 +47,7 @@ static void on_grace_end(struct boot_timer *timer)
     if (r->child.over)
         return;
     child_stop(&r->child, SIGKILL);
-    (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Never fails. */
+    (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Cannot fail. */
     cli_report("the grace period has ended; SIGKILL sent to %s%s",
                r->child.ended ? "the descendants of " : "", r->cli->command[0]);
 }
@@ -72,7 +72,7 @@ void run_lose(struct run *r, const char *why)
     if (r->cli->grace_ms != 0)
         begin_grace(r);
     else
-        (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Never fails. */
+        (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Cannot fail. */
     char *names = run_names(r);
     if (known != NULL)
         (void)snprintf(name, sizeof name, "SIG%s", known);
@@ -91,7 +91,7 @@ static void on_session(void *arg, enum client_session_event event)
     struct run *r = arg;
     if (event == CLIENT_SESSION_ENDED)
         r->n_ended++;
-    if (run_leases(r)) /* They outlive it. */
+    if (run_leases(r)) /* Leases outlive the session. */
         return;
     if (event == CLIENT_SESSION_LOST)
         run_lose(r, run_lost_silence);
@@ -114,11 +114,11 @@ static void on_token(void *arg, const struct client_reply *reply)
     struct run *r = arg;
     if (reply->status == 0 && reply->query->code == WIRE_CODE_NOT_FOUND)
         run_lose(r, "ended by the cluster");
-    else if (reply->status == -EBUSY && relies(r))              /* That says nothing. */
-        (void)uv_timer_start(&r->again, on_again, AGAIN_MS, 0); /* Never fails. */
+    else if (reply->status == -EBUSY && relies(r))              /* The node is overloaded; retry. */
+        (void)uv_timer_start(&r->again, on_again, AGAIN_MS, 0); /* Cannot fail. */
 }
 
-/* Events were missed: is everything still there?  Asked until it is answered. */
+/* After missed events, query whether each lock is still held.  The queries have no timeout. */
 static void on_gap(void *arg)
 {
     struct run *r = arg;
@@ -136,7 +136,7 @@ static void on_again(uv_timer_t *timer)
     on_gap(timer->data);
 }
 
-/* The timer of the deadline may be late: we may have been stopped. */
+/* Check the deadline directly, because its timer is late if this process was stopped. */
 static void check_deadline(struct run *r)
 {
     if (!run_hold_is_live(r))
@@ -193,8 +193,8 @@ static int find_places(struct run *r)
     return EXIT_DONE;
 }
 
-/* The shell leaves a pattern as it is that no file fits.  Other names are not looked at: each look would
- * take the mount's whole timeout while the cluster is away. */
+/* Reject a glob pattern that the shell left unexpanded.  Only names with wildcards are checked,
+ * because each stat() takes the mount's full timeout while the cluster is unreachable. */
 static int check_pool(const struct run *r)
 {
     struct stat st;
@@ -249,7 +249,7 @@ static void set_environment(const struct run *r)
     free(options);
 }
 
-/* A blocking write to standard error would hold up the keepalives. */
+/* Report the descendants that outlive the command.  A blocking write would delay the keepalives. */
 static void on_left(uv_timer_t *timer)
 {
     const struct run *r = timer->data;
@@ -260,13 +260,13 @@ static void on_left(uv_timer_t *timer)
     free(left);
 }
 
-/* They were told long ago, and there is nothing to keep for them. */
+/* Stop waiting for processes that survive long after the locks were lost. */
 static void on_late(uv_timer_t *timer)
 {
     struct run *r = timer->data;
     int last_signal = r->child.in_grace ? SIGKILL : loss_signal(r);
     if (!r->child.ended && !process_awaits(r->child.pid, last_signal))
-        return; /* It got that, and what it does about it may take its time. */
+        return; /* The command has received the signal and may take time to clean up. */
     char *left = descendants_text(&r->child.descendants);
     if (left != NULL)
         (void)cli_fail(0, "not waiting any longer for %s", left);
@@ -274,7 +274,7 @@ static void on_late(uv_timer_t *timer)
     r->gave_up = true;
 }
 
-/* @ret_ran: it was executed, whatever came of it. */
+/* Run the command and wait for it and its descendants.  @ret_ran: true if exec succeeded. */
 static int run_it(struct run *r, bool *ret_ran)
 {
     struct cli *cli = r->cli;
@@ -290,7 +290,7 @@ static int run_it(struct run *r, bool *ret_ran)
     if (error < 0)
         (void)cli_fail(0, "%s: %s", cli->command[0], strerror(-error));
     if (!r->lost)
-        (void)uv_timer_start(&r->patience, on_left, LEFT_MS, 0); /* Never fails. */
+        (void)uv_timer_start(&r->patience, on_left, LEFT_MS, 0); /* Cannot fail. */
     while (!r->child.over && !r->gave_up)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
     (void)uv_timer_stop(&r->patience);
@@ -309,12 +309,12 @@ static int hold_and_run_it(struct run *r)
     if (!r->held)
         return code;
     code = run_it(r, &ran);
-    /* While we were stopped, it may have gone on beyond the deadline. */
+    /* The command may have run past the deadline while this process was stopped. */
     bool overslept = !r->lost && r->child.pid != 0 && !run_hold_is_live(r);
     if (overslept)
         (void)cli_fail(0, "lost before %s ended: %s", r->cli->command[0], run_lost_silence);
     if (r->lost || overslept) {
-        if (run_leases(r)) /* Of several some may be ours yet. */
+        if (run_leases(r)) /* Some of the leases may still be held. */
             run_release(r);
         return EXIT_LOST;
     }
@@ -376,7 +376,7 @@ int cli_run_command(struct cli *cli, int n, char **words)
     if (error < 0)
         code = cli_fail(EXIT_OS, "the signals can't be watched: %s", strerror(-error));
     if (code == EXIT_DONE) {
-        (void)uv_timer_init(&cli->loop, &r.again); /* Never fails. */
+        (void)uv_timer_init(&cli->loop, &r.again); /* Cannot fail. */
         (void)uv_timer_init(&cli->loop, &r.patience);
         (void)uv_timer_init(&cli->loop, &r.keeper);
         r.again.data = r.patience.data = r.keeper.data = &r;
@@ -392,7 +392,7 @@ int cli_run_command(struct cli *cli, int n, char **words)
         uv_close((uv_handle_t *)&r.again, NULL);
         uv_close((uv_handle_t *)&r.patience, NULL);
         run_hold_deinit(&r);
-        cli_disconnect(cli); /* Before what its callbacks use is gone. */
+        cli_disconnect(cli); /* The client's callbacks use `r`, so close the client first. */
         child_deinit(&r.child);
     }
     for (unsigned i = 0; i < r.n_words; i++)

@@ -1,15 +1,14 @@
-/* `holdfast run`: what its files tell each other.
+/* Internal interfaces of `holdfast run`, which holds locks while a command runs.
  *
- *     mount_path.c          a file name -> the mount it is on, and the lock's name there
- *     pgoptions.c      the locks' tokens for PostgreSQL
- *     child.c          the command as a process: signals, job control
- *     descendants.c    who descends from it
- *     nested.c      whether a run above this one has them already
- *     acquire.c    to get the locks: all, or any one
- *     wait_message.c    to tell whom it waits for
- *     hold.c       to keep them, as leases where they are to outlive the command, and to give
- *                      them back
- *     run.c            the way of a run, and what follows from the loss of its locks */
+ *     mount_path.c     resolves a path to its mount and lock name
+ *     pgoptions.c      passes fencing tokens to PostgreSQL
+ *     child.c          starts the command; handles signals and job control
+ *     descendants.c    tracks the command's descendants
+ *     nested.c         detects locks that an enclosing run already holds
+ *     acquire.c        acquires all of the locks, or any one
+ *     wait_message.c   reports which holder the run is waiting for
+ *     hold.c           renews and releases the locks
+ *     run.c            main flow, and handling of lost locks */
 #ifndef HOLDFAST_TOOLS_CLI_RUN_RUN_H
 #define HOLDFAST_TOOLS_CLI_RUN_RUN_H
 
@@ -25,26 +24,27 @@
 /* ---- mount_path.c ---------------------------------------------------------------------------- */
 
 struct place {
-    char *root;    /* The mount's root, or that of the part of it that is to be seen here. */
-    char *path;    /* The lock's name. */
-    size_t above;  /* So many bytes of `path` stand for `root`; what follows is below it. */
-    char *cluster; /* Addresses. */
+    char *root;    /* Root of the mount, or of the part of it that is visible to this process. */
+    char *path;    /* Lock name. */
+    size_t above;  /* Length of the prefix of `path` that corresponds to `root`. */
+    char *cluster; /* Node addresses. */
 };
 
-/* Where is this file?  It need not exist.  Symbolic links on the way are followed, up to the mount;
- * in the mount only one that stands in the place of a lock is none.
+/* Resolve a path, which need not exist, to its mount and lock name.  Symbolic links are followed
+ * until the path reaches a mount.  On the mount, a link in the place of the lock is not followed.
  *
- * @tree: it is a directory, and the lock of all that is in it is looked for.
- * Return: EXIT_DONE; EXIT_NOT_HOLDFAST, EXIT_AWAY, EXIT_NOT_ALLOWED (who may not write to its
- * directory can't lock in it) or EXIT_USAGE with a sentence printed. */
+ * @tree: the path is a directory; resolve its tree lock.
+ * Return: EXIT_DONE, or another exit code after printing an error; EXIT_NOT_ALLOWED if the user may
+ * not write to the lock's directory. */
 int place_find(const char *argument, bool tree, struct place *ret);
 void place_deinit(struct place *p);
 
-/* Is the first one the lock of a directory that the other lock is in? */
+/* Return true if `tree` is the tree lock of a directory that contains `lock`. */
 bool lock_covers(struct bytes tree, struct bytes lock);
 
-/* `name` as seen from `directory`, without "." and empty components; NULL if it has a ".." (its
- * meaning depends on what exists).  malloc()ed. */
+/* Join `directory` and `name`, dropping "." and empty components.  The caller frees the result.
+ *
+ * Return: NULL if `name` contains "..", which cannot be resolved without the file system. */
 char *place_join(const char *directory, const char *name);
 
 /* ---- pgoptions.c ------------------------------------------------------------------------ */
@@ -52,11 +52,11 @@ char *place_join(const char *directory, const char *name);
 /* PostgreSQL refuses a connection whose user, database and options take more than 10000 bytes. */
 #define PGOPTIONS_BYTES_MAX 9000u
 
-/* A value for $PGOPTIONS that gives PostgreSQL the tokens of these locks.
+/* Build a value for $PGOPTIONS that passes the locks' fencing tokens to PostgreSQL.
  *
- * @before: the value until now, which stays in front; may be NULL.
- * @token:  of the first lock; the others' follow it.
- * Return: owned by the caller. */
+ * @before: the existing value, which is kept as a prefix; may be NULL.
+ * @token: token of the first lock; the other tokens are consecutive.
+ * Return: a string that the caller frees. */
 char *pgoptions_new(const char *before, const struct place *places, unsigned n, uint64_t token);
 
 /* ---- descendants.c ---------------------------------------------------------------------- */
@@ -66,224 +66,232 @@ struct pids {
     size_t n;
 };
 
-/* Below this process, which must be their reaper, all descend from the command, but for children
- * that it had before: a shell makes some before it becomes another program, as `> >(tee log)`. */
+/* Tracks the command's descendants.  This process is their subreaper, so every process below it is
+ * one, except for children inherited across exec, such as the one for `> >(tee log)` in a shell. */
 struct descendants {
-    struct pids strangers; /* Those children. */
-    struct pids told;      /* Who knows of the last signal to end by. */
+    struct pids strangers; /* Children that existed before the command started. */
+    struct pids told;      /* Processes that have received the latest termination signal. */
     timer_t rescan;        /* Raises SIGCHLD to repeat a failed scan of /proc. */
     bool has_rescan;       /* True whenever earlier children are listed. */
 };
 
-/* To be called before the command is started. */
+/* Record the existing children.  Call this before starting the command. */
 void descendants_init(struct descendants *d);
 void descendants_deinit(struct descendants *d);
-/* A child of ours is no more. */
+/* Forget a child that has been reaped. */
 void descendants_reaped(struct descendants *d, pid_t pid);
 
 /* Is any descendant left?  Call after reaping.  If /proc cannot be read, the result is true, and
  * SIGCHLD is raised shortly afterwards so that the caller checks again. */
 bool descendants_are_left(const struct descendants *d);
 
-/* They for a sentence: "process 12345 (sleep)"; malloc()ed.  NULL: none can be seen. */
+/* Describe the descendants for a message, for example "process 12345 (sleep)".
+ *
+ * Return: a string that the caller frees; NULL if no descendant is visible. */
 char *descendants_text(const struct descendants *d);
 
-/* There is a new signal to end by.  @group: this process group knows of it; -1 = nobody does. */
+/* Start tracking a new termination signal.
+ *
+ * @group: process group that has already received the signal; -1 = none. */
 void descendants_know(struct descendants *d, pid_t group);
 
-/* Signal all that are there now and don't know of it.  Whoever does may go on as he likes, and start
- * others to clean up: they are not told.
+/* Send a signal to the current descendants that have not yet received it.  Children of a process
+ * that has received it are skipped, because they may be doing its cleanup.
  *
- * @command: it is told first; 0 = it has ended. */
+ * @command: PID of the command, which is signaled first; 0 if it has exited. */
 void descendants_signal(struct descendants *d, int number, pid_t command);
 
-/* Signal all, also those that are started meanwhile; whoever is stopped goes on, to hear it. */
+/* Signal all descendants, including those forked meanwhile.  Stopped processes also get SIGCONT. */
 void descendants_stop(const struct descendants *d, int number, pid_t command);
 
-/* Has it not taken a signal that it does not block?  Who does not for seconds is frozen, traced, or
- * waits for a device. */
+/* Return true if the signal is pending and unblocked in the process.  If that lasts for seconds,
+ * the process is frozen, traced or in uninterruptible sleep. */
 bool process_awaits(pid_t pid, int number);
 
-/* Does this process descend from that one?  False also if /proc does not tell. */
+/* Return true if `pid` is an ancestor of this process; false if not, or if /proc is unavailable. */
 bool process_is_above(pid_t pid);
 
-/* The variable as the nearest process above us was given it, of those that had it and let us read it.
+/* Look up an environment variable in the nearest ancestor that has it and whose environment is
+ * readable.
  *
- * Return: owned by the caller; or NULL. */
+ * Return: the value, which the caller frees, or NULL. */
 char *environment_above(const char *name);
 
 /* ---- child.c ---------------------------------------------------------------------------- */
 
 struct child_callbacks {
-    void (*on_signal)(void *arg, int number); /* One to end by, before the command was started. */
-    void (*on_continue)(void *arg);           /* We were stopped: what has changed meanwhile? */
+    void (*on_signal)(void *arg, int number); /* A signal arrived while no command is running. */
+    void (*on_continue)(void *arg);           /* This process resumed after being stopped. */
     void *arg;
 };
 
-/* The command, and the signals of this process: they are blocked and read from a descriptor. */
+/* The command's process, and this process's signals, which are blocked and read from a signalfd. */
 struct child {
     struct child_callbacks callbacks;
     uv_loop_t *loop;
     uv_poll_t poll;
     int signal_fd;
     sigset_t old_mask;
-    struct sigaction old[4]; /* Of what this process changes for itself. */
-    bool command_only;       /* Its descendants don't matter, unless the locks are lost. */
+    struct sigaction old[4]; /* Original dispositions of the signals that child_init() changes. */
+    bool command_only;       /* Ignore the command's descendants, unless the locks are lost. */
     bool in_grace;           /* The locks are lost, and SIGKILL is due or was sent. */
-    pid_t pid;               /* 0: not started yet. */
-    int error_fd;            /* Says why it could not be executed. */
-    int ending;              /* The last signal to end by; 0 = none came. */
+    pid_t pid;               /* 0 until the command is started. */
+    int error_fd;            /* Pipe that carries the errno of a failed exec. */
+    int ending;              /* Latest termination signal received; 0 = none. */
     struct descendants descendants;
-    bool ended; /* The command itself. */
-    bool over;  /* And all its descendants, if they matter. */
-    int status; /* As of waitpid(). */
+    bool ended; /* The command has exited. */
+    bool over;  /* The command and, unless command_only, its descendants have exited. */
+    int status; /* Wait status of the command. */
 };
 
-/* Take over the signals.  To be called while there is one thread.
+/* Set up signal handling.  Call this while the process has only one thread.
  *
- * @old_pipe: what SIGPIPE did when the program was started.
- * Return: 0; negative errno. */
+ * @old_pipe: disposition of SIGPIPE at program start.
+ * Return: 0 or a negative errno. */
 int child_init(struct child *c,
                uv_loop_t *loop,
                const struct child_callbacks *callbacks,
                const struct sigaction *old_pipe);
 
-/* Start the command in this process group, with the signals as this program found them; it is
- * killed when this process dies first.  Return: 0; negative errno: no process could be made. */
+/* Start the command in this process group, with the original signal mask and dispositions.  The
+ * command is killed if this process dies.  Return: 0, or a negative errno if it cannot be forked.
+ */
 int child_start(struct child *c, char **command);
 
-/* Could it be executed?  After its end.  Return: 0; negative errno. */
+/* After the command has exited, return the negative errno of a failed exec, or 0. */
 int child_exec_error(const struct child *c);
 
-/* The locks are lost: signal it and all its descendants. */
+/* Signal the command and all its descendants after the locks were lost. */
 void child_stop(const struct child *c, int number);
 
 /* Begin the grace period.  From now on this process waits for all descendants, also with
  * --command-only, and ignores job control stops so that it can send SIGKILL on time. */
 void child_begin_grace(struct child *c);
 
-/* Close.  If it was started and has not ended, it is killed with this process. */
+/* Free the resources.  A command that is still running is killed when this process exits. */
 void child_deinit(struct child *c);
 
-/* Exit status for a shell: its own, or 128 + the signal that ended it. */
+/* Convert a wait status to a shell exit code: the exit status, or 128 plus the signal number. */
 int child_exit_code(int status);
 
 /* ---- run.c ------------------------------------------------------------------------------ */
 
-#define RUN_POOL_MAX 64u /* Paths of --any. */
+#define RUN_POOL_MAX 64u /* Maximum number of paths with --any. */
 
 struct run;
 
-/* A lock that is held; with --at-least as a lease. */
+/* A held lock.  With --at-least it is a lease. */
 struct run_hold {
     struct run *run;
-    struct client_lease *lease; /* NULL: it hangs on the session, or is not followed. */
-    uint64_t deadline_boot_ns;  /* As the last answer about it said; 0 = it came to nothing. */
-    bool asked;                 /* The first renewal of the lease by --ttl is under way. */
-    bool kept;                  /* It was done: the client goes on with that. */
+    struct client_lease *lease; /* NULL if the hold is session-bound or no longer tracked. */
+    uint64_t deadline_boot_ns;  /* Deadline from the latest response; 0 if that request failed. */
+    bool asked;                 /* The first renewal for --ttl is in flight. */
+    bool kept;                  /* That first renewal succeeded; auto-renewal is on. */
 };
 
-TAILQ_HEAD(run_requests, run_request); /* acquire.c */
+TAILQ_HEAD(run_requests, run_request); /* Used by acquire.c. */
 
 struct run {
     struct cli *cli;
-    char **words; /* The paths, as given. */
+    char **words; /* The paths as given on the command line. */
     unsigned n_words;
-    struct place places[RUN_POOL_MAX]; /* What they stand for. */
-    unsigned first, n; /* Of these: what is held, or asked for; at most WIRE_PATHS_MAX are held. */
+    struct place places[RUN_POOL_MAX]; /* The resolved paths. */
+    /* Range of `places` that is held or requested; at most WIRE_PATHS_MAX are held. */
+    unsigned first, n;
     struct child child;
-    uint64_t token;   /* Of the first lock that is held; the others' follow it.  0 = nothing is. */
-    uv_timer_t again; /* Runs: what became of them is to be asked once more. */
-    uv_timer_t patience;     /* Runs while a process is expected to exit. */
+    uint64_t token;      /* Token of the first held lock, or 0; the other tokens are consecutive. */
+    uv_timer_t again;    /* Retries the query that checks whether the locks are still held. */
+    uv_timer_t patience; /* Runs while a process is expected to exit. */
     struct boot_timer grace; /* Fires when the grace period ends. */
-    bool held;               /* They were granted: the command may run. */
-    unsigned n_ended;        /* Sessions that were ended. */
-    bool lost;               /* What was held is, before the end. */
-    bool gave_up;            /* A signalled process did not exit: stop waiting for it. */
-    int stop_signal;         /* Came before the command was started. */
-    /* acquire.c */
-    struct run_requests requests; /* Without an answer yet. */
-    struct cli_result answer;     /* The one that counts, of those since the last question. */
+    bool held;               /* The locks were granted, so the command may run. */
+    unsigned n_ended;        /* Number of sessions that the cluster has closed. */
+    bool lost;               /* The locks were lost while the command was running. */
+    bool gave_up;            /* A signaled process did not exit: stop waiting for it. */
+    int stop_signal;         /* Signal received before the command started. */
+    /* Used by acquire.c. */
+    struct run_requests requests; /* Acquire requests in flight. */
+    struct cli_result answer;     /* The deciding result of the latest round of requests. */
     bool answered;
-    bool waits;      /* For the locks, and says so. */
-    uint64_t told;   /* Likewise: the token of the last holder that it named. */
-    uint64_t beside; /* Token of a lock above in the directories of a path; 0: none. */
+    bool waits;      /* The run is waiting and prints which holder blocks it. */
+    uint64_t told;   /* Token of the last holder printed. */
+    uint64_t beside; /* Token of an ancestor's lock in the same subtree; 0 = none. */
 
     char owner[CLI_OWNER_BYTES];
-    /* hold.c */
+    /* Used by hold.c. */
     struct run_hold holds[WIRE_PATHS_MAX];
-    unsigned n_orders;       /* About them, without an answer yet. */
-    bool ordered, timed_out; /* All are answered; one was not in time. */
-    uint64_t least_boot_ns;  /* Until then the locks stay, whenever the command ends. */
-    uv_timer_t keeper;       /* Looks whether leases are to be renewed. */
+    unsigned n_orders;       /* Requests about the holds that are in flight. */
+    bool ordered, timed_out; /* All of those requests completed; one of them timed out. */
+    uint64_t least_boot_ns;  /* End of the minimum hold time. */
+    uv_timer_t keeper;       /* Periodically checks whether leases need renewal. */
 };
 
-/* The paths for a sentence: "a", or "a, b, c".  Owned by the caller. */
+/* Return the paths as "a, b, c" for a message.  The caller frees the string. */
 char *run_names(const struct run *r);
 
-/* From now on the locks may be another's: tell the command, if it relies on them. */
+/* Handle the loss of the locks: signal the command if it is still running. */
 void run_lose(struct run *r, const char *why);
-extern const char run_lost_silence[]; /* A reason for it. */
+extern const char run_lost_silence[]; /* Reason for run_lose(): the cluster stopped responding. */
 
 /* ---- nested.c ------------------------------------------------------------------------ */
 
-/* Would this run wait for the locks of one that waits for it?
+/* Detect a deadlock with an enclosing run that holds the locks and waits for this process.
  *
- * Return: EXIT_DONE: no; else a sentence was printed where one is due. */
+ * Return: EXIT_DONE if there is none; otherwise an exit code, after printing an error unless
+ * --quiet applies. */
 int run_check_above(struct run *r);
 
-/* Tell the command's own runs what is held. */
+/* Export the held tokens in $HOLDFAST_HELD, for runs nested in the command. */
 void run_tell_below(const struct run *r);
 
 /* ---- acquire.c ---------------------------------------------------------------------- */
 
-/* Get all the locks, or with --any one; r->held tells whether that succeeded, and r->first, n and token
- * which they are.
+/* Acquire all the locks, or one with --any.  On success, set r->held, and identify the locks in
+ * r->first, r->n and r->token.
  *
- * Return: without them the exit status, which may be 0 as well; a sentence was printed where one is due. */
+ * Return: if r->held is false, the exit status, which may be 0.  Any error has been printed. */
 int run_acquire(struct run *r);
 
-/* The cluster gave no answer to a question, for this reason.  That is never the status which says that
- * others have the locks: scripts take that for success. */
+/* Report a failed request and return the exit code.  The code is never EXIT_TIMED_OUT, because for
+ * `run` that means that the locks are busy, which scripts treat as success. */
 int run_fail_status(struct cli *cli, int status);
 
-/* Is one of several locks enough? */
+/* Return true if the run needs any one of several locks. */
 bool run_is_pool(const struct run *r);
 
-/* What others are shown: --note, or the command's name. */
+/* Return the note to attach to the locks: --note, or the command's name. */
 const char *run_note(const struct run *r);
 
 /* ---- wait_message.c ---------------------------------------------------------------------- */
 
-/* The run waits for its locks, and somebody sees what it says. */
+/* Timer callback that tells an interactive user which holder the run is waiting for. */
 void run_on_waiting(uv_timer_t *timer);
 
 /* ---- hold.c ------------------------------------------------------------------------- */
 
-/* With --at-least they are leases: nothing less than that outlives this process. */
+/* Return true if the locks are leases.  --at-least needs leases, which outlive this process. */
 bool run_leases(const struct run *r);
 
-/* They were granted: from here on they last as long as --at-least says, even without us.
+/* Start holding the granted locks.  On success they last for --at-least even if this process dies.
  *
- * Return: 0; -EINTR; -ETIMEDOUT: no answer; -ESTALE: they have ended meanwhile. */
+ * Return: 0, -EINTR, -ETIMEDOUT, or -ESTALE if the locks have already expired. */
 int run_hold_begin(struct run *r);
 
-/* Can they be relied on at this very moment? */
+/* Return true if the locks are still valid according to the local clock. */
 bool run_hold_is_live(const struct run *r);
 
 /* Return the CLOCK_BOOTTIME by which the command must have stopped if the locks are lost now. */
 uint64_t run_hold_grace_end_boot_ns(const struct run *r);
 
-/* Give back what a request was granted, without waiting for the answer. */
+/* Release the locks that a request was granted, without waiting for the response. */
 void run_give_back(struct run *r, unsigned first, unsigned n, uint64_t token);
 
-/* Release them all. */
+/* Release all held locks. */
 void run_release(struct run *r);
 
-/* The command has ended.  Release them, or leave them behind for the rest of --at-least. */
+/* After the command exits, release the locks, or leave them to expire at the end of --at-least. */
 void run_hold_end(struct run *r, int exit_code);
 
-/* To be called before the client is gone. */
+/* Stop tracking the leases.  Call this before closing the client. */
 void run_hold_deinit(struct run *r);
 
 #endif

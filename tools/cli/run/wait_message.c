@@ -1,7 +1,7 @@
-/* run: somebody sits at the terminal, and nothing happens.  Whom does he wait for?
+/* Tells an interactive user of `holdfast run` which holder the run is waiting for.
  *
- * The cluster tells who has the lock itself, or else the lock of a directory above it, or, if that of a
- * directory is wanted, one in there. */
+ * The holder may have the lock itself, a tree lock above it, or a lock inside the requested tree.
+ */
 #include "tools/cli/run/run.h"
 
 #include "raftstore/base/lock_name.h"
@@ -34,7 +34,7 @@ static void say(const struct run *r, unsigned i, struct bytes held, const Hf__Ho
     buf_deinit(&text);
 }
 
-/* The first one that is in the way of the first lock that it concerns.  Return: was there any? */
+/* Print the first hold on `node` that blocks a requested lock.  Return: true if there is one. */
 static bool say_holder(struct run *r, const Hf__Node *node)
 {
     struct bytes held = pack_bytes(node->path);
@@ -45,7 +45,7 @@ static bool say_holder(struct run *r, const Hf__Node *node)
         for (size_t k = 0; k < node->n_holds; k++) {
             if (r->cli->shared && node->holds[k]->mode == WIRE_MODE_SHARED)
                 continue;
-            if (node->holds[k]->token != r->told) /* He may be in the way of several. */
+            if (node->holds[k]->token != r->told) /* One hold may block several locks. */
                 say(r, i, held, node->holds[k]);
             r->told = node->holds[k]->token;
             return true;
@@ -78,7 +78,7 @@ void run_on_waiting(uv_timer_t *timer)
         query.what = HF__QUERY__WHAT__SHOW;
         query.path = pack_binary(bytes_str(r->places[i].path));
         query.brief = true;
-        /* Without an answer nothing is said. */
+        /* Best effort: without a response, no message is printed. */
         (void)client_query(r->cli->client, &query, r->cli->timeout_ms, false, on_holder, r);
     }
 }

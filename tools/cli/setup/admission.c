@@ -12,12 +12,12 @@
 #include <string.h>
 #include <unistd.h>
 
-/* A question, taken apart; texts are the JSON's. */
+/* A parsed join request.  The strings point into the JSON object. */
 struct question {
     uint8_t secret[JOIN_SECRET_BYTES];
-    const char *request; /* PEM */
+    const char *request; /* Certificate signing request, in PEM. */
     const char *host;
-    const char *raft, *client; /* Of a node; NULL = it is to be none. */
+    const char *raft, *client; /* Node addresses; NULL for a mount-only host. */
     json_int_t clock_s;
 };
 
@@ -37,7 +37,7 @@ static char *refuse(const char *format, ...)
     return sentence;
 }
 
-/* ---- What is asked ------------------------------------------------------------------------------ */
+/* ---- Parsing ------------------------------------------------------------------------------- */
 
 static bool read_secret(const char *text, uint8_t out[JOIN_SECRET_BYTES])
 {
@@ -50,7 +50,7 @@ static bool read_secret(const char *text, uint8_t out[JOIN_SECRET_BYTES])
     return true;
 }
 
-/* Return: NULL; or why it is refused. */
+/* Parse a join request.  Return: NULL, or an owned error message. */
 static char *read_question(json_t *o, struct question *ret)
 {
     json_int_t format = 0;
@@ -69,11 +69,11 @@ static char *read_question(json_t *o, struct question *ret)
     return NULL;
 }
 
-/* ---- The rules ---------------------------------------------------------------------------------- */
+/* ---- Checks -------------------------------------------------------------------------------- */
 
-/* Is there an invitation for this?
+/* Check that the join token is valid for this request.  Return: NULL, or an owned error message.
  *
- * @known: it was let in before, by whatever word. */
+ * @known: the host was admitted before, so a used-up token is accepted. */
 static char *
 judge_word(const struct admission *a, const struct question *q, bool known, struct invitation *ret)
 {
@@ -121,7 +121,7 @@ static char *judge_address(const struct admission *a, const char *text)
     return NULL;
 }
 
-/* Ids are never used again: a node that is gone, or was never added, keeps its own. */
+/* Return the next node ID.  IDs are never reused, even those of removed or never-added nodes. */
 static uint64_t next_id(const struct admission *a, const json_t *members)
 {
     uint64_t last = 0;
@@ -144,9 +144,9 @@ static uint64_t next_id(const struct admission *a, const json_t *members)
     return last + 1;
 }
 
-/* ---- The answer --------------------------------------------------------------------------------- */
+/* ---- Response ------------------------------------------------------------------------------ */
 
-/* A certificate for `identity`, under its kind.  Return: NULL; or why not. */
+/* Add a certificate for `identity` to the response.  Return: NULL, or an owned error message. */
 static char *add_certificate(const struct admission *a,
                              const struct question *q,
                              const struct identity *identity,
@@ -170,7 +170,7 @@ static char *add_certificate(const struct admission *a,
         identity->name, a->dir, identity_kind_name(identity->kind), identity->name);
 }
 
-/* A mount is for its host, so that no machine speaks for another one. */
+/* Derive the mount's identity from its host name, so that no host can impersonate another. */
 static char *host_identity(const struct question *q, struct identity *ret)
 {
     char *uri = xasprintf("holdfast:mount/%s", q->host);
@@ -195,7 +195,7 @@ static void node_identity(const struct admission *a,
     (void)snprintf(ret->name, sizeof ret->name, "%" PRIu64, ret->node_id);
 }
 
-/* A node that is gone may have left its place in the cluster. */
+/* Reject a Raft address that another member, possibly a dead one, already has. */
 static char *judge_place(const struct question *q, json_t *members, uint64_t own_id)
 {
     size_t i;
@@ -213,7 +213,9 @@ static char *judge_place(const struct question *q, json_t *members, uint64_t own
     return NULL;
 }
 
-/* With the lock held.  Return: NULL; or why not. */
+/* Issue the certificates and count the token's use.  The caller holds invitation_lock().
+ *
+ * Return: NULL, or an owned error message. */
 static char *admit(const struct admission *a,
                    const struct question *q,
                    bool known,
@@ -270,7 +272,7 @@ static char *answer(const struct admission *a, const struct question *q, json_t 
         return why;
     (void)json_object_update(ret, shared);
     json_decref(shared);
-    json_t *members = a->members(a->arg, &why); /* It may take a while: without the lock. */
+    json_t *members = a->members(a->arg, &why); /* May be slow, so it runs before locking. */
     if (members == NULL)
         return why;
     char *dir = admission_invitations(a->dir);

@@ -1,9 +1,9 @@
-/* What an inviting machine answers to one that wants to join: the rules, without the network.
+/* Decides whether a host may join the cluster and builds the response.  Performs no network I/O.
  *
- * Question and answer are JSON.  The question has the secret of a join word, a request for a certificate, the
- * name of the host, its clock, and for a node its addresses.  The answer has certificates and the members of the
- * cluster, and for a node what must be the same on all; or a sentence that says what to do.  A machine that asks again, since it has not got the answer, gets
- * the same one, and counts once. */
+ * Request and response are JSON.  The request carries the join token's secret, a certificate
+ * signing request, the host's name and clock and, for a node, its addresses.  The response carries
+ * certificates, the member list and, for a node, the files that all nodes share; or an error
+ * message.  A retry gets the same response and does not use up the token again. */
 #ifndef HOLDFAST_TOOLS_CLI_SETUP_ADMISSION_H
 #define HOLDFAST_TOOLS_CLI_SETUP_ADMISSION_H
 
@@ -12,27 +12,31 @@
 #include <jansson.h>
 
 #define ADMISSION_FORMAT      1
-#define ADMISSION_CLOCK_S_MAX 1800 /* Certificates begin an hour before they are made. */
+#define ADMISSION_CLOCK_S_MAX 1800 /* Maximum clock skew; certificates are backdated by an hour. */
 #define ADMISSION_DAYS        825
 
 struct admission {
-    const char *dir; /* Of the authority (raftstore/tls/authority.h); invitations are below. */
+    /* CA directory (raftstore/tls/authority.h), which also holds the invitations. */
+    const char *dir;
     int64_t now_s;
-    /* The members of the cluster: [{"id", "raft", "client"}], the caller's; NULL: a sentence says why not. */
+    /* Returns the members as [{"id", "raft", "client"}], owned by the caller, or NULL with
+     * *ret_message set. */
     json_t *(*members)(void *arg, char **ret_message);
-    /* What a new node must have as the others do: {"policy", "revoked"}, texts; likewise. */
+    /* Returns the shared files' contents as {"policy", "revoked"}, owned by the caller, or NULL
+     * with *ret_message set. */
     json_t *(*shared)(void *arg, char **ret_message);
-    /* Has a host an address, as seen from here? */
+    /* Returns true if `host` resolves on the inviting host. */
     bool (*resolves)(void *arg, const char *host);
     void *arg;
 };
 
-/* Return: the answer, the caller's.
+/* Process a join request and return the response, which the caller owns.
  *
- * @ret_log: who joined or was refused, as key=value pairs for the log; the caller's. */
+ * @ret_log: receives key=value pairs that describe the outcome for the log; the caller frees them.
+ */
 json_t *admission_answer(const struct admission *a, struct bytes question, char **ret_log);
 
-/* Where invitations are, below that of the authority; the caller's. */
+/* Return the path of the invitations directory inside the CA directory.  The caller frees it. */
 char *admission_invitations(const char *dir);
 
 #endif

@@ -1,4 +1,5 @@
-/* cluster create: a cluster of this machine alone, and what to type on the others. */
+/* `holdfast cluster create`: bootstraps a single-node cluster and prints join tokens for other
+ * hosts. */
 #include "tools/cli/setup/invite.h"
 
 #include "raftstore/tls/authority.h"
@@ -26,8 +27,8 @@ static bool is_empty(const char *dir)
     return empty;
 }
 
-/* What another way of setting up has left here, it may still need.  Once there is an authority, all that is
- * here is ours. */
+/* Refuse to overwrite another setup's files.  If the CA exists, the files are from an earlier run
+ * of this command. */
 static int check_traces(void)
 {
     static const char *const traces[] = {MACHINE_NODE_CONF, MACHINE_NODE_TLS "/tls.crt"};
@@ -58,7 +59,7 @@ static int make_authority(void)
     return code;
 }
 
-/* As for another machine that joins, but on the spot. */
+/* Create a key in `dir` and sign its certificate with the local CA. */
 static int make_certificate(const char *kind, const char *name, const char *dir)
 {
     struct buf request = BUF_INIT, crt = BUF_INIT, authority = BUF_INIT;
@@ -103,7 +104,8 @@ static int make_certificates(void)
     return code;
 }
 
-/* All up to node.conf, which says that it is done. */
+/* Create the CA, certificates and data.  node.conf is written last and marks the setup as complete.
+ */
 static int make_cluster(const struct cli *cli)
 {
     char *raft = NULL, *client = NULL, *member = NULL;
@@ -167,7 +169,7 @@ int cli_cluster_create(struct cli *cli, int n, char **words)
         return code;
     }
     json_t *invitations = json_array();
-    int mounted = EXIT_DONE; /* Others can join without a mount here. */
+    int mounted = EXIT_DONE; /* Other hosts can join even if this mount fails. */
     code = machine_start_node(&node);
     if (code == EXIT_DONE)
         mounted = machine_mount(node.clients);

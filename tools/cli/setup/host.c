@@ -33,7 +33,7 @@ static int write_all(const char *path, const char *text, size_t size, mode_t mod
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, mode);
     if (fd < 0)
         return -errno;
-    ssize_t n = write(fd, text, size); /* Of a small file all, or the disk is full. */
+    ssize_t n = write(fd, text, size); /* For a small file, a short write means a full disk. */
     int rv = n < 0 ? -errno : (size_t)n < size ? -ENOSPC : fsync(fd) < 0 ? -errno : 0;
     if (close(fd) < 0 && rv == 0)
         rv = -errno;
@@ -171,7 +171,7 @@ int machine_run(const char *const *argv)
 
 bool machine_has_systemd(void)
 {
-    return access("/run/systemd/system", F_OK) == 0; /* As sd_booted(3) has it. */
+    return access("/run/systemd/system", F_OK) == 0; /* The same test as sd_booted(3). */
 }
 
 int machine_start_service(const char *name)

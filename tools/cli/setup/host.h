@@ -1,14 +1,15 @@
-/* What `holdfast cluster create` and `join` make of a machine: files, a node, a mount, services.
+/* Host setup for `holdfast cluster create` and `join`: files, node, mount and systemd services.
  *
- * Nothing that somebody else has written is changed.  Each step can be repeated and then does what is missing, so
- * a machine that failed on the way goes on where it stopped. */
+ * Files written by the administrator are not overwritten.  Every step is idempotent, so a failed
+ * setup resumes where it stopped.  Unless noted otherwise, functions return EXIT_DONE, or another
+ * exit code after printing an error. */
 #ifndef HOLDFAST_TOOLS_CLI_SETUP_HOST_H
 #define HOLDFAST_TOOLS_CLI_SETUP_HOST_H
 
 #include "tools/cli/core/cli.h"
 #include "tools/cli/core/paths.h"
 
-/* Ports: those of nodes, of clients, and of machines that join, from the first one on. */
+/* Default Raft port, and the offsets from it of the client port and the join port. */
 #define MACHINE_PORT         7000u
 #define MACHINE_PORT_CLIENTS 100u
 #define MACHINE_PORT_JOIN    101u
@@ -16,141 +17,153 @@
 
 /* ---- host.c: files, users and services ------------------------------------------------------ */
 
-/* Is this root?  All that follows needs it.  Return: EXIT_DONE; else a sentence is printed, as below. */
+/* Fail unless the effective user is root.  @what: the subcommand, for the error message. */
 int machine_need_root(const char *what);
 
-/* Write a file, unless it is there with the same text.
+/* Create a file atomically, unless it already exists with the same contents.
  *
- * Return: EXIT_REFUSED: it has another text, or can't be written. */
+ * Return: EXIT_REFUSED if it exists with other contents; EXIT_CANT_WRITE if the write fails. */
 int machine_write(const char *path, const char *text, size_t size, mode_t mode);
 
-/* Make a directory and those above it, if they are missing. */
+/* Create a directory and any missing parents. */
 int machine_make_dir(const char *path, mode_t mode);
 
-/* Ask for a certificate: with the key in DIR/tls.key, which is made with its directory, if need be.
+/* Create a certificate signing request for DIR/tls.key, creating the directory and key if needed.
  *
- * @ret_request: PEM, appended. */
+ * @ret_request: the PEM request is appended to this buffer. */
 int machine_request(const char *dir, struct buf *ret_request);
 
-/* Put a certificate and its authority's (PEM) beside the key, and give the directory to its users: the node's to
- * the node, others to root alone. */
+/* Write a certificate and its CA certificate (both PEM) to `dir`, and restrict access: the node's
+ * directory to root and the node's group, any other to root. */
 int machine_write_tls(const char *dir, struct bytes crt, struct bytes authority);
 
 bool machine_has_systemd(void);
 
-/* Start a service, now and at each boot. */
+/* Enable and start a systemd service. */
 int machine_start_service(const char *name);
 
-/* Run a program and wait for it; its output goes to standard error.  Return: its exit status; -1: none. */
+/* Run a program with its stdout redirected to stderr, and wait for it.
+ *
+ * Return: its exit status; -1 if it could not be forked or was killed. */
 int machine_run(const char *const *argv);
 
-/* Is a program installed that is needed here? */
+/* Fail unless the program is installed in $PATH or an sbin directory. */
 int machine_need_program(const char *name);
 
-/* Is there the user that nodes run as? */
+/* Fail unless the node's system user exists. */
 int machine_need_user(void);
 
-/* For a child process: become a program, also one that only root has in its path. */
+/* In a child process, execute a program from $PATH or an sbin directory.  Exits with 127 on
+ * failure. */
 void machine_exec(const char *const *argv) __attribute__((noreturn));
 
 /* ---- host_node.c ---------------------------------------------------------------------------- */
 
-/* The node of this machine, as node.conf has it. */
+/* This host's node, as configured in node.conf. */
 struct machine_node {
     uint64_t id;
-    char *raft, *client; /* Owned: its own addresses. */
-    char *tls;           /* Owned. */
-    char *policy;        /* Owned; NULL = it has none. */
-    char *clients;       /* Owned: addresses of all members that it names, as for --cluster. */
-    char *others;        /* Owned: the same without its own; NULL = it names no other. */
-    bool standby;        /* It stays one until an operator promotes it. */
-    bool is_elsewhere;   /* Its data is not in MACHINE_NODE_DATA. */
+    char *raft, *client; /* Owned: the node's Raft and client addresses. */
+    char *tls;           /* Owned: certificate directory. */
+    char *policy;        /* Owned: policy file; NULL = none. */
+    char *clients;       /* Owned: comma-separated client addresses of all configured members. */
+    char *others;        /* Owned: `clients` without this node; NULL if empty. */
+    bool standby;        /* The node stays a standby until an operator promotes it. */
+    bool is_elsewhere;   /* The data directory is not MACHINE_NODE_DATA. */
 };
 
-/* Return: 0; -ENOENT: there is none; -EINVAL: not one that this program can make out. */
+/* Read node.conf.  Return: 0, -ENOENT if it is missing, or -EINVAL if it is invalid or incomplete.
+ */
 int machine_read_node(struct machine_node *ret);
-void machine_node_deinit(struct machine_node *node); /* Safe on all zero. */
+void machine_node_deinit(struct machine_node *node); /* Accepts a zeroed struct. */
 
-/* Its addresses, from what the machine is called.
+/* Choose the node's Raft and client addresses.
  *
- * @name: --name; NULL: its host name, if that has an address that others can reach; else that address.
- * @near: an address of this machine by which it reaches others; NULL = not known.
- * @ret_raft, @ret_client: owned by the caller. */
+ * @name: --name; NULL = the host name if it resolves to a routable address, else an IP address.
+ * @near: the local address of a connection to another host; NULL = unknown.
+ * @ret_raft, @ret_client: freed by the caller. */
 int machine_addresses(
     const char *name, const char *near, unsigned port, char **ret_raft, char **ret_client);
 
-/* Write node.conf.  It says `join`: a node whose disk was lost does not found a second cluster.
+/* Write node.conf.  It includes `join`, so that a node that loses its disk does not bootstrap a
+ * second cluster.
  *
- * @members: ID=RAFT,CLIENT, its own among them; ended by NULL.
- * @has_policy: that in MACHINE_POLICY.
- * @standby: it gets no vote unasked. */
+ * @members: NULL-terminated list of ID=RAFT,CLIENT, including this node.
+ * @has_policy: use the policy in MACHINE_POLICY.
+ * @standby: never promote the node automatically. */
 int machine_write_node(uint64_t id, const char *const *members, bool has_policy, bool standby);
 
-#define MACHINE_MEMBERS_MAX 16u /* So many --member options a node takes. */
+#define MACHINE_MEMBERS_MAX 16u /* Maximum number of --member options of a node. */
 
-/* Change who the members are in node.conf, whoever wrote it; its other lines stay. */
+/* Replace the membership options in node.conf, even in a hand-written file.  Other lines are kept.
+ */
 int machine_set_members(const char *const *members, bool standby);
 
-/* Options of the service win over node.conf.  Is this one ("--policy") among them? */
+/* Return true if MACHINE_NODE_OPTIONS, which overrides node.conf, sets `option` (such as
+ * "--policy"). */
 bool machine_has_option(const char *option);
 
-/* Is it a service as `cluster create` and `join` make it, all by node.conf? */
+/* Fail unless the node has the standard setup: configured by node.conf, with the default data
+ * directory. */
 int machine_need_plain(const struct machine_node *node);
 
-/* Make the directory of its data. */
+/* Create the node's data directory, owned by the node's user. */
 int machine_make_data(void);
 
-/* Start it, now and at each boot; without systemd it must run already. */
+/* Enable and start the node's service.  Without systemd, fail unless the node is already running.
+ */
 int machine_start_node(const struct machine_node *node);
 
-/* Stop it, also for later boots; without systemd it must have stopped. */
+/* Disable and stop the node's service.  Without systemd, fail unless the node is already stopped.
+ */
 int machine_stop_node(const struct machine_node *node);
 
-/* Run a program as the node's user, and wait for it.  It ends with this process at the latest.
+/* Run a program as the node's user and wait for it.
  *
- * Return: its exit status; -1: none. */
+ * Return: its exit status; -1 if it could not be forked or was killed. */
 int machine_run_as_node(const char *const *argv);
 
-/* Make the data of a cluster of this one node: it is started, and stopped when it serves.
+/* Bootstrap a single-node cluster: start the node, wait until it is ready, and stop it.
  *
  * @member: ID=RAFT,CLIENT. */
 int machine_found(uint64_t id, const char *member);
 
 /* ---- host_data.c ---------------------------------------------------------------------------- */
 
-/* Move the data of a stopped node aside, for a node that begins anew.
+/* Move a stopped node's data to a subdirectory, so that the node starts empty.
  *
- * @ret_aside: the directory where it is now; owned. */
+ * @ret_aside: receives the path of the subdirectory, which the caller frees. */
 int machine_data_leave(char **ret_aside);
 
-/* A take-over, in this order; the node is stopped.  Make the data of a new cluster from the present data, which
- * waits for the holders of old locks.  Put it into the present data's place.  Remove the latter.
+/* The three steps of a take-over, in order, starting with the node stopped: create the new
+ * cluster's data from the current data, which includes waiting for old locks to expire; move it
+ * into place; remove the old data.
  *
- * @wait: --restore-wait; NULL = as long as leases last. */
+ * @wait: value for --restore-wait; NULL = wait as long as leases last. */
 int machine_data_make(const struct machine_node *node, const char *wait);
 int machine_data_change(void);
 int machine_data_forget(void);
 
-/* Instead of changing: remove the new data. */
+/* Abort a take-over by removing the new data. */
 int machine_data_give_up(void);
 
-/* Was a take-over interrupted when the new data was complete?  Was that in its place by then? */
+/* These detect an interrupted take-over: the first is true once the new data is complete, the
+ * second once it is also in place. */
 bool machine_data_is_changing(void);
 bool machine_data_is_changed(void);
 
 /* ---- host_mount.c --------------------------------------------------------------------------- */
 
-/* Mount the locks on /locks, now and at each boot.
+/* Mount Holdfast on /locks, now and, with systemd, at every boot.
  *
- * @source: HOST:PORT,... of nodes. */
+ * @source: comma-separated client addresses of the nodes. */
 int machine_mount(const char *source);
 
-/* A node came into the cluster: this machine's mount must find it after its next start, too. */
+/* Add a new node's client address to the mount's configuration, unless that was edited by hand. */
 void machine_mount_learn(const char *client);
 
-/* The same where the node changed over to another cluster: these are its nodes.
+/* Replace the node addresses in the mount's configuration, unless that was edited by hand.
  *
- * @source: HOST:PORT,... */
+ * @source: comma-separated client addresses of the new cluster. */
 void machine_mount_change(const char *source);
 
 #endif

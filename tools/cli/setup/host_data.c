@@ -1,14 +1,16 @@
-/* The data of this machine's node, when it changes over to another cluster.
+/* Swaps the data of this host's node when the node moves to another cluster.
  *
- * All happens within the data directory, which may be a disk of its own.  The node is stopped meanwhile.  A
- * take-over can end at any instant, and goes on by what it finds there:
+ * The node is stopped meanwhile.  All renames stay inside the data directory, which may be a
+ * separate file system.  An interrupted take-over resumes according to the subdirectories that it
+ * finds:
  *
- *     new-cluster/         being made: begin anew
- *     new-cluster.whole/   complete; the old files are on their way to old-cluster/
- *     new-cluster.coming/  its files are on their way to where they belong
- *     old-cluster/ alone   all is in its place: start the node
+ *     new-cluster/         incomplete: start over
+ *     new-cluster.whole/   complete; the old files are being moved to old-cluster/
+ *     new-cluster.coming/  the new files are being moved into place
+ *     only old-cluster/    the new files are in place: start the node
  *
- * A node's data are files, so what is a directory there belongs to this program. */
+ * The node itself creates only regular files there, so every subdirectory belongs to this module.
+ */
 #include "tools/cli/setup/host.h"
 
 #include <dirent.h>
@@ -36,11 +38,11 @@ static int sync_data(void)
     int fd = open(MACHINE_NODE_DATA, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int code = fd < 0 || fsync(fd) < 0 ? fail(MACHINE_NODE_DATA) : EXIT_DONE;
     if (fd >= 0)
-        (void)close(fd); /* Only read from. */
+        (void)close(fd); /* A read-only descriptor has no errors to report. */
     return code;
 }
 
-/* Move the files, but no directories.  Can be repeated. */
+/* Move all files, but not subdirectories, from `from` to `to`.  Idempotent. */
 static int move_files(const char *from, const char *to)
 {
     const struct dirent *entry;
@@ -89,7 +91,7 @@ bool machine_data_is_changed(void)
     return access(OLD, F_OK) == 0 && access(WHOLE, F_OK) < 0 && access(COMING, F_OK) < 0;
 }
 
-/* An empty directory that the node's user can write to. */
+/* Create an empty new-cluster/ that the node's user owns. */
 static int make_new(void)
 {
     const struct passwd *user = getpwnam(NODE_USER);

@@ -1,4 +1,4 @@
-/* The mount of a machine. */
+/* Configures and starts this host's mount on /locks. */
 #include "tools/cli/setup/host.h"
 
 #include "raftstore/base/text_file.h"
@@ -40,9 +40,10 @@ int machine_mount(const char *source)
                                   "the same again");
 }
 
-/* The nodes in a file as it was made here; what a person wrote is a person's to change.
+/* Read the node addresses from the mount's generated configuration.
  *
- * Return: owned; NULL: it is not as it was made. */
+ * Return: an owned string; NULL if the file is missing or was edited by hand and must not be
+ * changed. */
 static char *read_source(void)
 {
     struct buf old = BUF_INIT;

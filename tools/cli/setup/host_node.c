@@ -1,4 +1,4 @@
-/* The node of a machine: its addresses, its configuration and the first data of a cluster. */
+/* Sets up this host's node: its addresses, node.conf, service and initial data. */
 #include "tools/cli/core/probe.h"
 #include "tools/cli/setup/host.h"
 #include "tools/cli/status/query_nodes.h"
@@ -40,7 +40,7 @@ static void add_address(char **list, const char *address)
     free(old);
 }
 
-/* ID=RAFT,CLIENT */
+/* Record the addresses from a `member` option of the form ID=RAFT,CLIENT. */
 static void take_member(struct machine_node *node, uint64_t own_id, const char *value)
 {
     char *copy = xstrdup(value), *raft = strchr(copy, '=');
@@ -119,7 +119,7 @@ int machine_write_node(uint64_t id, const char *const *members, bool has_policy,
     return code;
 }
 
-/* Is a line about this option? */
+/* Return true if a line of node.conf sets the option `name`. */
 static bool is_option(const char *line, const char *name)
 {
     line += strspn(line, " \t");
@@ -183,7 +183,7 @@ static bool is_useful(const struct sockaddr *sa)
 {
     if (sa != NULL && sa->sa_family == AF_INET) {
         uint32_t ip = ntohl(((const struct sockaddr_in *)(const void *)sa)->sin_addr.s_addr);
-        return ip >> 24 != 127 && ip >> 16 != 0xa9fe; /* Loopback, 169.254.0.0/16. */
+        return ip >> 24 != 127 && ip >> 16 != 0xa9fe; /* Exclude loopback and link-local. */
     }
     if (sa == NULL || sa->sa_family != AF_INET6)
         return false;
@@ -191,7 +191,8 @@ static bool is_useful(const struct sockaddr *sa)
     return !IN6_IS_ADDR_LOOPBACK(ip) && !IN6_IS_ADDR_LINKLOCAL(ip);
 }
 
-/* Has it an address that is not only this machine's?  Debian gives a host name 127.0.1.1. */
+/* Return true if `name` resolves only to routable addresses.  Debian maps the host name to
+ * 127.0.1.1. */
 static bool is_found_by_others(const char *name)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list = NULL;
@@ -203,7 +204,7 @@ static bool is_found_by_others(const char *name)
     return found;
 }
 
-/* The interface of the default route; "": there is none. */
+/* Find the network interface of the default route; "" if there is none. */
 static void default_interface(char out[IF_NAMESIZE])
 {
     char line[256];
@@ -218,7 +219,8 @@ static void default_interface(char out[IF_NAMESIZE])
         (void)fclose(f);
 }
 
-/* The address by which this machine is reached, if there is no doubt.  Return: owned; NULL. */
+/* Return this host's IPv4 address as an owned string, or NULL if there is none or it is ambiguous.
+ */
 static char *own_address(void)
 {
     struct ifaddrs *list = NULL;
@@ -324,9 +326,9 @@ int machine_stop_node(const struct machine_node *node)
                     "systemd does not run here.  Stop the node, and type the same again");
 }
 
-/* ---- Founding ----------------------------------------------------------------------------------- */
+/* ---- Bootstrapping ------------------------------------------------------------------------- */
 
-/* A socket to which the node says that it serves, as to systemd.  Return: a descriptor, or -1. */
+/* Create a socket for the node's sd_notify(3) messages.  Return: a descriptor, or -1. */
 static int notify_socket(char out[64])
 {
     struct sockaddr_un sun = {.sun_family = AF_UNIX};
@@ -341,7 +343,7 @@ static int notify_socket(char out[64])
     return -1;
 }
 
-/* @socket_name: NULL = it tells nobody. */
+/* Execute a program as the node's user.  @socket_name: value for $NOTIFY_SOCKET, or NULL. */
 static void __attribute__((noreturn))
 become_node(const struct passwd *user, const char *socket_name, const char *const *argv)
 {
@@ -353,7 +355,7 @@ become_node(const struct passwd *user, const char *socket_name, const char *cons
     machine_exec(argv);
 }
 
-/* Return: it serves. */
+/* Wait for READY=1 from the node.  Return: false if it exits or FOUND_MS passes first. */
 static bool wait_until_ready(int fd, pid_t pid)
 {
     char text[256];
@@ -382,7 +384,7 @@ int machine_run_as_node(const char *const *argv)
     (void)fflush(stdout);
     pid_t pid = fork();
     if (pid == 0) {
-        /* It must not go on beside the next try. */
+        /* The child should not outlive this process and overlap with a retry. */
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
         if (getppid() == self)
             become_node(user, NULL, argv);

@@ -12,8 +12,7 @@
 
 #include <jansson.h>
 
-#define ENDED_S                                                                                    \
-    86400 /* For so long it is remembered that there was one, to say why it is no good. */
+#define ENDED_S 86400 /* Retention of expired invitations, for a precise error message. */
 
 int invitation_lock(const char *dir)
 {
@@ -80,7 +79,7 @@ int invitation_find(const char *dir,
 void invitation_end(const char *dir, const struct invitation *invitation)
 {
     char *path = xasprintf("%s/%s.json", dir, invitation->name);
-    (void)unlink(path); /* It may have ended by itself. */
+    (void)unlink(path); /* The file may already be gone. */
     free(path);
 }
 
@@ -89,7 +88,7 @@ unsigned invitation_list(const char *dir, int64_t now_s, struct invitation *ret)
     glob_t found = {0};
     unsigned n = 0;
     char *pattern = xasprintf("%s/*.json", dir);
-    (void)glob(pattern, 0, NULL, &found); /* In order; none: nothing is found. */
+    (void)glob(pattern, 0, NULL, &found); /* Sorted; on failure the list is empty. */
     free(pattern);
     for (size_t i = 0; i < found.gl_pathc; i++) {
         struct invitation one;

@@ -1,7 +1,8 @@
-/* Open invitations: what join words are good for, as files that only root can read.
+/* Stores invitations, the server-side records of join tokens, in files that only root can read.
  *
- * Each is DIR/DIGEST.json, named by the SHA-256 of the word's secret, which itself is nowhere.  It ends at a time,
- * or after so many machines.  Whoever changes any of them holds the lock of the directory. */
+ * Each is DIR/DIGEST.json, named by the SHA-256 of the token's secret; the secret itself is not
+ * stored. An invitation is limited by an expiry time and a use count.  Writers must hold
+ * invitation_lock(). */
 #ifndef HOLDFAST_TOOLS_CLI_SETUP_INVITATION_H
 #define HOLDFAST_TOOLS_CLI_SETUP_INVITATION_H
 
@@ -13,35 +14,37 @@
 #define INVITATION_ID_CHARS 8u
 
 struct invitation {
-    char name[64 + 1]; /* The digest in hexadecimal digits; people see INVITATION_ID_CHARS of it. */
+    /* Hex digest; its first INVITATION_ID_CHARS digits are the ID shown to users. */
+    char name[64 + 1];
     enum identity_kind kind;
-    int64_t ends_s;     /* Wall clock, since 1970. */
-    unsigned uses_left; /* Machines. */
+    int64_t ends_s;     /* Expiry, in Unix time. */
+    unsigned uses_left; /* Number of hosts that may still join. */
 };
 
-/* Keep others from changing any; blocks while they do.
+/* Lock the invitations directory exclusively, blocking if necessary.
  *
- * @dir: made if it is missing.
- * Return: a descriptor, to be closed; negative errno. */
+ * @dir: created if it is missing.
+ * Return: a descriptor to close for unlocking, or a negative errno. */
 int invitation_lock(const char *dir);
 
-/* Write one.  Return: 0; negative errno. */
+/* Write an invitation atomically.  Return: 0 or a negative errno. */
 int invitation_save(const char *dir, const struct invitation *invitation);
 
-/* Name it by its secret. */
+/* Set the invitation's name to the digest of `secret`. */
 void invitation_set_name(struct invitation *invitation, const uint8_t secret[JOIN_SECRET_BYTES]);
 
-/* That of this secret, though it may have ended.  Return: 0; -ENOENT; other negative errno. */
+/* Load the invitation for `secret`, even if expired.  Return: 0, -ENOENT or another negative errno.
+ */
 int invitation_find(const char *dir,
                     const uint8_t secret[JOIN_SECRET_BYTES],
                     struct invitation *ret);
 
 void invitation_end(const char *dir, const struct invitation *invitation);
 
-/* All that are open, in the order of their names; those that ended long ago are removed.
+/* List the unexpired invitations in name order, and delete those that expired over a day ago.
  *
- * @ret: room for INVITATIONS_MAX.
- * Return: how many. */
+ * @ret: array of INVITATIONS_MAX entries.
+ * Return: the number of entries filled. */
 unsigned invitation_list(const char *dir, int64_t now_s, struct invitation *ret);
 
 #endif

@@ -1,4 +1,4 @@
-/* cluster invite: join words, made, listed and ended. */
+/* `holdfast cluster invite`: creates, lists and revokes join tokens. */
 #include "tools/cli/setup/invite.h"
 #include "tools/cli/setup/admission.h"
 
@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #define FOR_MS     3600000u
-#define USES_NODE  2u /* One machine has made the cluster: that makes three. */
+#define USES_NODE  2u /* Makes three nodes, including the first. */
 #define USES_MOUNT 100u
 
 static int64_t now_s(void)
@@ -32,7 +32,7 @@ int invite_address(const struct machine_node *node, struct address *ret)
     return EXIT_DONE;
 }
 
-/* ---- Making ------------------------------------------------------------------------------------- */
+/* ---- Creating tokens ----------------------------------------------------------------------- */
 
 static int fill_word(const struct machine_node *node, struct join_word *word)
 {
@@ -109,7 +109,7 @@ void invite_print(const json_t *invitation)
     const char *kind = json_string_value(json_object_get(invitation, "kind"));
     const char *word = json_string_value(json_object_get(invitation, "word"));
     json_int_t uses = json_integer_value(json_object_get(invitation, "uses_left"));
-    const char *quote = word[0] == '[' ? "'" : ""; /* Shells look for files by brackets. */
+    const char *quote = word[0] == '[' ? "'" : ""; /* Shells treat IPv6 brackets as a glob. */
     (void)printf("\nOn %s, type as root (on up to %lld, until %s):\n\n"
                  "    holdfast cluster join %s%s%s\n",
                  strcmp(kind, "node") == 0 ? "machines that are to be nodes and keep the locks"
@@ -122,7 +122,7 @@ int invite_serve(void)
 {
     const char *const argv[] = {"systemctl", "start", "holdfast-invitations", NULL};
     if (!machine_has_systemd()) {
-        (void)fflush(stdout); /* It is about what stands there. */
+        (void)fflush(stdout); /* The notice must follow the join commands. */
         (void)fprintf(stderr,
                       "\nsystemd does not run here.  So that others can join, type: holdfast "
                       "cluster serve\n");
@@ -135,7 +135,7 @@ int invite_serve(void)
                     "holdfast cluster serve");
 }
 
-/* ---- The others --------------------------------------------------------------------------------- */
+/* ---- Listing and revoking ------------------------------------------------------------------ */
 
 static int print_list(const struct cli *cli, const struct invitation *all, unsigned n)
 {
@@ -175,7 +175,7 @@ static int end_one(const char *dir, const struct invitation *all, unsigned n, co
                     id);
 }
 
-/* --list or --end. */
+/* Handle --list and --end. */
 static int look_after(const struct cli *cli)
 {
     struct invitation all[INVITATIONS_MAX];

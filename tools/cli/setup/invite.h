@@ -1,4 +1,4 @@
-/* Inviting machines, on a node that has the authority: for `cluster create` and `cluster invite`. */
+/* Creates join tokens on the host that has the CA, for `cluster create` and `cluster invite`. */
 #ifndef HOLDFAST_TOOLS_CLI_SETUP_INVITE_H
 #define HOLDFAST_TOOLS_CLI_SETUP_INVITE_H
 
@@ -7,22 +7,22 @@
 #include "raftstore/base/address.h"
 #include "raftstore/tls/identity.h"
 
-/* Make a join word for nodes or mounts, by the options --for and --uses.
+/* Create a join token for nodes or mounts, limited by --for and --uses.
  *
- * @ret: what it is, as JSON (holdfast-json(5)); the caller's.
- * Return: EXIT_DONE; else a sentence is printed. */
+ * @ret: receives its JSON description (holdfast-json(5)), which the caller owns.
+ * Return: EXIT_DONE, or another exit code after printing an error. */
 int invite_make(const struct cli *cli,
                 const struct machine_node *node,
                 enum identity_kind kind,
                 json_t **ret);
 
-/* Say what is to be typed on the other machines. */
+/* Print the join command to run on the other hosts. */
 void invite_print(const json_t *invitation);
 
-/* Have joins answered while there are invitations: by the service, or the user is told what to type. */
+/* Start the service that accepts joins.  Without systemd, print how to start it manually. */
 int invite_serve(void);
 
-/* Where this node answers them. */
+/* Compute the address at which this host accepts joins: the node's client port plus one. */
 int invite_address(const struct machine_node *node, struct address *ret);
 
 #endif

@@ -1,4 +1,4 @@
-/* cluster join: this machine becomes what a join word says. */
+/* `holdfast cluster join TOKEN`: sets up this host as a node or as a mount-only client. */
 #include "tools/cli/setup/join.h"
 #include "tools/cli/admin/members.h"
 #include "tools/cli/setup/admission.h"
@@ -19,9 +19,9 @@
 #include <unistd.h>
 
 #define CONNECT_MS    5000
-#define ANSWER_MS     40000 /* The other side may have to wait for its cluster. */
+#define ANSWER_MS     40000 /* The join server may have to wait for its cluster. */
 #define CHANGE_MS     60000
-#define PART_MS       15000 /* Whoever was started just now takes part by then, however busy. */
+#define PART_MS       15000 /* Time allowed for a newly started node to apply a log entry. */
 #define PART_POLL_MS  100
 #define KEY_BYTES_MAX 65536
 #define VOTERS_MAX    7u
@@ -30,10 +30,10 @@
 struct join {
     struct cli *cli;
     struct join_word word;
-    char *inviter; /* Owned: HOST:PORT. */
+    char *inviter; /* Owned: HOST:PORT of the join server. */
 };
 
-/* ---- The way there ------------------------------------------------------------------------------ */
+/* ---- Connecting ---------------------------------------------------------------------------- */
 
 struct dial {
     bool done;
@@ -64,7 +64,9 @@ static int fail_dial(const struct join *j, int status)
                     j->inviter, names_error_text(status));
 }
 
-/* @ret_near: by which address we came there; owned.  Return: EXIT_DONE; else a sentence is printed. */
+/* Connect to the join server.  Return: an exit code; errors are printed.
+ *
+ * @ret_near: receives the local address of the connection, which the caller frees. */
 static int dial(const struct join *j, int *ret_fd, char **ret_near)
 {
     struct dial d = {.fd = -1};
@@ -87,7 +89,7 @@ static int dial(const struct join *j, int *ret_fd, char **ret_near)
     return EXIT_DONE;
 }
 
-/* ---- Asking to be let in ------------------------------------------------------------------------ */
+/* ---- Join request -------------------------------------------------------------------------- */
 
 static const char *tls_dir(const struct join *j)
 {
@@ -126,9 +128,9 @@ static int read_answer(const struct join *j, struct buf *answer, json_t **ret)
     return EXIT_DONE;
 }
 
-/* A machine has one key, for its node and for its mount: who has the node's may do all that the mount may.
- *
- * @from, @to: directories of certificates.  A key in `to` without a certificate was refused one, and goes. */
+/* Copy the private key between two certificate directories.  A host's node and mount share one key,
+ * which is safe because a node has all the rights of a mount.  A key in `to` that has no
+ * certificate is left over from a rejected join and is replaced. */
 static int share_key(const char *from, const char *to)
 {
     struct buf key = BUF_INIT;
@@ -136,7 +138,7 @@ static int share_key(const char *from, const char *to)
     char *crt = xasprintf("%s/tls.crt", to);
     int code = machine_make_dir(to, 0700);
     if (access(crt, F_OK) < 0)
-        (void)unlink(target); /* Else machine_write() tells. */
+        (void)unlink(target); /* On failure, machine_write() reports the error. */
     if (code == EXIT_DONE && text_file_read(source, KEY_BYTES_MAX, &key) < 0)
         code = cli_fail(EXIT_CANT_WRITE, "%s can't be read", source);
     if (code == EXIT_DONE)
@@ -150,7 +152,7 @@ static int share_key(const char *from, const char *to)
     return code;
 }
 
-/* The request for certificates.  Where there is a mount, the node that comes takes its key. */
+/* Create the certificate signing request.  A new node reuses the key of an existing mount. */
 static int make_request(const struct join *j, struct buf *ret_request)
 {
     int code = EXIT_DONE;
@@ -159,7 +161,8 @@ static int make_request(const struct join *j, struct buf *ret_request)
     return code == EXIT_DONE ? machine_request(tls_dir(j), ret_request) : code;
 }
 
-/* @ret_answer: the caller's.  @ret_authority: PEM. */
+/* Send the join request.  The caller owns the response.  @ret_authority: the CA certificate, in
+ * PEM. */
 static int ask(const struct join *j,
                json_t **ret_answer,
                struct buf *ret_authority,
@@ -195,9 +198,9 @@ static int ask(const struct join *j,
     return code;
 }
 
-/* ---- What comes of it --------------------------------------------------------------------------- */
+/* ---- Applying the response ----------------------------------------------------------------- */
 
-/* Does this directory's certificate come from the authority that the word names? */
+/* Return true if the CA certificate in `dir` matches the join token's fingerprint. */
 static bool is_same_cluster(const struct join *j, const char *dir)
 {
     uint8_t fingerprint[FINGERPRINT_BYTES];
@@ -220,9 +223,10 @@ static int write_certificate(const json_t *answer,
     return machine_write_tls(dir, bytes_str(crt), bytes_of(authority->data, authority->size));
 }
 
-/* Members as a node's options have them, ended by NULL; and their addresses for clients, with commas between.
+/* Return the response's members as a NULL-terminated list of ID=RAFT,CLIENT, for free_members().
  *
- * @own: this node, in the same form, and its id; NULL = it is none. */
+ * @own: this host's node in that form, replacing member `own_id`; NULL for a mount-only host.
+ * @ret_clients: receives the other members' client addresses, comma-separated. */
 static char **
 members_of(const json_t *answer, const char *own, json_int_t own_id, char **ret_clients)
 {
@@ -257,14 +261,14 @@ static void free_members(char **members, char *clients)
     free(clients);
 }
 
-/* What must be the same on all nodes: a text, if the answer has it. */
+/* Write a file that all nodes share, if the response includes it. */
 static int write_shared(const json_t *answer, const char *name, const char *path)
 {
     const char *text = json_string_value(json_object_get(answer, name));
     return text != NULL ? machine_write(path, text, strlen(text), 0644) : EXIT_DONE;
 }
 
-/* All that a node is by files. */
+/* Write the node's certificates, shared files, data directory and node.conf. */
 static int write_node(const json_t *answer,
                       const struct buf *authority,
                       const char *raft,
@@ -297,9 +301,9 @@ static int write_node(const json_t *answer,
     return code;
 }
 
-/* ---- A node among others ------------------------------------------------------------------------ */
+/* ---- Membership ---------------------------------------------------------------------------- */
 
-/* Does it say that it would take a vote?  Some are to stay standbys, as those of another region. */
+/* Return true if the standby accepts automatic promotion.  Those in another region may opt out. */
 static bool wants_vote(struct cli *cli, const struct member *m)
 {
     struct survey *s = survey_ask(cli, m->client);
@@ -310,7 +314,8 @@ static bool wants_vote(struct cli *cli, const struct member *m)
     return wants;
 }
 
-/* Standbys that can be given a vote now. */
+/* Find the standbys that can be promoted now, and count the voters.  Return: the number of
+ * standbys. */
 static unsigned find_standbys(struct cli *cli,
                               const struct members *all,
                               uint64_t ret[MEMBERS_MAX],
@@ -327,8 +332,9 @@ static unsigned find_standbys(struct cli *cli,
     return n;
 }
 
-/* An odd number of voters: two more at a time, or one where somebody stopped half way.  Then the new node leads:
- * mounts that run have not heard of it, and learn all nodes from the one that leads. */
+/* Promote standbys so that the number of voters is odd: two at a time, or one after an interrupted
+ * attempt.  If this node was promoted, make it the leader.  Running mounts do not know it yet, and
+ * so they fetch the full member list. */
 static int vote(struct cli *cli, uint64_t own_id)
 {
     struct members all;
@@ -350,7 +356,7 @@ static int vote(struct cli *cli, uint64_t own_id)
     return code;
 }
 
-/* With a policy a node need not be allowed to change members. */
+/* Explain how to add the node manually when the policy forbids it to change the membership. */
 static int fail_policy(const struct member *own)
 {
     return cli_fail(
@@ -360,7 +366,7 @@ static int fail_policy(const struct member *own)
         own->id, own->raft, own->client);
 }
 
-/* @ret_own: the node as the cluster has it; its role is -1 if it is no member. */
+/* Look up this host's node in the member list.  ret_own->role is -1 if it is not a member. */
 static int find_own(struct cli *cli, const struct machine_node *node, struct member *ret_own)
 {
     struct members all;
@@ -374,8 +380,9 @@ static int find_own(struct cli *cli, const struct machine_node *node, struct mem
     return status == 0 ? EXIT_DONE : cli_fail_status(cli, status, "cluster join", NULL);
 }
 
-/* Of a member.  The others refuse one that has lost its data, and it ends a moment after its start; but until then it
- * answers, and the leader may have heard of it not long ago. */
+/* Wait until an existing member has applied a log entry.  A node that lost its data is rejected by
+ * its peers and exits soon after starting, but until then it responds, and the leader's last
+ * contact with it may be recent. */
 static int need_part(struct cli *cli, const struct machine_node *node)
 {
     uint64_t end_ns = clock_mono_ns(clock_system()) + PART_MS * NS_PER_MS;
@@ -425,7 +432,7 @@ static int become_member(struct cli *cli, const struct machine_node *node, bool 
     if (code == EXIT_DONE && !node->standby)
         code = vote(cli, node->id);
     if (code == EXIT_NOT_ALLOWED)
-        code = EXIT_DONE; /* It has been said, and the node is of use as a standby. */
+        code = EXIT_DONE; /* The denial was reported, and the node works as a standby. */
     if (code == EXIT_DONE)
         code = find_own(cli, node, &own);
     *ret_votes = code == EXIT_DONE && own.role == HF__MEMBER__ROLE__VOTER;
@@ -464,14 +471,14 @@ int join_start_node(struct cli *cli)
     if (code == EXIT_DONE && cli->json)
         code = print_json(json_pack("{s:I, s:b, s:s}", "id", (json_int_t)node.id, "voter",
                                     (int)votes, "mount", MACHINE_LOCKS));
-    cli->tls_dir = NULL; /* It is the node's. */
+    cli->tls_dir = NULL; /* Borrowed from `node`, which is freed next. */
     machine_node_deinit(&node);
     return code;
 }
 
-/* ---- The two kinds ------------------------------------------------------------------------------ */
+/* ---- Joining as a node or a mount ---------------------------------------------------------- */
 
-/* @is_there: it has been let in before, and only the rest is missing, if anything. */
+/* Join as a node.  @is_there: the host is already admitted, so only the remaining steps are run. */
 static int join_as_node(struct join *j, bool is_there)
 {
     struct buf authority = BUF_INIT;

@@ -1,32 +1,33 @@
-/* `holdfast cluster join`: by a word (join.c), or from another cluster of the same authority
- * (rejoin.c). */
+/* `holdfast cluster join`: joins with a token (join.c), or moves a node to another cluster that has
+ * the same CA (rejoin.c). */
 #ifndef HOLDFAST_TOOLS_CLI_SETUP_JOIN_H
 #define HOLDFAST_TOOLS_CLI_SETUP_JOIN_H
 
 #include "tools/cli/setup/host.h"
 #include "tools/cli/status/query_nodes.h"
 
-/* Start this machine's node as node.conf has it, make it a member, give it a vote if that is due, and mount the
- * locks.  What is done already is left as it is.
+/* Start the node in node.conf, add it to the cluster, promote it if appropriate, and mount /locks.
+ * Completed steps are skipped.
  *
- * Return: EXIT_DONE; else a sentence is printed. */
+ * Return: EXIT_DONE, or another exit code after printing an error. */
 int join_start_node(struct cli *cli);
 
-/* Bring this machine's node into the cluster of the node that answers there.
+/* Move this host's node to another cluster.
  *
- * @address: HOST:PORT, for clients. */
+ * @address: client address (HOST:PORT) of a node in that cluster. */
 int join_change(struct cli *cli, const char *address);
 
-/* Does anybody listen where this machine's node is for clients?  Known at once, unlike from one that is asked. */
+/* Return true if the node's client port accepts connections.  For a stopped node this fails
+ * immediately, whereas a query would wait for its timeout. */
 bool join_node_runs(const struct machine_node *node);
 
-/* Ask all members of the cluster that this machine's node belongs to, as that node knows them.
+/* Query the status of every member that this host's node knows of.
  *
- * @ret: owned; NULL: the node does not answer.  Its `majority` says whether that cluster works.
- * Return: EXIT_DONE; else a sentence is printed. */
+ * @ret: receives an owned result, or NULL if the node does not respond or has no members.
+ * Return: EXIT_DONE, or another exit code after printing an error. */
 int join_survey(struct cli *cli, const struct machine_node *node, struct survey **ret);
 
-/* That of a node; NULL: it is not known. */
+/* Return the entry of node `id`, or NULL if that node did not respond. */
 const struct survey_node *survey_find(const struct survey *s, uint64_t id);
 
 #endif

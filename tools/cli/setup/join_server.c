@@ -1,7 +1,8 @@
-/* cluster serve: the network around admission.h.
+/* `holdfast cluster serve`: the network server for join requests, which admission.h decides.
  *
- * Each machine that joins gets a process of its own, which ends after seconds, so that none holds up the others and
- * what it sends can harm no more than that.  Only so many of them run at once; further ones wait in line. */
+ * Each connection gets a short-lived child process, so a slow or malicious client cannot stall or
+ * crash the server.  At most CHILDREN_MAX run concurrently; further connections wait in the listen
+ * backlog. */
 #include "tools/cli/admin/members.h"
 #include "tools/cli/setup/admission.h"
 #include "tools/cli/setup/invite.h"
@@ -28,18 +29,17 @@
 #define ANSWER_MS    5000
 #define V4_IN_V6     "::ffff:"
 #define MEMBERS_MS   10000
-#define ALL_S        60 /* Whatever hangs: the process ends then. */
-#define REFUSED_S                                                                                  \
-    1 /* So much later a refusal is told: who guesses gets nowhere, and no flood of log lines. */
+#define ALL_S        60 /* Hard time limit for a child process. */
+#define REFUSED_S    1  /* Delay before a rejection, to limit guessing and log flooding. */
 
 #define SHARED_BYTES_MAX (1024u * 1024u)
 
-/* ---- One machine -------------------------------------------------------------------------------- */
+/* ---- Handling one connection --------------------------------------------------------------- */
 
-/* Each node judges its clients by itself, so all must have the same policy, and the same list of revoked
- * certificates.
+/* Read the policy and the certificate revocation list.  Each node authorizes clients independently,
+ * so all nodes need the same copies.
  *
- * Return: NULL: a file can't be read, as a sentence says. */
+ * Return: NULL with *ret_message set on failure. */
 static json_t *read_shared(void *arg, char **ret_message)
 {
     const struct machine_node *node = arg;
@@ -91,7 +91,7 @@ static json_t *ask_members(void *arg, char **ret_message)
         *ret_message =
             xstrdup("the cluster does not answer the inviting machine: 'holdfast status' there "
                     "says more.  Then type the same again");
-    return list; /* The process ends soon, and the client with it. */
+    return list; /* The child process exits soon, so the client is not closed. */
 }
 
 static bool resolves(void *arg, const char *host)
@@ -104,7 +104,7 @@ static bool resolves(void *arg, const char *host)
     return rv == 0;
 }
 
-/* Later starts of this machine's mount must find the new node, too. */
+/* Add the new node to this host's mount configuration, for the mount's next start. */
 static void learn(const json_t *o)
 {
     const char *client = json_string_value(json_object_get(o, "client"));
@@ -114,7 +114,7 @@ static void learn(const json_t *o)
 
 static void answer(int fd, const char *from)
 {
-    struct machine_node node; /* Read anew: it may have got a policy since the last one. */
+    struct machine_node node; /* Reread for each join, because a policy may have been added. */
     if (machine_read_node(&node) < 0)
         return;
     struct admission admission = {.dir = MACHINE_AUTHORITY,
@@ -149,9 +149,9 @@ static void answer(int fd, const char *from)
     learn(asked);
 }
 
-/* ---- All of them -------------------------------------------------------------------------------- */
+/* ---- Accepting connections ----------------------------------------------------------------- */
 
-/* On all addresses: by which of them others come, only they know. */
+/* Listen on all addresses, because the server cannot know which one the joining hosts use. */
 static int listen_at(uint16_t port)
 {
     struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(port)};
@@ -185,7 +185,7 @@ static void accept_one(int listener, unsigned *n_children)
     char from[INET6_ADDRSTRLEN + 1] = "?";
     int fd = accept4(listener, (struct sockaddr *)&address, &size, SOCK_CLOEXEC);
     if (fd < 0)
-        return; /* It has gone again, or there are too many descriptors: the next look will tell. */
+        return; /* The client is gone or descriptors ran out; the next poll retries. */
     (void)getnameinfo((const struct sockaddr *)&address, size, from, sizeof from, NULL, 0,
                       NI_NUMERICHOST);
     bool is_v4 = strncmp(from, V4_IN_V6, strlen(V4_IN_V6)) == 0;
@@ -201,7 +201,8 @@ static void accept_one(int listener, unsigned *n_children)
     (void)close(fd);
 }
 
-/* Is there a word that is good, or was until it was used up?  Such a one may have to be answered again. */
+/* Return true if an unexpired invitation exists.  A used-up one counts, because its host may retry.
+ */
 static bool is_wanted(void)
 {
     struct invitation all[INVITATIONS_MAX];

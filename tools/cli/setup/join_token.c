@@ -8,7 +8,7 @@
 #define BYTES       (BODY_BYTES + 2u)
 #define N_SYMBOLS   (BYTES * 8u / 5u)
 #define GROUP       8u
-#define KIND_NODE   1u /* Others may follow: they are wrong words for this version. */
+#define KIND_NODE   1u /* Other values are reserved for later versions. */
 #define KIND_MOUNT  2u
 #define NOT_A_WORD  "it is no join word: HOST:PORT/ and 56 letters and digits"
 #define IS_MISTYPED "there is a typing error in it: copy the whole word again"
@@ -51,7 +51,7 @@ char *join_word_format(const struct join_word *word, char out[JOIN_WORD_BYTES])
     return out;
 }
 
-/* Return: 0 to 31; -1: it is none. */
+/* Return the value of a base 32 character, or -1 if it is invalid. */
 static int value_of(char c)
 {
     const char upper = (char)(c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c);
@@ -63,7 +63,7 @@ static int value_of(char c)
     return found != NULL ? (int)(found - SYMBOLS) : -1;
 }
 
-/* @slash: what follows the address. */
+/* Decode the characters after `slash`.  Return: NULL, or a static error message. */
 static const char *read_bytes(const char *slash, uint8_t out[BYTES])
 {
     unsigned bits = 0, n_bits = 0, n = 0, n_symbols = 0;

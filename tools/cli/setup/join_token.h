@@ -1,10 +1,10 @@
-/* Join words: what a new machine is told by whoever runs the cluster.  Pure.
+/* Encodes and parses join tokens, which let a new host join a cluster.  Performs no I/O.
  *
- *     a:7101/04XK2M8Q-...                 HOST:PORT/ and 56 letters and digits
+ *     a:7101/04XK2M8Q-...                 HOST:PORT/ and 56 letters or digits
  *
- * These are Crockford's base 32, in which nothing looks like another one, of 35 bytes: what the machine is to be,
- * the fingerprint of the authority that it may trust, a secret that lets it in, and a CRC-16 of all that.  The
- * latter finds any one wrong letter, and any two that were swapped, before anything is sent. */
+ * The characters encode 35 bytes in Crockford's base 32: the host's role, the fingerprint of the CA
+ * to trust, a secret, and a CRC-16.  The CRC detects any single wrong character or transposition
+ * before anything is sent. */
 #ifndef HOLDFAST_TOOLS_CLI_SETUP_JOIN_TOKEN_H
 #define HOLDFAST_TOOLS_CLI_SETUP_JOIN_TOKEN_H
 
@@ -13,18 +13,18 @@
 #include "raftstore/tls/identity.h"
 
 #define JOIN_SECRET_BYTES 16u
-#define JOIN_WORD_BYTES   400u /* Its text, with the address and the NUL. */
+#define JOIN_WORD_BYTES   400u /* Buffer size for a token, including its address and NUL. */
 
 struct join_word {
-    struct address address;  /* Where joins are answered. */
-    enum identity_kind kind; /* NODE or MOUNT. */
+    struct address address;  /* Address of the join server. */
+    enum identity_kind kind; /* IDENTITY_NODE or IDENTITY_MOUNT. */
     uint8_t fingerprint[FINGERPRINT_BYTES];
     uint8_t secret[JOIN_SECRET_BYTES];
 };
 
 char *join_word_format(const struct join_word *word, char out[JOIN_WORD_BYTES]);
 
-/* Return: NULL; or what is wrong with it, valid for ever. */
+/* Parse a join token.  Return: NULL on success, or a static error message. */
 const char *join_word_parse(const char *text, struct join_word *ret);
 
 #endif

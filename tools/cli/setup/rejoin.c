@@ -1,5 +1,6 @@
-/* cluster join HOST:PORT: a machine that has a node changes over to another cluster of the same authority, as one
- * that has taken over from its own.  It keeps its certificates and its id, which that cluster has never seen. */
+/* `holdfast cluster join HOST:PORT`: moves this host's node to another cluster with the same CA,
+ * typically after a take-over.  The node keeps its certificates and its ID, which is new to that
+ * cluster. */
 #include "tools/cli/core/probe.h"
 #include "tools/cli/setup/join.h"
 #include "tools/cli/status/query_nodes.h"
@@ -41,9 +42,10 @@ int join_survey(struct cli *cli, const struct machine_node *node, struct survey 
     return is_member ? survey_make(cli, "cluster", ret) : EXIT_DONE;
 }
 
-/* Is this node one of that cluster already, or waits to be added?  Then its data must stay.
+/* Set *ret_is_there if the node already belongs to the target cluster or is waiting to be added.
+ * In that case its data must be kept.
  *
- * Return: EXIT_REFUSED: another node has its id there; a sentence is printed. */
+ * Return: EXIT_REFUSED, after printing an error, if another member has the node's ID. */
 static int find_place(struct cli *cli,
                       const struct machine_node *node,
                       const struct survey_node *there,
@@ -71,7 +73,8 @@ static int find_place(struct cli *cli,
     return EXIT_DONE;
 }
 
-/* Nobody leaves a cluster that works without its knowledge: it would count on this node. */
+/* Refuse to leave a cluster that still has a quorum, because it would keep counting on this node.
+ */
 static int need_end(struct cli *cli, const struct machine_node *node)
 {
     struct survey *s;
@@ -90,7 +93,9 @@ static int need_end(struct cli *cli, const struct machine_node *node)
     return code;
 }
 
-/* Its options: the members there, and itself.  @ret_clients: their addresses for clients; owned. */
+/* Write the target cluster's members and this node to node.conf.
+ *
+ * @ret_clients: receives their client addresses, which the caller frees. */
 static int change_options(const struct cli *cli,
                           const struct machine_node *node,
                           const Hf__QueryReply *there,
@@ -124,7 +129,7 @@ static int change(struct cli *cli, const struct machine_node *node, const struct
     int code = need_end(cli, node);
     if (code == EXIT_DONE)
         code = machine_stop_node(node);
-    if (code == EXIT_DONE) /* Before the data: with these options no node begins a cluster. */
+    if (code == EXIT_DONE) /* Change the options first, so that an empty node cannot bootstrap. */
         code = change_options(cli, node, there->reply, &clients);
     if (code == EXIT_DONE)
         code = machine_data_leave(&aside);
@@ -180,7 +185,7 @@ int join_change(struct cli *cli, const char *address)
     if (code == EXIT_DONE && !is_there)
         code = change(cli, &node, there);
     survey_free(s);
-    cli->tls_dir = NULL; /* It is the node's. */
+    cli->tls_dir = NULL; /* Borrowed from `node`, which is freed next. */
     machine_node_deinit(&node);
     return code == EXIT_DONE ? join_start_node(cli) : code;
 }

@@ -1,10 +1,11 @@
-/* cluster take-over: a cluster that is out of reach goes on here, from what this machine's node knows.
+/* `holdfast cluster take-over`: starts a new cluster from this host's node after the quorum is
+ * lost.
  *
- *     ask everybody --> is it sure that the others are off? --> stop the node --> make a new cluster's data, which
- *     waits for the holders of old locks --> are the others still silent? --> put it in its place --> start
+ *     query all members --> confirm that the others are off --> stop the node --> create the new
+ *     data, waiting for old locks to expire --> check the others again --> swap the data --> start
  *
- * Until the new data is in its place nothing has changed, and an interrupted try begins anew.  From then on
- * the next try goes on (host_data.c). */
+ * Until the new data is complete, an interrupted attempt starts over.  After that, the next attempt
+ * resumes (see host_data.c). */
 #include "tools/cli/core/probe.h"
 #include "tools/cli/setup/join.h"
 #include "tools/cli/status/query_nodes.h"
@@ -20,12 +21,13 @@ struct take_over {
     struct cli *cli;
     struct machine_node node;
     struct survey *survey; /* Owned. */
-    char *others;          /* Owned: their addresses, with commas between; NULL = none. */
+    char *others; /* Owned: comma-separated client addresses of the other members; NULL = none. */
 };
 
-/* ---- Who is there, and who knows most ------------------------------------------------------------ */
+/* ---- Safety checks ------------------------------------------------------------------------- */
 
-/* Return: > 0: a's log has what b's has not, as the nodes themselves compare them. */
+/* Compare two nodes' logs by Raft's election rule.  Return: positive if a's log is more up to date.
+ */
 static int compare(const Hf__Status *a, const Hf__Status *b)
 {
     uint64_t term_a = survey_metric(a, "last_term"), term_b = survey_metric(b, "last_term");
@@ -83,9 +85,9 @@ static int judge(const struct take_over *t)
     return EXIT_DONE;
 }
 
-/* ---- What is to be known before ------------------------------------------------------------------ */
+/* ---- Confirmation -------------------------------------------------------------------------- */
 
-/* Print the members of one role that don't answer.  Return: how many. */
+/* Print the unreachable members with the given role.  Return: their number. */
 static unsigned print_silent(const struct take_over *t, Hf__Member__Role role, const char *heading)
 {
     const Hf__QueryReply *own = survey_find(t->survey, t->node.id)->reply;
@@ -105,7 +107,7 @@ static void print_age(const struct take_over *t)
 {
     uint64_t ms = survey_metric(survey_find(t->survey, t->node.id)->status, "leader_heard_ms");
     char age[32];
-    if (ms != 0) /* Else not since it was started. */
+    if (ms != 0) /* 0 means no contact with a leader since startup. */
         (void)printf("It has heard nothing of a leader for %s.\n",
                      text_of_duration(ms / 1000 * 1000, age));
 }
@@ -140,9 +142,9 @@ static int confirm(const struct take_over *t)
                     "all that uses the locks");
 }
 
-/* ---- Doing it ------------------------------------------------------------------------------------ */
+/* ---- Take-over ----------------------------------------------------------------------------- */
 
-/* Those of these addresses at which somebody listens, with commas between; owned.  NULL: none. */
+/* Return the comma-separated addresses that accept connections, or NULL.  The caller frees them. */
 static char *find_listeners(const char *addresses)
 {
     struct probe *probes[SURVEY_NODES_MAX];
@@ -162,7 +164,8 @@ static char *find_listeners(const char *addresses)
     return (char *)found.data;
 }
 
-/* Of two standbys only one may take over: each stops its node for that. */
+/* Fail if a standby has stopped since the first query.  Only one standby may take over, and
+ * stopping its node is how each one starts. */
 static int need_standbys(const struct take_over *t, const struct survey *now)
 {
     for (unsigned i = 0; t->survey != NULL && i < t->survey->n; i++) {
@@ -177,7 +180,7 @@ static int need_standbys(const struct take_over *t, const struct survey *now)
     return EXIT_DONE;
 }
 
-/* Old voters may have come back since they were asked, and a standby have one that took over. */
+/* Fail if a voter responds: either an old voter is back, or another standby has taken over. */
 static int need_silence(const struct take_over *t)
 {
     char *listeners = t->others != NULL ? find_listeners(t->others) : NULL;
@@ -195,9 +198,10 @@ static int need_silence(const struct take_over *t)
     return code;
 }
 
-/* Add the other members with or without a vote, as far as there is room.
+/* Append the other voters, or the other non-voters, up to MACHINE_MEMBERS_MAX.
  *
- * @members: as a node's options have them, owned.  @others: their addresses for clients. */
+ * @members: receives owned ID=RAFT,CLIENT strings.
+ * @others: receives the comma-separated client addresses. */
 static void
 add_others(const struct take_over *t, bool votes, char **members, unsigned *n, struct buf *others)
 {
@@ -212,7 +216,8 @@ add_others(const struct take_over *t, bool votes, char **members, unsigned *n, s
     }
 }
 
-/* The next try must know the members of now, too, and may find no node to ask. */
+/* Save the current members in node.conf, because a later attempt may have no running node to query.
+ */
 static int note_members(struct take_over *t)
 {
     char *members[MACHINE_MEMBERS_MAX + 1] = {NULL};
@@ -230,7 +235,7 @@ static int note_members(struct take_over *t)
     return code;
 }
 
-/* All up to the new data, which is complete then, but not in its place. */
+/* Run the checks and create the new data, without moving it into place. */
 static int prepare(struct take_over *t)
 {
     char wait[32];
@@ -245,7 +250,8 @@ static int prepare(struct take_over *t)
         code = confirm(t);
     if (code == EXIT_DONE)
         code = note_members(t);
-    cli_disconnect(t->cli); /* It looks after signals, which are to end all that follows. */
+    /* Removes the signal handlers, so that a signal aborts the next steps. */
+    cli_disconnect(t->cli);
     if (code != EXIT_DONE)
         return code;
     (void)snprintf(wait, sizeof wait, "%" PRIu64 "ms", t->cli->wait_ms);
@@ -262,8 +268,8 @@ static int prepare(struct take_over *t)
     return code;
 }
 
-/* An earlier try ended when the new data was complete.  If the node has run with it, others may have locks by it;
- * until then the old cluster must not be back. */
+/* Resume an attempt that was interrupted after the new data was complete.  If the node already runs
+ * with it, it may have granted locks.  Otherwise, check that the old cluster has not come back. */
 static int resume(struct take_over *t)
 {
     if (machine_data_is_changed() && join_node_runs(&t->node))
@@ -298,7 +304,7 @@ static int finish(struct take_over *t)
     int code = machine_data_change();
     if (code == EXIT_DONE)
         code = machine_start_node(&t->node);
-    if (code == EXIT_DONE) /* Not earlier: see resume(). */
+    if (code == EXIT_DONE) /* Do this only now: resume() needs the old member list. */
         code = machine_set_members(members, false);
     if (code == EXIT_DONE)
         machine_mount_change(t->node.client);
@@ -345,7 +351,7 @@ int cli_cluster_take_over(struct cli *cli, int n, char **words)
         code = finish(&t);
     if (t.survey != NULL)
         survey_free(t.survey);
-    cli->tls_dir = NULL; /* It is the node's. */
+    cli->tls_dir = NULL; /* Borrowed from t.node, which is freed next. */
     free(t.others);
     machine_node_deinit(&t.node);
     return code;

@@ -1,5 +1,5 @@
-/* cluster level: what all nodes know, so that the cluster uses it (raftstore/wire/level.h); and an
- * operator's wish to keep it, which each node remembers for itself. */
+/* `holdfast cluster level`: shows the cluster's feature level (raftstore/wire/level.h), and holds
+ * or releases it.  Each node stores the hold separately. */
 #include "tools/cli/status/query_nodes.h"
 
 #include <errno.h>
@@ -51,10 +51,10 @@ static void print_level(const struct survey *s)
     survey_print_level(s);
 }
 
-/* Say what each node did.
+/* Print each node's response to --hold or --release.
  *
- * @ret_n_done: so many did it.
- * Return: the first that should have done it and did not; NULL: none. */
+ * @ret_n_done: receives the number of nodes that applied the request.
+ * Return: the first node that failed, or NULL. */
 static const struct survey_node *
 print_told(const struct cli *cli, const struct survey *s, unsigned *ret_n_done)
 {
@@ -86,7 +86,7 @@ print_told(const struct cli *cli, const struct survey *s, unsigned *ret_n_done)
     return failed;
 }
 
-/* One node that holds is enough; to let the level rise it takes all. */
+/* Send --hold or --release to all nodes.  A hold needs one node to succeed; a release needs all. */
 static int tell(struct cli *cli, struct survey *s)
 {
     const char *what = cli->hold ? "cluster level --hold" : "cluster level --release";

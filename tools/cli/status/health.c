@@ -1,13 +1,13 @@
-/* Is a cluster well?  Judged by what its nodes said. */
+/* Evaluates cluster health from the nodes' status responses. */
 #include "tools/cli/status/query_nodes.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
-/* The same bounds as the alert rules' (packaging/prometheus). */
+/* These thresholds match the alert rules in packaging/prometheus. */
 #define DAY_S             INT64_C(86400)
-#define VERSIONS_MS       ((uint64_t)DAY_S * 1000) /* No upgrade takes so long. */
+#define VERSIONS_MS       ((uint64_t)DAY_S * 1000) /* Longer than any rolling upgrade. */
 #define DISK_FREE_BYTES   UINT64_C(1000000000)
 #define DISK_FREE_PERCENT 10
 #define LAG_ENTRIES       4096
@@ -44,14 +44,14 @@ bool survey_tables_differ(const struct survey *s)
     return false;
 }
 
-/* ---- Texts ------------------------------------------------------------------------------ */
+/* ---- Message helpers ----------------------------------------------------------------------- */
 
 static void add_text(struct buf *out, const char *text)
 {
     text_add(out, bytes_str(text));
 }
 
-/* "node 3", or its address while its number is not known. */
+/* Append "node ID", or the node's address if its ID is unknown. */
 static void add_name(struct buf *out, const struct survey_node *node)
 {
     char text[32];
@@ -66,7 +66,7 @@ static json_t *take_text(struct buf *text)
     return value;
 }
 
-/* ---- Level ------------------------------------------------------------------------------ */
+/* ---- Feature level ------------------------------------------------------------------------- */
 
 uint32_t survey_level(const struct survey *s)
 {
@@ -83,7 +83,7 @@ uint32_t survey_level_newest(const struct survey *s)
     return newest;
 }
 
-/* Return: false: this node does not keep it. */
+/* Append why `node` keeps the feature level below `newest`.  Return: false if it does not. */
 static bool add_keeper(struct buf *out, const struct survey_node *node, uint32_t newest)
 {
     const Hf__Status *status = node->status;
@@ -138,7 +138,8 @@ void survey_print_level(const struct survey *s)
 
 /* ---- Problems --------------------------------------------------------------------------- */
 
-/* @node: NULL = it is about all; else the sentence begins with its name. */
+/* Add a problem to `list`.  The message starts with the node's name; NULL means the whole cluster.
+ */
 static void __attribute__((format(printf, 4, 5)))
 add(json_t *list, const char *word, const struct survey_node *node, const char *format, ...)
 {
@@ -223,16 +224,17 @@ static void check_disk(const struct survey_node *node, json_t *list)
 {
     uint64_t free_bytes = survey_metric(node->status, "store_free_bytes");
     uint64_t size =
-        survey_metric(node->status, "store_size_bytes"); /* 0: 0.1.0 does not tell it. */
+        /* Version 0.1.0 does not report the size. */
+        survey_metric(node->status, "store_size_bytes");
     if (free_bytes == 0 && size == 0)
-        return; /* Not known; a full disk stops the node. */
+        return; /* Not reported; a node with a full disk would have stopped. */
     if (survey_disk_is_low(free_bytes, size))
         add(list, "disk", node, ": little room is left for its data: %" PRIu64 " MB",
             free_bytes / 1000000);
 }
 
-/* Since when two versions run beside each other is not known; but for so long at least as the
- * younger process of the two has run. */
+/* Report nodes that have run different versions for over a day.  The shorter of two nodes' uptimes
+ * is a lower bound for that period. */
 static void check_versions(const struct survey *s, json_t *list)
 {
     const struct survey_node *one = NULL, *other = NULL;

@@ -1,12 +1,13 @@
-/* member check: can the cluster do without a node?  For whoever stops one after the other. */
+/* `holdfast member check`: tests whether the cluster keeps its quorum if a node stops, for example
+ * during a rolling restart. */
 #include "tools/cli/status/query_nodes.h"
 
 #include <inttypes.h>
 
-#define LAG_ENTRIES 4096 /* As health.c has it. */
+#define LAG_ENTRIES 4096 /* Both thresholds match health.c. */
 #define SILENT_MS   3000
 
-/* Would this one's vote count if another node stopped now? */
+/* Return true if `node` is a connected, up-to-date voter that counts toward the quorum. */
 static bool is_fit(const struct survey_node *node, uint64_t committed)
 {
     return node->status != NULL && node->votes && !node->cut_off && node->silent_ms <= SILENT_MS &&

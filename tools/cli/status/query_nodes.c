@@ -38,14 +38,14 @@ static void nodes_of_client(struct survey *s, const struct cli *cli)
     for (unsigned i = 0; i < n; i++) {
         if (strncmp(known[i].address, "unix:", 5) == 0 &&
             strcmp(known[i].address + 5, cli->socket) == 0)
-            continue; /* The mount, which is no node. */
+            continue; /* Skip the mount's proxy socket. */
         struct survey_node *node = &s->nodes[s->n++];
         node->role = -1;
         (void)snprintf(node->address, sizeof node->address, "%s", known[i].address);
     }
 }
 
-/* Without a majority nobody can say who the members are: ask at the addresses that we know. */
+/* Add a node for each address.  Used when the member list is unavailable for lack of a quorum. */
 static void nodes_of_addresses(struct survey *s, const char *cluster)
 {
     char *list = xstrdup(cluster), *rest = list, *word;
@@ -67,8 +67,9 @@ static Hf__QueryReply *reply_copy(const Hf__QueryReply *reply)
     return copy;
 }
 
-/* Without a majority only addresses are known until a node has answered: it names them, and those of
- * nodes that don't answer. */
+/* Find the node for a member, by ID or else by address, and fill in a missing ID and role.  Without
+ * a quorum, nodes are known only by address until one responds.  Return: NULL if there is no match.
+ */
 static struct survey_node *name(struct survey *s, const Hf__Member *m)
 {
     struct survey_node *node = find(s, m->node_id);
@@ -82,7 +83,7 @@ static struct survey_node *name(struct survey *s, const Hf__Member *m)
     return node;
 }
 
-/* What a node says of the others: the leader knows whom it reaches. */
+/* Record one node's view of the members.  Only the leader's view of connectivity is used. */
 static void learn_members(struct survey_node *from, const Hf__QueryReply *reply)
 {
     struct survey *s = from->survey;
@@ -103,7 +104,7 @@ static void learn_members(struct survey_node *from, const Hf__QueryReply *reply)
         s->n_voters = n_voters;
 }
 
-/* The sentences of a client begin with the node that they are about, and so do the lines of the answer. */
+/* Strip the "ADDRESS: " prefix of a client error, because the output already names the node. */
 static const char *skip_address(const char *text, const char *address)
 {
     size_t n = strlen(address);
@@ -142,7 +143,7 @@ static void on_closed(void *arg)
     s->closed = --s->n_clients == 0;
 }
 
-/* @admin: what to ask for; NULL = its status. */
+/* Send a request to one node.  @admin: the request; NULL = query its status. */
 static void ask(struct cli *cli, struct survey_node *node, const Hf__Admin *admin)
 {
     Hf__Query query = HF__QUERY__INIT;
@@ -165,7 +166,7 @@ static void ask(struct cli *cli, struct survey_node *node, const Hf__Admin *admi
         node->survey->n_open++;
 }
 
-/* Wait for the answers, and close the clients. */
+/* Wait for all responses, then close the per-node clients. */
 static void finish(struct cli *cli, struct survey *s)
 {
     s->done = s->n_open == 0;
@@ -191,7 +192,7 @@ static void ask_all(struct cli *cli, struct survey *s)
     finish(cli, s);
 }
 
-/* Without a majority: ask those, too, of whom only the nodes that have answered know. */
+/* Without a quorum, also query the members that were discovered from other nodes' responses. */
 static void ask_others(struct cli *cli, struct survey *s)
 {
     unsigned n_known = s->n;
@@ -229,7 +230,7 @@ int survey_make(struct cli *cli, const char *what, struct survey **ret_survey)
     struct survey *s = xcalloc(1, sizeof *s);
     query.what = HF__QUERY__WHAT__MEMBERS;
     uint64_t end = cli->end_mono_ns;
-    if (!cli->timeout_given) /* A cluster without a leader is worth a quick answer too. */
+    if (!cli->timeout_given) /* Report a leaderless cluster quickly. */
         cli->end_mono_ns = clock_mono_ns(clock_system()) + 3 * NS_PER_S;
     int status = cli_query(cli, &query, on_members, s);
     cli->end_mono_ns = end;
@@ -263,7 +264,7 @@ void survey_tell(struct cli *cli,
         struct survey_node *node = &s->nodes[i];
         if (node->status == NULL || !fit(node))
             continue;
-        node->told = -ETIMEDOUT; /* Until it answers. */
+        node->told = -ETIMEDOUT; /* The response overwrites this. */
         ask(cli, node, &admin);
     }
     finish(cli, s);

@@ -1,7 +1,7 @@
-/* What the nodes of a cluster say of themselves, and what is wrong with it.
+/* Collects the status of every node in a cluster and evaluates the cluster's health.
  *
- * query_nodes.c asks every member itself, all at once, so that one that is down or cut off shows;
- * health.c judges the answers, and asks nobody. */
+ * query_nodes.c queries all members directly and concurrently, which reveals nodes that are down or
+ * partitioned.  health.c evaluates the responses without contacting any node. */
 #ifndef HOLDFAST_TOOLS_CLI_STATUS_QUERY_NODES_H
 #define HOLDFAST_TOOLS_CLI_STATUS_QUERY_NODES_H
 
@@ -11,46 +11,47 @@
 
 struct survey_node {
     struct survey *survey;
-    uint64_t id; /* 0 = not known: found by its address only. */
-    int role;    /* Hf__Member__Role; -1 = not known. */
+    uint64_t id; /* 0 if only the address is known. */
+    int role;    /* Hf__Member__Role; -1 = unknown. */
     char address[300];
-    struct client *client; /* While it is asked. */
-    Hf__QueryReply *reply; /* Owned: with the members as it sees them; NULL = no answer. */
-    Hf__Status *status;    /* In `reply`; NULL = no answer. */
-    char error[300];       /* Why there is none, or why it did not do what it was told. */
-    bool votes;            /* As it says itself. */
-    bool cut_off;          /* The leader knows levels, but not this node's: it is not connected. */
-    uint64_t silent_ms;    /* Since when the leader has heard nothing of it. */
-    int told;              /* What came of survey_tell(), as client_reply.status. */
+    struct client *client; /* Set while a request is in flight. */
+    Hf__QueryReply *reply; /* Owned: the node's status and member list; NULL = no response. */
+    Hf__Status *status;    /* Points into `reply`; NULL = no response. */
+    char error[300];       /* Error message of the last failed request. */
+    bool votes;            /* The node reports that it is a voter. */
+    bool cut_off;          /* The leader reports no connection to this node. */
+    uint64_t silent_ms;    /* Time since the leader last heard from this node. */
+    int told;              /* client_reply.status of the survey_tell() request. */
 };
 
 struct survey {
     struct survey_node nodes[SURVEY_NODES_MAX];
     unsigned n;
-    unsigned n_open; /* Not yet answered. */
+    unsigned n_open; /* Requests in flight. */
     unsigned n_clients;
     bool done;
     bool closed;
-    bool majority;     /* MEMBERS was answered. */
-    unsigned n_voters; /* As the nodes say; 0 = none said. */
+    bool majority;     /* The member query succeeded, so there is a quorum. */
+    unsigned n_voters; /* Number of voters that the nodes report; 0 = unknown. */
 };
 
 /* ---- query_nodes.c ----------------------------------------------------------------------------- */
 
-/* Ask all members for their status; without a majority those whose addresses we know.
+/* Query the status of all members or, without a quorum, of all known addresses.
  *
- * @ret_survey: for survey_free(); only with EXIT_DONE, and then at least one node has answered.
- * Return: EXIT_DONE; else a sentence about `what` is printed. */
+ * @ret_survey: set only on success, when at least one node has responded; free it with
+ * survey_free().
+ * Return: EXIT_DONE, or another exit code after printing an error about the operation `what`. */
 int survey_make(struct cli *cli, const char *what, struct survey **ret_survey);
 void survey_free(struct survey *s);
 
-/* Ask the nodes at these addresses for their status, and nobody else.
+/* Query the status of exactly the nodes at the comma-separated `addresses`.
  *
- * Return: owned; none of them need have answered. */
+ * Return: a result for survey_free(), even if no node responded. */
 struct survey *survey_ask(struct cli *cli, const char *addresses);
 
-/* Ask each node that has answered, and for which `fit` is true, for the same.  What came of it is
- * in its `told` and `error`. */
+/* Send an admin request to each node that has responded and satisfies `fit`.  The outcome is stored
+ * in the node's `admin_status` and `error`. */
 void survey_tell(struct cli *cli,
                  struct survey *s,
                  Hf__Admin__What what,
@@ -58,34 +59,36 @@ void survey_tell(struct cli *cli,
 
 /* ---- health.c ----------------------------------------------------------------------------- */
 
-/* The node whose counts are shown: the leader, else the one that has applied most; NULL: none. */
+/* Return the leader, or else the node with the highest applied index; NULL if none responded. */
 const struct survey_node *survey_best(const struct survey *s);
 
-/* Does a certificate end so soon that somebody has to know? */
+/* Warn when a certificate expires within this many seconds. */
 #define SURVEY_CERTIFICATE_S (INT64_C(14) * 86400)
 
-/* One of the figures without a place of their own in a status; 0 = the node does not tell it. */
+/* Return the named metric from a status response, or 0 if the node does not report it. */
 uint64_t survey_metric(const Hf__Status *status, const char *name);
 
-/* Is a disk nearly full? */
+/* Return true if a disk has less than 1 GB or 10% free. */
 bool survey_disk_is_low(uint64_t free_bytes, uint64_t size_bytes);
 
-/* Equal index, different state: that must never be. */
+/* Return true if two nodes have different lock tables at the same log index, which must never
+ * happen. */
 bool survey_tables_differ(const struct survey *s);
 
-/* The cluster's level, the newest that one of its nodes knows, and what keeps it from that: an array
- * of texts, empty if nothing does. */
+/* These return the cluster's feature level, the highest level that any node supports, and a JSON
+ * array of reasons why the cluster is below that level. */
 uint32_t survey_level(const struct survey *s);
 uint32_t survey_level_newest(const struct survey *s);
 json_t *survey_level_kept_by(const struct survey *s);
 
-/* The same as a line for people. */
+/* Print the feature level, and what keeps it from rising, on one line. */
 void survey_print_level(const struct survey *s);
 
-/* What is wrong: an array of {"problem": WORD, "node": ID, "text": SENTENCE}, without "node" if it is
- * about all.
+/* Return the cluster's problems as an array of {"problem": TYPE, "node": ID, "text": MESSAGE}.
+ * Cluster-wide problems have no "node".
  *
- * @now_s: since 1970.  @own_expires_s: when our own certificate ends; 0 = there is none. */
+ * @now_s: Unix time.
+ * @own_expires_s: expiry of the client's certificate; 0 = none. */
 json_t *survey_problems(const struct survey *s, int64_t now_s, int64_t own_expires_s);
 
 #endif

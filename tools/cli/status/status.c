@@ -1,4 +1,4 @@
-/* status: what the nodes of the cluster say of themselves, for people, programs and monitoring. */
+/* `holdfast status`: prints the status of every node as a table, as JSON or as a health check. */
 #include "tools/cli/status/query_nodes.h"
 #include "tools/cli/status/quotas.h"
 
@@ -82,14 +82,15 @@ static json_t *node_json(const struct survey_node *node)
     return o;
 }
 
-/* ---- The mount by which the cluster was found ---- */
+/* ---- The mount that supplied the node addresses -------------------------------------------- */
 
 struct mount_status {
     char version[96];
     uint64_t restarts;
 };
 
-/* Return: false: there is no such mount, or it does not tell. */
+/* Read the mount's .holdfast/status.  Return: false if there is no mount or it reports no version.
+ */
 static bool read_mount(const struct cli *cli, struct mount_status *ret)
 {
     struct buf text = BUF_INIT;
@@ -131,9 +132,9 @@ static void print_mount(const struct cli *cli)
                      m.version, m.restarts);
 }
 
-/* ---- The cluster ---- */
+/* ---- The cluster --------------------------------------------------------------------------- */
 
-/* @problems: not consumed. */
+/* Return the status as JSON.  The caller keeps its reference to `problems`. */
 static json_t *status_json(const struct cli *cli, const struct survey *s, json_t *problems)
 {
     json_t *o = json_object(), *nodes = json_array();
@@ -175,7 +176,7 @@ static void add_row(struct table *t, const struct survey_node *node)
     if (node->id != 0)
         table_addf(t, "%" PRIu64, node->id);
     else
-        table_add(t, bytes_str("")); /* No node that answers knows its address. */
+        table_add(t, bytes_str("")); /* No responding node knows this address. */
     table_add(t, bytes_str(role_name(node->role)));
     table_add(t, bytes_str(node->address));
     if (s == NULL) {
@@ -193,10 +194,10 @@ static void add_row(struct table *t, const struct survey_node *node)
     table_addf(t, "%.1fms", (double)s->snapshot_stall_max_us / 1000);
     table_addf(t, "%.1fMiB", (double)s->resident_bytes / 1048576);
     table_add(t, bytes_str(text_of_duration(s->uptime_ms, up)));
-    table_add(t, bytes_str(s->version)); /* Last: scripts count columns. */
+    table_add(t, bytes_str(s->version)); /* Keep this last: scripts count columns. */
 }
 
-/* What would be lost with the leader and all voters. */
+/* Print each standby's replication lag, which is what would be lost if all voters failed. */
 static void print_standbys(const struct survey_node *leader)
 {
     const Hf__QueryReply *reply = leader->reply;
@@ -261,7 +262,7 @@ static void print_status_text(const struct cli *cli, const struct survey *s)
         (void)printf("ALARM: nodes at the same index have different digests\n");
 }
 
-/* One line for each thing that is wrong; none if all is well. */
+/* Print one line per problem. */
 static void print_problems(const json_t *problems)
 {
     for (size_t i = 0; i < json_array_size(problems); i++)

@@ -6,7 +6,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-/* Be woken when there is room, if something waits; when nobody reads any more, always. */
+/* Poll stdout for writability only while output is buffered.  Hangups are always reported. */
 static void watch(struct outflow *o)
 {
     bool waits = o->waiting.size > 0;
@@ -16,7 +16,7 @@ static void watch(struct outflow *o)
     o->wants_room = waits;
 }
 
-/* A pipe that can be written at all takes this much at once (POSIX, write()). */
+/* Return true if stdout is writable.  A writable pipe accepts PIPE_BUF bytes without blocking. */
 static bool has_room(void)
 {
     struct pollfd p = {.fd = STDOUT_FILENO, .events = POLLOUT};
@@ -63,12 +63,12 @@ void outflow_open(struct outflow *o, uv_loop_t *loop)
     o->waiting = BUF_INIT;
     o->watcher = epoll_create1(EPOLL_CLOEXEC);
     if (o->watcher >= 0 && epoll_ctl(o->watcher, EPOLL_CTL_ADD, STDOUT_FILENO, &event) < 0) {
-        (void)close(o->watcher); /* A file, which always has room. */
+        (void)close(o->watcher); /* stdout is a regular file, which is always writable. */
         o->watcher = -1;
     }
     if (o->watcher < 0)
         return;
-    (void)uv_poll_init(loop, &o->poll, o->watcher); /* These fail for bad descriptors only. */
+    (void)uv_poll_init(loop, &o->poll, o->watcher); /* Fails only for a bad descriptor. */
     o->poll.data = o;
     (void)uv_poll_start(&o->poll, UV_READABLE, on_ready);
 }

@@ -1,8 +1,8 @@
-/* Lines to standard output, without waiting for whoever reads them.
+/* Non-blocking, line-oriented output to stdout.
  *
- * A reader that is slower than the cluster gets them late; beyond a megabyte they are left out, and
- * what was left out is told.  The loop goes on meanwhile, so that the program keeps its connection and
- * obeys signals.  The flags of the descriptor, which others may share, stay as they are. */
+ * Up to 1 MiB is buffered for a slow reader.  Beyond that, lines are dropped and the loss is
+ * reported. The event loop keeps running, so the program stays connected and handles signals.  The
+ * descriptor's flags are not changed, because other processes may share them. */
 #ifndef HOLDFAST_TOOLS_CLI_TERM_ASYNC_STDOUT_H
 #define HOLDFAST_TOOLS_CLI_TERM_ASYNC_STDOUT_H
 
@@ -15,24 +15,24 @@
 
 struct outflow {
     struct buf waiting;
-    uint64_t dropped_bytes; /* Left out, and not told yet. */
-    int watcher;     /* epoll(7) of standard output alone; -1: it never makes anybody wait. */
-    uv_poll_t poll;  /* Of the watcher. */
-    bool wants_room; /* The watcher tells of room. */
-    bool ended;      /* Nobody reads any more, or it can't be written. */
-    int error;       /* Why it can't be written, a positive errno; 0: somebody had enough. */
-    /* Append the line that tells of what was left out. */
+    uint64_t dropped_bytes; /* Bytes dropped and not yet reported. */
+    int watcher;            /* epoll descriptor that watches stdout; -1 if stdout never blocks. */
+    uv_poll_t poll;         /* Polls the epoll descriptor. */
+    bool wants_room;        /* EPOLLOUT is enabled. */
+    bool ended;             /* The reader closed stdout, or a write failed. */
+    int error;              /* Positive errno of the failed write; 0 if the reader closed stdout. */
+    /* Appends a line that reports `bytes` of dropped output. */
     void (*add_gap)(void *arg, uint64_t bytes, struct buf *out);
     void *arg;
 };
 
-/* Begin, with add_gap and arg filled in. */
+/* Start the writer.  The caller sets add_gap and arg first. */
 void outflow_open(struct outflow *o, uv_loop_t *loop);
 
-/* Print whole lines. */
+/* Queue complete lines for output. */
 void outflow_add(struct outflow *o, struct bytes lines);
 
-/* What still waits is written if that needs no waiting. */
+/* Write as much buffered output as possible without blocking, and close the writer. */
 void outflow_close(struct outflow *o);
 
 #endif

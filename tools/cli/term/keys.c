@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* By the byte that ends a sequence. */
+/* Map the final byte of an escape sequence to a key. */
 static enum key_code code_of_letter(uint8_t end)
 {
     return end == 'A'   ? KEY_UP
@@ -15,7 +15,7 @@ static enum key_code code_of_letter(uint8_t end)
                         : KEY_OTHER;
 }
 
-/* By the number before a '~'. */
+/* Map the number in an "ESC [ NUMBER ~" sequence to a key. */
 static enum key_code code_of_number(unsigned long number)
 {
     return number == 1 || number == 7   ? KEY_HOME
@@ -25,14 +25,14 @@ static enum key_code code_of_number(unsigned long number)
                                         : KEY_OTHER;
 }
 
-/* Behind ESC and '[': parameters, and a byte that ends it. */
+/* Parse a CSI sequence: ESC, '[', parameters and a final byte. */
 static size_t read_sequence(const uint8_t *bytes, size_t size, struct key *ret)
 {
     size_t n = 2;
     while (n < size && (bytes[n] < 0x40 || bytes[n] > 0x7e))
         n++;
     if (n == size)
-        return size < 32 ? 0 : size; /* None is that long. */
+        return size < 32 ? 0 : size; /* No valid sequence has 32 bytes. */
     ret->code = bytes[n] == '~' ? code_of_number(strtoul((const char *)bytes + 2, NULL, 10))
                                 : code_of_letter(bytes[n]);
     return n + 1;
@@ -40,7 +40,7 @@ static size_t read_sequence(const uint8_t *bytes, size_t size, struct key *ret)
 
 static size_t read_escape(const uint8_t *bytes, size_t size, struct key *ret)
 {
-    if (size == 1) { /* Terminals send a sequence at once, and people the key alone. */
+    if (size == 1) { /* A sequence arrives in one read, so a lone ESC is the Escape key. */
         ret->code = KEY_ESCAPE;
         return 1;
     }
@@ -75,7 +75,7 @@ size_t key_read(const uint8_t *bytes, size_t size, struct key *ret)
         return n;
     }
     if (bytes[0] >= 0xc2 && bytes[0] <= 0xf4 &&
-        size < 4) /* A part of a character, or of something else. */
+        size < 4) /* Possibly an incomplete UTF-8 character. */
         for (size_t i = 1;; i++) {
             if (i == size)
                 return 0;

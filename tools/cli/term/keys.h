@@ -1,4 +1,4 @@
-/* What a person typed, from the bytes that a terminal sends (ECMA-48, and xterm's for the rest).  Pure. */
+/* Decodes terminal input (ECMA-48 and xterm sequences) into key presses.  Performs no I/O. */
 #ifndef HOLDFAST_TOOLS_CLI_TERM_KEYS_H
 #define HOLDFAST_TOOLS_CLI_TERM_KEYS_H
 
@@ -6,8 +6,8 @@
 #include <stdint.h>
 
 enum key_code {
-    KEY_OTHER, /* None that means something here. */
-    KEY_TEXT,  /* A character. */
+    KEY_OTHER, /* Any key without a binding. */
+    KEY_TEXT,  /* A printable character. */
     KEY_UP,
     KEY_DOWN,
     KEY_PAGE_UP,
@@ -23,13 +23,13 @@ enum key_code {
 
 struct key {
     enum key_code code;
-    char text[5]; /* TEXT: UTF-8. */
+    char text[5]; /* For KEY_TEXT: the character in UTF-8. */
 };
 
-/* Take the first one.
+/* Decode the first key in `bytes`.
  *
- * @size: bytes there, at least 1.
- * Return: how many bytes it has; 0: the rest of it is still to come. */
+ * @size: number of bytes available, at least 1.
+ * Return: the number of bytes consumed; 0 if the key is incomplete. */
 size_t key_read(const uint8_t *bytes, size_t size, struct key *ret_key);
 
 #endif

@@ -8,12 +8,12 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-/* The other screen, no cursor, and no wrapping: a character that is wider than was thought stays in its
- * line. */
+/* Switch to the alternate screen, hide the cursor and disable wrapping, so that an unexpectedly
+ * wide character cannot spill into the next line. */
 #define BEGIN "\x1b[?1049h\x1b[?25l\x1b[?7l\x1b[H\x1b[2J"
 #define END   "\x1b[m\x1b[?7h\x1b[?25h\x1b[?1049l"
 
-#define LAST_WORD_MS 1000 /* For a terminal that takes nothing any more. */
+#define LAST_WORD_MS 1000 /* Timeout for flushing to a terminal that accepts no output. */
 
 static void on_ready(uv_poll_t *poll_handle, int status, int events);
 
@@ -38,10 +38,10 @@ static void flush(struct terminal *t)
     }
     buf_consume(&t->out, done);
     (void)uv_poll_start(&t->poll, t->out.size > 0 ? UV_READABLE | UV_WRITABLE : UV_READABLE,
-                        on_ready); /* Never fails for one that was started. */
+                        on_ready); /* Cannot fail on an initialized handle. */
 }
 
-/* Write all, though it takes a moment. */
+/* Flush all output, blocking for up to LAST_WORD_MS at a time. */
 static void flush_whole(struct terminal *t)
 {
     struct pollfd p = {.fd = t->fd, .events = POLLOUT};
@@ -124,24 +124,24 @@ static void on_ready(uv_poll_t *poll_handle, int status, int events)
     }
 }
 
-/* ---- Taking and giving back ------------------------------------------------------------ */
+/* ---- Terminal modes and signals ------------------------------------------------------------ */
 
 static void measure(struct terminal *t)
 {
     struct winsize size = {0};
     bool known = ioctl(t->fd, TIOCGWINSZ, &size) == 0 && size.ws_col > 0 && size.ws_row > 0;
-    t->width = known ? size.ws_col : 80; /* A serial line does not know. */
+    t->width = known ? size.ws_col : 80; /* A serial line reports no size. */
     t->height = known ? size.ws_row : 24;
 }
 
 static void set_raw(const struct terminal *t)
 {
     struct termios raw = t->before;
-    raw.c_lflag &= ~(tcflag_t)(ICANON | ECHO); /* Ctrl-C and Ctrl-Z stay signals, */
-    raw.c_lflag |= NOFLSH;                     /* but throw away no half of what is being drawn. */
+    raw.c_lflag &= ~(tcflag_t)(ICANON | ECHO); /* Ctrl-C and Ctrl-Z still raise signals. */
+    raw.c_lflag |= NOFLSH;                     /* Signals must not discard a partly drawn frame. */
     raw.c_cc[VMIN] = 1;
     raw.c_cc[VTIME] = 0;
-    (void)tcsetattr(t->fd, TCSANOW, &raw); /* Else keys come with Enter. */
+    (void)tcsetattr(t->fd, TCSANOW, &raw); /* On failure, input stays line-buffered. */
 }
 
 static void take(struct terminal *t)
@@ -155,12 +155,12 @@ static void take(struct terminal *t)
 
 static void give_back(struct terminal *t)
 {
-    /* Ctrl-S may have stopped it, and TCOON starts again only what TCOOFF did. */
+    /* Resume output that Ctrl-S has stopped.  TCOON only undoes TCOOFF, so both are needed. */
     (void)tcflow(t->fd, TCOOFF);
     (void)tcflow(t->fd, TCOON);
     buf_printf(&t->out, END);
     flush_whole(t);
-    (void)tcsetattr(t->fd, TCSANOW, &t->before); /* Fails if it is gone. */
+    (void)tcsetattr(t->fd, TCSANOW, &t->before); /* Fails if the terminal has hung up. */
 }
 
 static void on_resized(uv_signal_t *handle, int number)
@@ -172,7 +172,7 @@ static void on_resized(uv_signal_t *handle, int number)
     t->on_change(t->arg);
 }
 
-/* Ctrl-Z: the shell gets a terminal that is in order, and we take it again when we go on. */
+/* Handle Ctrl-Z: restore the terminal for the shell, stop, and set it up again on resuming. */
 static void on_stopped(uv_signal_t *handle, int number)
 {
     struct terminal *t = handle->data;
@@ -183,7 +183,7 @@ static void on_stopped(uv_signal_t *handle, int number)
     t->on_change(t->arg);
 }
 
-/* After a SIGSTOP that nobody could catch, the shell has written here and changed the settings. */
+/* Handle SIGCONT: after an uncatchable SIGSTOP, the shell has changed the screen and the modes. */
 static void on_continued(uv_signal_t *handle, int number)
 {
     struct terminal *t = handle->data;
@@ -193,7 +193,7 @@ static void on_continued(uv_signal_t *handle, int number)
     t->on_change(t->arg);
 }
 
-/* Whoever sends these (Ctrl-\ does, too) wants us to end, but not without giving it back. */
+/* Handle SIGHUP and SIGQUIT (Ctrl-\), so that the terminal is restored before the program exits. */
 static void on_told_to_end(uv_signal_t *handle, int number)
 {
     const struct terminal *t = handle->data;
@@ -203,8 +203,7 @@ static void on_told_to_end(uv_signal_t *handle, int number)
 
 static void watch_signal(uv_signal_t *handle, struct terminal *t, uv_signal_cb cb, int number)
 {
-    (void)uv_signal_init(t->poll.loop,
-                         handle); /* These never fail for a signal that can be caught. */
+    (void)uv_signal_init(t->poll.loop, handle); /* Cannot fail for a catchable signal. */
     handle->data = t;
     (void)uv_signal_start(handle, cb, number);
 }
@@ -212,7 +211,7 @@ static void watch_signal(uv_signal_t *handle, struct terminal *t, uv_signal_cb c
 int terminal_open(struct terminal *t, uv_loop_t *loop)
 {
     t->fd = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NONBLOCK);
-    if (t->fd < 0) /* Without a controlling terminal, as in some containers. */
+    if (t->fd < 0) /* There is no controlling terminal, as in some containers. */
         t->fd = open("/proc/self/fd/1", O_RDWR | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     if (t->fd < 0)
         return -errno;

@@ -1,8 +1,8 @@
-/* A whole terminal as a screen: lines that change in place, and keys.
+/* Full-screen terminal output and keyboard input for `holdfast top`.
  *
- * It is opened anew, so that the flags of standard input and output, which the shell shares, stay as they
- * are.  What it does not take at once is written when it can; meanwhile no new picture is begun, so a slow
- * line sees fewer pictures and none late. */
+ * The terminal is reopened so that the flags of stdin and stdout, which the shell shares, do not
+ * change. Output is non-blocking.  No frame starts until the previous one is written, so a slow
+ * connection shows fewer frames instead of stale ones. */
 #ifndef HOLDFAST_TOOLS_CLI_TERM_TERMINAL_H
 #define HOLDFAST_TOOLS_CLI_TERM_TERMINAL_H
 
@@ -22,34 +22,35 @@ struct terminal {
     uv_poll_t poll;
     uv_signal_t resized, stopped, continued, closed, quit;
     unsigned width, height;
-    char **shown; /* Owned: the lines on it; NULL: not known. */
+    char **shown; /* Owned: the lines on screen; NULL if unknown. */
     unsigned n_shown;
-    struct buf out; /* Still to be written. */
+    struct buf out; /* Output not yet written. */
     uint8_t typed[TERMINAL_KEY_BYTES];
     size_t n_typed;
-    bool ended; /* It is gone. */
+    bool ended; /* The terminal has hung up or failed. */
     void (*on_key)(void *arg, const struct key *key);
-    void (*on_change)(void *arg); /* It has another size, or can take a picture again. */
-    void (*on_end)(void *arg);    /* It is gone, or we are told to leave it: terminal_close() it. */
+    void (*on_change)(void *arg); /* Called after a resize, or when a new frame can be drawn. */
+    /* Called on hangup or SIGQUIT; the caller then calls terminal_close(). */
+    void (*on_end)(void *arg);
     void *arg;
 };
 
-/* Is standard output one that can be drawn on? */
+/* Return true if stdout is a terminal that supports full-screen output. */
 bool terminal_is_there(void);
 
-/* Take it, with the callbacks filled in.  Return: 0; negative errno. */
+/* Enter full-screen mode.  The caller sets the callbacks first.  Return: 0 or a negative errno. */
 int terminal_open(struct terminal *t, uv_loop_t *loop);
 
-/* Does it wait for no earlier picture? */
+/* Return true if the previous frame is fully written and a new one can be drawn. */
 bool terminal_is_ready(const struct terminal *t);
 
-/* Show these: `t->height` lines, each of at most `t->width` columns. */
+/* Draw a frame of `t->height` lines, each at most `t->width` columns wide. */
 void terminal_draw(struct terminal *t, const struct buf *lines);
 
-/* What is on it is not known any more: the next picture is drawn whole. */
+/* Discard the cached screen contents, so that the next frame is drawn in full. */
 void terminal_forget(struct terminal *t);
 
-/* Give it back as it was. */
+/* Restore the terminal to its original state and close it. */
 void terminal_close(struct terminal *t);
 
 #endif

@@ -7,7 +7,7 @@
 
 #define ELLIPSIS "\xe2\x80\xa6"
 
-/* The character at `p`, which utf8_char() found to have `n` bytes. */
+/* Decode the `n`-byte UTF-8 character at `p`, which utf8_char() has validated. */
 static uint32_t decode(const uint8_t *p, size_t n)
 {
     static const uint8_t masks[] = {0, 0x7f, 0x1f, 0x0f, 0x07};
@@ -17,13 +17,13 @@ static uint32_t decode(const uint8_t *p, size_t n)
     return c;
 }
 
-/* The next character, or a byte that is none.  Return: its bytes. */
+/* Measure the character, or invalid byte, at offset `at`.  Return: its length in bytes. */
 static size_t next(struct bytes text, size_t at, size_t *ret_width)
 {
     const uint8_t *p = (const uint8_t *)text.data + at;
     size_t n = utf8_char(p, text.size - at);
     int width = n > 0 ? wcwidth((wchar_t)decode(p, n)) : 1;
-    *ret_width = width >= 0 ? (size_t)width : 1; /* One that the C library does not know. */
+    *ret_width = width >= 0 ? (size_t)width : 1; /* Unknown characters count as one column. */
     return n > 0 ? n : 1;
 }
 
@@ -37,7 +37,7 @@ size_t cells_width(struct bytes text)
     return width;
 }
 
-/* Return: how many bytes at the beginning have to go, so that `width` columns are left. */
+/* Return the number of leading bytes to drop so that the text fits in `width` columns. */
 static size_t too_much(struct bytes text, size_t width)
 {
     size_t all = cells_width(text), at = 0, one;
@@ -45,7 +45,8 @@ static size_t too_much(struct bytes text, size_t width)
         at += next(text, at, &one);
         all -= one;
     }
-    while (at > 0 && at < text.size) { /* What has no width belongs to what has gone. */
+    /* Also drop the combining marks of the last dropped character. */
+    while (at > 0 && at < text.size) {
         size_t n = next(text, at, &one);
         if (one > 0)
             break;

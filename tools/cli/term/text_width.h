@@ -1,19 +1,19 @@
-/* Text in the columns of a terminal: characters of any script, some of them two columns wide, some
- * none.  Pure.
+/* Measures, pads and truncates UTF-8 text by terminal columns.  Performs no I/O.
  *
- * How wide they are is known in the locale C.UTF-8; in another one each counts as one column. */
+ * Wide and zero-width characters are recognized only in the C.UTF-8 locale.  In other locales,
+ * every character counts as one column. */
 #ifndef HOLDFAST_TOOLS_CLI_TERM_TEXT_WIDTH_H
 #define HOLDFAST_TOOLS_CLI_TERM_TEXT_WIDTH_H
 
 #include "raftstore/base/buf.h"
 
-/* Columns that this takes, when it was escaped. */
+/* Return the width in columns of text that is already escaped. */
 size_t cells_width(struct bytes text);
 
 enum cells_cut { CELLS_CUT_END, CELLS_CUT_BEGINNING };
 
-/* Append bytes for people, filled with blanks to exactly `width` columns; what is too long loses its
- * end or its beginning, and has an ellipsis there. */
+/* Append `value`, escaped and padded with spaces to exactly `width` columns.  Longer text is
+ * truncated with an ellipsis at the end that `cut` selects. */
 void cells_add(struct buf *out, struct bytes value, size_t width, enum cells_cut cut);
 
 #endif

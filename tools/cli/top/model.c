@@ -8,7 +8,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* ---- Parties --------------------------------------------------------------------------- */
+/* ---- Holders and waiters ------------------------------------------------------------------- */
 
 static struct board_party *party_find(struct board_parties *list, uint64_t a, uint64_t b)
 {
@@ -31,7 +31,7 @@ static void party_drop(struct board_parties *list, unsigned *n, struct board_par
     free(p);
 }
 
-/* Put one in the place that it had, or behind all others. */
+/* Insert a holder or waiter.  It replaces the entry with the same key, or is appended. */
 static struct board_party *party_set(struct board *b,
                                      struct board_parties *list,
                                      unsigned *n,
@@ -63,7 +63,7 @@ static void parties_clear(struct board_parties *list, unsigned *n)
         party_drop(list, n, TAILQ_FIRST(list));
 }
 
-/* Those that were told before this round only. */
+/* Remove the entries that were not updated in listing `round`. */
 static void parties_sweep(struct board_parties *list, unsigned *n, unsigned round)
 {
     struct board_party *p = TAILQ_FIRST(list), *next;
@@ -123,7 +123,7 @@ static void lock_free(struct board *b, struct board_lock *l)
     set_unsure(b, l, false);
     parties_clear(&l->holds, &l->n_holds);
     parties_clear(&l->waiters, &l->n_waiters);
-    assert(b->locks != NULL); /* It is one of them. */
+    assert(b->locks != NULL); /* The table contains `l`. */
     HASH_DEL(b->locks, l);
     free(l);
 }
@@ -135,7 +135,7 @@ void board_deinit(struct board *b)
     free(b->by_name);
 }
 
-/* Forget what was taken more than a minute ago. */
+/* Advance the lock's grant counters, clearing those older than a minute. */
 static void turn(struct board_lock *l, uint64_t now_ms)
 {
     uint64_t slot = now_ms / BOARD_SLOT_MS;
@@ -205,7 +205,7 @@ static void on_renamed(struct board *b, const Hf__Event *e, uint64_t now_ms)
         set_unsure(b, to, true);
 }
 
-/* The note of a hold, or the file whose last line stands for one, was written. */
+/* Invalidate a lock's cached notes after a write to a note or to the file that supplies one. */
 static void on_noted(struct board *b, const Hf__Event *e)
 {
     struct board_lock *l = lock_find(b, pack_bytes(e->path));
@@ -237,7 +237,7 @@ void board_event(struct board *b, const Hf__Event *e, uint64_t now_ms, bool agai
         on_noted(b, e);
     if (!is_shown(b, pack_bytes(e->path)) || e->type < WIRE_EFFECT_GRANTED ||
         e->type > WIRE_EFFECT_ENDED)
-        return; /* Of sessions, directories and files. */
+        return; /* Ignore session, directory and file events. */
     struct board_lock *l = lock_at(b, pack_bytes(e->path));
     switch (e->type) {
     case WIRE_EFFECT_GRANTED:
@@ -265,7 +265,7 @@ void board_event(struct board *b, const Hf__Event *e, uint64_t now_ms, bool agai
         set_unsure(b, l, true);
 }
 
-/* ---- Lists ----------------------------------------------------------------------------- */
+/* ---- Listings ------------------------------------------------------------------------------ */
 
 static void add_hold(struct board *b, struct board_lock *l, const Hf__Hold *h, uint64_t now_ms)
 {
@@ -297,7 +297,7 @@ void board_node(struct board *b, const Hf__Node *node, uint64_t now_ms)
 {
     struct board_lock *l = lock_find(b, pack_bytes(node->path));
     if (node->path.len == 0 || (l == NULL && node->n_holds == 0 && node->waiters_total == 0))
-        return; /* The root, a directory or a file: nobody's. */
+        return; /* Ignore the root, and directories and files that are not locked. */
     l = lock_at(b, pack_bytes(node->path));
     set_unsure(b, l, false);
     parties_clear(&l->holds, &l->n_holds);
@@ -309,7 +309,7 @@ void board_node(struct board *b, const Hf__Node *node, uint64_t now_ms)
     l->more_holds = node->holds_total > l->n_holds ? node->holds_total - l->n_holds : 0;
     l->more_waiters = node->waiters_total > l->n_waiters ? node->waiters_total - l->n_waiters : 0;
     if (node->waiters_total > 0 && node->n_waiters == 0)
-        set_unsure(b, l, true); /* They were left out. */
+        set_unsure(b, l, true); /* The response omitted the waiters. */
 }
 
 void board_list_begin(struct board *b)
@@ -328,7 +328,7 @@ void board_list_end(struct board *b)
     }
 }
 
-/* ---- Order ----------------------------------------------------------------------------- */
+/* ---- Sorting ------------------------------------------------------------------------------- */
 
 static int compare_names(const void *a, const void *b)
 {
@@ -337,7 +337,7 @@ static int compare_names(const void *a, const void *b)
     return bytes_compare(bytes_of(x->path, x->size), bytes_of(y->path, y->size));
 }
 
-/* Where it belongs among those that are in order, which begin at `from`. */
+/* Binary-search the sorted part of by_name, starting at `from`, for the position of `lock`. */
 static size_t place_of(const struct board *b, size_t from, struct board_lock *const *lock)
 {
     size_t to = b->n_by_name;
@@ -351,7 +351,7 @@ static size_t place_of(const struct board *b, size_t from, struct board_lock *co
     return from;
 }
 
-/* Sort the fresh ones in: they are few among many, which are not looked at one by one. */
+/* Merge the new locks into the sorted array.  They are few, so each is placed by binary search. */
 static void merge(struct board *b)
 {
     struct board_lock **fresh = b->by_name + b->n_by_name;

@@ -1,17 +1,19 @@
-/* What `top` knows: who holds and who waits for each lock, and how often it was taken lately.  Pure.
+/* Data model of `holdfast top`: the holders, waiters and recent grant count of each lock.  No I/O.
  *
- * It is filled from lists that the cluster gives, and kept up by events.  Both come on ways of their
- * own, so an event may be older than the list that came before it, or newer than one that comes after:
+ * The model is filled from listings and updated by events.  The two arrive independently, so an
+ * event may be older than a listing received before it, or newer than one received after it.
+ * Therefore:
  *
- *     every event is applied, in the order of the log;
- *     while a list is under way, events are kept, and applied once more when it has come.
+ *     every event is applied, in log order;
+ *     events received while a listing is in flight are applied again after it.
  *
- * Each event settles its own hold or waiter and touches no other, so the last word about each is the
- * log's last word, whatever was in the list.  Where an event does not tell enough (a part of a file was
- * unlocked, a mode changed, one of more than it lists), the cluster is to be asked about that lock: it is
- * unsure.  No event has a note: they are asked for where somebody looks (board_want_notes()).
+ * An event changes only its own hold or waiter, so each ends up in the state of its latest log
+ * entry. If an event is not enough (a partial unlock, a mode change, a truncated list), the lock is
+ * marked stale and must be queried.  Events carry no notes; board_want_notes() requests them on
+ * demand.
  *
- * Times: `wall_ms` since 1970, by the cluster's clock; `now_ms` by this machine's CLOCK_BOOTTIME. */
+ * `wall_ms` values are Unix time on the cluster's clock; `now_ms` values are local CLOCK_BOOTTIME.
+ */
 #ifndef HOLDFAST_TOOLS_CLI_TOP_MODEL_H
 #define HOLDFAST_TOOLS_CLI_TOP_MODEL_H
 
@@ -24,87 +26,87 @@
 #include <sys/queue.h>
 #include <uthash.h>
 
-#define BOARD_SLOTS   12u /* Of which a minute consists. */
+#define BOARD_SLOTS   12u /* Number of grant counters that cover one minute. */
 #define BOARD_SLOT_MS 5000u
 
-/* Notes of shorter holds are not asked for: the cluster has better things to do than to describe locks
- * that change hands faster than anybody reads. */
+/* Minimum age of a hold before its note is fetched.  This spares the cluster queries about locks
+ * that change hands faster than a user can read. */
 #define BOARD_NOTE_MS 1000u
 
-/* Who holds a lock, or waits for it. */
+/* A holder or waiter of a lock. */
 struct board_party {
     TAILQ_ENTRY(board_party) link;
-    uint64_t key[2]; /* A hold: token and first byte; a waiter: session and its request's number. */
+    uint64_t key[2]; /* Hold: token and first byte.  Waiter: session ID and sequence number. */
     uint64_t since_wall_ms;
-    uint64_t ends_ms; /* By `now_ms`; 0: with its session, or it waits. */
-    uint64_t told_ms; /* When it was told last, by `now_ms`. */
-    char *note;       /* Owned, with a NUL behind it: of a hold; what others chose.  NULL: none. */
+    uint64_t ends_ms; /* Expiry in CLOCK_BOOTTIME; 0 for a session-bound hold or a waiter. */
+    uint64_t told_ms; /* CLOCK_BOOTTIME of the last update. */
+    char *note;       /* Owned, NUL-terminated, untrusted note of a hold; NULL = none. */
     size_t note_size;
-    bool is_noted; /* That is known. */
+    bool is_noted; /* `note` is up to date. */
     uint32_t mode;
     uint32_t limit;
-    unsigned round; /* board.round when it was told last. */
-    size_t size;    /* Of the owner's text. */
-    char owner[];   /* With a NUL behind it; what others chose. */
+    unsigned round; /* Listing round of the last update. */
+    size_t size;    /* Length of `owner`. */
+    char owner[];   /* NUL-terminated and untrusted. */
 };
 TAILQ_HEAD(board_parties, board_party);
 
 struct board_lock {
     struct board_parties holds;
-    struct board_parties waiters; /* In the order of the queue. */
+    struct board_parties waiters; /* In queue order. */
     unsigned n_holds;
     unsigned n_waiters;
-    uint64_t more_holds; /* Beyond these: the cluster tells of a thousand only. */
+    uint64_t more_holds; /* Holds not listed; the cluster returns at most 1000. */
     uint64_t more_waiters;
-    uint32_t taken[BOARD_SLOTS]; /* Grants in each part of the last minute. */
-    uint32_t n_taken;            /* Their sum, as of the last board_refresh(). */
-    uint64_t slot;               /* The latest one. */
+    uint32_t taken[BOARD_SLOTS]; /* Grants in each slot of the last minute. */
+    uint32_t n_taken;            /* Sum of `taken` at the last board_refresh(). */
+    uint64_t slot;               /* Number of the latest slot. */
     bool is_unsure;
-    TAILQ_ENTRY(board_lock) unsure; /* If so. */
+    TAILQ_ENTRY(board_lock) unsure; /* Link in the list of stale locks. */
     UT_hash_handle hh;
-    size_t size; /* Of the path. */
-    char path[]; /* With a NUL behind it. */
+    size_t size; /* Length of `path`. */
+    char path[]; /* NUL-terminated. */
 };
 
 struct board {
-    struct bytes prefix;             /* What it shows begins so; borrowed. */
-    struct board_lock *locks;        /* By path. */
-    TAILQ_HEAD(, board_lock) unsure; /* Of which the cluster is to be asked. */
+    struct bytes prefix;             /* Borrowed: only locks with this prefix are tracked. */
+    struct board_lock *locks;        /* Hash table keyed by path. */
+    TAILQ_HEAD(, board_lock) unsure; /* Locks that must be queried again. */
     struct board_lock **by_name;     /* Owned. */
-    size_t n_by_name;                /* The first ones are in order, */
-    size_t n_fresh;                  /* these behind them are not. */
+    size_t n_by_name;                /* Number of sorted entries at the start of by_name. */
+    size_t n_fresh;                  /* Number of unsorted entries after the sorted ones. */
     size_t n_alloc;
-    unsigned round; /* Counts the lists of all. */
-    /* As of the last board_refresh(): */
-    uint64_t n_held;    /* Locks. */
-    uint64_t n_waiting; /* Requests. */
+    unsigned round; /* Number of full listings started. */
+    /* Totals at the last board_refresh(). */
+    uint64_t n_held;    /* Held locks. */
+    uint64_t n_waiting; /* Waiters. */
     uint64_t n_taken;   /* Grants in the last minute. */
 };
 
-/* @prefix: lives as long. */
+/* Initialize an empty model.  `prefix` must outlive it. */
 void board_init(struct board *b, struct bytes prefix);
 void board_deinit(struct board *b);
 
-/* Something has happened.
+/* Apply an event to the model.
  *
- * @again: it was applied before, when it came. */
+ * @again: the event is being replayed after a query, so a grant is not counted twice. */
 void board_event(struct board *b, const Hf__Event *event, uint64_t now_ms, bool again);
 
-/* What stands at a path, from a list or a question about it; the events that came since it was asked for
- * are to be applied again then. */
+/* Replace a lock's state with an entry from a listing or query.  The caller must then replay the
+ * events received since the request was sent. */
 void board_node(struct board *b, const Hf__Node *node, uint64_t now_ms);
 
-/* Somebody wants to know the notes of this lock.  If one is not known though that hold is not new, the lock
- * is unsure.
+/* Mark a lock stale if a hold older than BOARD_NOTE_MS has an unknown note.
  *
- * Return: it was not unsure before. */
+ * Return: true if this call marked the lock. */
 bool board_want_notes(struct board *b, struct board_lock *l, uint64_t now_ms);
 
-/* A list of all begins, and has come whole: who is in none of both, list and events, is gone. */
+/* Begin and end a full listing.  The end removes holders and waiters that neither the listing nor
+ * an event has mentioned since the beginning. */
 void board_list_begin(struct board *b);
 void board_list_end(struct board *b);
 
-/* Put locks in order, count, and forget those that nobody holds and that were not taken lately. */
+/* Sort the locks by name, update the totals, and drop locks that have been idle for a minute. */
 void board_refresh(struct board *b, uint64_t now_ms);
 
 #endif

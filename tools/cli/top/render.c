@@ -1,4 +1,4 @@
-/* Rows of a board, as lines of a terminal and as a table. */
+/* Renders the model of `holdfast top` as terminal lines or as a plain table. */
 #include "tools/cli/core/cli.h"
 #include "tools/cli/term/text_width.h"
 #include "tools/cli/top/view.h"
@@ -9,8 +9,8 @@
 #define REVERSED "\x1b[7m"
 #define PLAIN    "\x1b[m"
 
-#define PARTIES_MAX 3u  /* Of one lock among others: so many holders, and so many who wait. */
-#define NOTED_MIN   40u /* Columns for names and notes, of which notes get a third; else none. */
+#define PARTIES_MAX 3u  /* Holders, and waiters, shown per lock when several locks are listed. */
+#define NOTED_MIN   40u /* Width that names need before notes get a third of it. */
 
 /* ---- Rows ------------------------------------------------------------------------------ */
 
@@ -29,7 +29,7 @@ static const char *const headings[COLUMNS] = {"LOCK", "TAKEN", "STATE", "FOR",
 
 struct top_row {
     const struct board_lock *lock;
-    char texts[COLUMN_WHO][32]; /* But that of the lock. */
+    char texts[COLUMN_WHO][32]; /* Formatted cells; COLUMN_LOCK is unused. */
     struct bytes who, note;
     bool waits;
 };
@@ -56,7 +56,7 @@ fill_party(struct top_row *r, const struct board_party *p, const struct top_news
         return;
     if (p->ends_ms == 0)
         (void)snprintf(r->texts[COLUMN_LEFT], 32, "session");
-    else /* The last second counts until it is over. */
+    else /* Round the remaining time up. */
         top_write_span(p->ends_ms > now ? p->ends_ms - now + 999 : 0, r->texts[COLUMN_LEFT]);
 }
 
@@ -73,7 +73,7 @@ visit_more(const struct board_lock *l, bool waits, size_t n, top_row_fn visit, v
     return visit(arg, &r);
 }
 
-/* Return: false: the visitor has enough. */
+/* Visit the rows for up to `max` holders or waiters.  Return: false if the visitor stopped. */
 static bool visit_parties(const struct board_lock *l,
                           const struct top_news *news,
                           bool waits,
@@ -88,7 +88,7 @@ static bool visit_parties(const struct board_lock *l,
     TAILQ_FOREACH(p, list, link)
     {
         struct top_row r = {.lock = l};
-        if (done == max && n > max + 1) /* One more is shown in the place of these words. */
+        if (done == max && n > max + 1) /* Show the entry itself instead of "and 1 more". */
             return visit_more(l, waits, n - max, visit, arg);
         fill_party(&r, p, news, waits);
         if (!waits && done == 0)
@@ -117,24 +117,24 @@ static bool visit_lock(const struct board_lock *l,
            visit_parties(l, news, true, max, visit, arg);
 }
 
-/* ---- The picture ----------------------------------------------------------------------- */
+/* ---- Frames -------------------------------------------------------------------------------- */
 
 struct top_picture {
     struct top_view *view;
-    size_t widths[COLUMNS]; /* 0 = it has no room. */
+    size_t widths[COLUMNS]; /* 0 = the column is hidden. */
     struct buf *lines;
-    size_t n;    /* Drawn. */
-    size_t max;  /* There is room for so many. */
-    size_t skip; /* Rows that are above. */
+    size_t n;    /* Lines drawn. */
+    size_t max;  /* Lines available. */
+    size_t skip; /* Rows scrolled off the top. */
 };
 
-/* Columns that help least give way first, until names have room. */
+/* Choose the column widths, hiding the least useful columns until the names fit. */
 static void fit_columns(struct top_picture *p, size_t width)
 {
     static const enum top_column first_to_go[] = {COLUMN_TAKEN, COLUMN_FOR, COLUMN_STATE,
                                                   COLUMN_LEFT};
     static const size_t widths[COLUMNS] = {0, 5, 9, 7, 7, 0, 0};
-    size_t taken = 1; /* Between the names. */
+    size_t taken = 1; /* One space separates the lock and owner columns. */
     memcpy(p->widths, widths, sizeof widths);
     for (unsigned i = 0; i < COLUMNS; i++)
         taken += widths[i] > 0 ? widths[i] + 1 : 0;
@@ -318,9 +318,9 @@ void top_view_draw(struct top_view *v,
         draw_foot(v, &lines[height - 1], width);
 }
 
-/* ---- As text --------------------------------------------------------------------------- */
+/* ---- Plain text ---------------------------------------------------------------------------- */
 
-/* How often it was taken is not known yet. */
+/* Add a row to the plain table.  TAKEN is omitted because no grants have been counted yet. */
 static bool print_row(void *arg, const struct top_row *row)
 {
     struct table *t = arg;

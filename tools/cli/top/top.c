@@ -1,11 +1,11 @@
-/* top: who holds and who waits for locks, live in a terminal.
+/* `holdfast top`: a live terminal view of lock holders and waiters.
  *
- *     list of all locks --> model.c <-- events (tools/cli/core/subscribe.c)
- *                              |
- *     keys (tools/cli/term/terminal.c) --> view.c --> tools/cli/term/terminal.c, or a table on standard output
+ *     listing of all locks --> model.c <-- events (core/subscribe.c)
+ *                                 |
+ *     keys (term/terminal.c) --> view.c --> term/terminal.c, or a table on stdout
  *
- * The cluster is asked for a list at the beginning and after a gap, for one lock where an event does not
- * tell enough, and now and then for its health.  A long list fills the screen while it comes. */
+ * All locks are listed at startup and after missed events, single locks are queried when stale, and
+ * the cluster's health is polled.  A long listing is displayed as it arrives. */
 #include "tools/cli/core/subscribe.h"
 #include "tools/cli/term/terminal.h"
 #include "tools/cli/top/view.h"
@@ -18,11 +18,11 @@
 #define TICK_MS       500
 #define HEALTH_MS     5000
 #define HEALTH_ASK_MS 3000
-#define SILENT_MS     3000 /* An election is no outage. */
-#define UNSURE_MAX    64   /* Locks that are asked for in one go. */
+#define SILENT_MS     3000 /* Report an outage only after this long, to ignore elections. */
+#define UNSURE_MAX    64   /* Maximum stale locks to query in one batch. */
 #define MINUTE_MS     UINT64_C(60000)
 #define HEALTH_BYTES  128u
-#define ORDER_SHARE   5u /* Putting the locks in order takes this part of the time at most. */
+#define ORDER_SHARE   5u /* Sorting may use at most 1/ORDER_SHARE of the time. */
 
 struct top {
     struct cli *cli;
@@ -30,22 +30,22 @@ struct top {
     struct board board;
     struct top_view view;
     struct terminal terminal;
-    struct buf *lines; /* Owned: of the picture. */
+    struct buf *lines; /* Owned: lines of the current frame. */
     unsigned n_lines;
     uv_timer_t timer;
-    struct buf kept; /* Events since something was asked for: each behind a struct top_kept. */
+    struct buf kept; /* Events received during a query, each packed after a struct top_kept. */
     bool asking;
-    bool changed;         /* Since the board was put in order. */
-    bool missed;          /* A list is needed. */
-    bool listed;          /* One has come whole. */
-    uint64_t again_ms;    /* Not asked before that. */
-    uint64_t begun_ms;    /* All times here are of CLOCK_BOOTTIME. */
-    uint64_t ordered_ms;  /* When the board was put in order, */
-    uint64_t order_ms;    /* and how long that took. */
-    uint64_t health_ms;   /* When the cluster was asked for its health. */
-    uint64_t answered_ms; /* When it was in touch last. */
+    bool changed;         /* The model has changed since the last sort. */
+    bool missed;          /* A full listing is needed. */
+    bool listed;          /* A full listing has completed. */
+    uint64_t again_ms;    /* Earliest time for the next query. */
+    uint64_t begun_ms;    /* Start time; all times in this struct are CLOCK_BOOTTIME. */
+    uint64_t ordered_ms;  /* Time of the last sort. */
+    uint64_t order_ms;    /* Duration of the last sort. */
+    uint64_t health_ms;   /* Time of the last health query. */
+    uint64_t answered_ms; /* Time of the last contact with the cluster. */
     char health[HEALTH_BYTES];
-    char why[CLIENT_REASON_BYTES]; /* Nobody answers; or "". */
+    char why[CLIENT_REASON_BYTES]; /* Why the cluster is unreachable, or "". */
     bool alarm;
     bool quit;
 };
@@ -80,7 +80,7 @@ static void on_gap(void *arg)
     ((struct top *)arg)->missed = true;
 }
 
-/* --timeout counts from the last answer: a long list comes in many. */
+/* Restart --timeout, which applies to each response because a long listing has many. */
 static void begin_time(const struct top *t)
 {
     t->cli->end_mono_ns = clock_mono_ns(clock_system()) + t->cli->timeout_ms * NS_PER_MS;
@@ -93,7 +93,7 @@ static void ask_begin(struct top *t)
     begin_time(t);
 }
 
-/* The answer may be older than events that came before it: they count once more. */
+/* Replay the events received during a query, because the response may be older than they are. */
 static void ask_end(struct top *t)
 {
     struct arena arena;
@@ -113,11 +113,11 @@ static void ask_end(struct top *t)
     t->changed = true;
 }
 
-/* ---- Asking ---------------------------------------------------------------------------- */
+/* ---- Queries ------------------------------------------------------------------------------- */
 
 struct top_page {
     struct top *top;
-    struct buf after; /* The last path. */
+    struct buf after; /* Pagination cursor: the last path received. */
     bool more;
 };
 
@@ -141,7 +141,7 @@ static void on_page(void *arg, const struct client_reply *reply)
     buf_add(&p->after, q->nodes[q->n_nodes - 1]->path.data, q->nodes[q->n_nodes - 1]->path.len);
 }
 
-/* Read all.  Return: as cli_query(). */
+/* List all locks into the model.  Return: as cli_query(). */
 static int load(struct top *t)
 {
     struct top_page p = {.top = t, .after = BUF_INIT};
@@ -154,7 +154,8 @@ static int load(struct top *t)
     ask_begin(t);
     board_list_begin(&t->board);
     do {
-        struct buf asked = p.after; /* The answer is copied to `after`. */
+        /* The query points into the old cursor; on_page() fills a new one. */
+        struct buf asked = p.after;
         p.after = BUF_INIT;
         p.more = false;
         query.after = pack_binary(bytes_of(asked.data, asked.size));
@@ -162,7 +163,7 @@ static int load(struct top *t)
         buf_deinit(&asked);
     } while (status == 0 && p.more);
     buf_deinit(&p.after);
-    if (status == -EACCES && t->cli->socket != NULL) /* Through a mount, as its files let him. */
+    if (status == -EACCES && t->cli->socket != NULL) /* A mount may allow listing by directory. */
         status = cli_walk(t->cli, t->follow.prefix, on_node, t);
     ask_end(t);
     if (status != 0) {
@@ -188,7 +189,7 @@ static void on_lock(void *arg, const struct client_reply *reply)
     on_node(a->top, q->n_nodes > 0 && q->nodes[0]->type != WIRE_NODE_NONE ? q->nodes[0] : &nothing);
 }
 
-/* Ask about the first lock that is unsure.  Return: as cli_query(). */
+/* Query the first stale lock.  Return: as cli_query(). */
 static int ask_lock(struct top *t)
 {
     const struct board_lock *l = TAILQ_FIRST(&t->board.unsure);
@@ -199,7 +200,7 @@ static int ask_lock(struct top *t)
     query.path = pack_binary(asked.path);
     ask_begin(t);
     int status = cli_query(t->cli, &query, on_lock, &asked);
-    if (status == -EACCES) { /* Nothing to be seen there. */
+    if (status == -EACCES) { /* Treat an unreadable lock as free. */
         Hf__Node nothing = HF__NODE__INIT;
         nothing.path = query.path;
         on_node(t, &nothing);
@@ -210,9 +211,9 @@ static int ask_lock(struct top *t)
     return status;
 }
 
-/* Ask for what is not known.
+/* Run a full listing if needed, then query stale locks.
  *
- * Return: 0, also if nobody answers: it is asked again; else as cli_query(). */
+ * Return: 0 on success or a transient error, which is retried later; otherwise as cli_query(). */
 static int catch_up(struct top *t)
 {
     int status = t->missed ? load(t) : 0;
@@ -225,17 +226,17 @@ static int catch_up(struct top *t)
     return is_passing ? 0 : status;
 }
 
-/* Notes are in no event: ask for those that are looked at. */
+/* Request the notes of the visible locks, because events carry no notes. */
 static void want_notes(struct top *t)
 {
     const struct top_view *v = &t->view;
     uint64_t now = now_ms();
-    size_t first = v->n == 1 ? 0 : v->first; /* Else it is a row of that one. */
+    size_t first = v->n == 1 ? 0 : v->first; /* With one lock, v->first is a row index. */
     for (size_t i = first; i < v->n && i - first < v->n_seen; i++)
         (void)board_want_notes(&t->board, v->order[i], now);
 }
 
-/* And for those that are looked for, some at a time. */
+/* During a search, request the notes of all locks, one batch at a time. */
 static void want_found_notes(struct top *t)
 {
     uint64_t now = now_ms();
@@ -246,7 +247,7 @@ static void want_found_notes(struct top *t)
 
 /* ---- Health ---------------------------------------------------------------------------- */
 
-/* Say what the leader knows of the others. */
+/* Update the health line from a status response. */
 static void judge(struct top *t, const Hf__QueryReply *q)
 {
     char span[32];
@@ -284,7 +285,8 @@ static void ask_health(struct top *t)
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__STATUS;
     t->health_ms = now_ms();
-    (void)client_query(t->cli->client, &query, HEALTH_ASK_MS, true, on_health, t); /* Else later. */
+    /* Retried on failure. */
+    (void)client_query(t->cli->client, &query, HEALTH_ASK_MS, true, on_health, t);
 }
 
 static void watch_health(struct top *t)
@@ -298,7 +300,7 @@ static void watch_health(struct top *t)
     } else if (now - t->answered_ms > SILENT_MS) {
         client_reason(t->cli->client, t->why, sizeof t->why);
         t->alarm = true;
-        t->health_ms = 0; /* Ask as soon as it answers. */
+        t->health_ms = 0; /* Query the health as soon as contact resumes. */
         top_write_span(now - t->answered_ms, span);
         (void)snprintf(t->health, sizeof t->health,
                        "NO ANSWER from the cluster for %s: the locks are as they were then", span);
@@ -351,7 +353,7 @@ static void draw(struct top *t)
 {
     struct top_news news = news_of(t);
     if (!terminal_is_ready(&t->terminal))
-        return; /* When it is, on_change() comes. */
+        return; /* on_change() draws when the terminal is ready. */
     if (t->n_lines != t->terminal.height)
         make_lines(t);
     top_view_draw(&t->view, &t->board, &news, t->terminal.width, t->terminal.height, t->lines);
@@ -375,7 +377,7 @@ static void on_change(void *arg)
     draw(arg);
 }
 
-/* What is being asked for is not waited for. */
+/* Make `top` exit without waiting for queries in flight. */
 static void on_end(void *arg)
 {
     ((struct top *)arg)->cli->interrupted = true;
@@ -403,7 +405,7 @@ static void on_key(void *arg, const struct key *key)
     draw(t);
 }
 
-/* Return: how it ended. */
+/* Run the full-screen view.  Return: the exit code. */
 static int show_live(struct top *t)
 {
     struct cli *cli = t->cli;
@@ -416,8 +418,8 @@ static int show_live(struct top *t)
     if (rc < 0)
         return cli_fail(EXIT_CANT_WRITE, "top: the terminal can't be used: %s; try --once",
                         strerror(-rc));
-    free(cli_fail_quietly(true));               /* The screen is ours. */
-    (void)uv_timer_init(&cli->loop, &t->timer); /* These never fail. */
+    free(cli_fail_quietly(true));               /* Messages would corrupt the screen. */
+    (void)uv_timer_init(&cli->loop, &t->timer); /* These libuv calls cannot fail. */
     t->timer.data = t;
     (void)uv_timer_start(&t->timer, on_tick, 0, TICK_MS);
     t->missed = true;
@@ -437,7 +439,7 @@ static int show_live(struct top *t)
     return cli->interrupted ? EXIT_SIGNAL : cli_fail_status(cli, -ETIMEDOUT, "top", "");
 }
 
-/* ---- One view -------------------------------------------------------------------------- */
+/* ---- Single snapshot ----------------------------------------------------------------------- */
 
 static int print_once(struct top *t)
 {
@@ -465,7 +467,7 @@ int cli_top(struct cli *cli, int n, char **words)
     t->follow.on_event = on_event;
     t->follow.on_gap = on_gap;
     t->follow.arg = t;
-    board_init(&t->board, bytes_str("")); /* Nothing comes before the prefix is known. */
+    board_init(&t->board, bytes_str("")); /* No event arrives before the prefix is set. */
     int code = follow_begin(&t->follow, cli, "top", n, words);
     if (code == EXIT_DONE) {
         t->board.prefix = bytes_str(t->follow.prefix);
@@ -473,7 +475,7 @@ int cli_top(struct cli *cli, int n, char **words)
         (void)snprintf(t->health, sizeof t->health, "asking how the cluster is");
         code = live ? show_live(t) : print_once(t);
     }
-    cli_disconnect(cli); /* Closes the handles, too. */
+    cli_disconnect(cli); /* Also finishes closing the libuv handles. */
     for (unsigned i = 0; i < t->n_lines; i++)
         buf_deinit(&t->lines[i]);
     free(t->lines);

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* ---- Choosing and sorting -------------------------------------------------------------- */
+/* ---- Filtering and sorting ----------------------------------------------------------------- */
 
 struct top_rank {
     uint64_t key;
@@ -34,7 +34,7 @@ static bool is_wanted(const struct top_view *v, const struct board_lock *l)
            has_text(&l->holds, v->search) || has_text(&l->waiters, v->search);
 }
 
-/* The least comes first. */
+/* Return a lock's sort key.  Smaller keys are listed first. */
 static uint64_t sort_key(enum top_sort sort, const struct board_lock *l)
 {
     const struct board_party *first = TAILQ_FIRST(&l->holds);
@@ -163,7 +163,7 @@ static enum top_action move(struct top_view *v, enum key_code code)
         v->first = 0;
         break;
     default:
-        v->first = SIZE_MAX; /* As far as there is something. */
+        v->first = SIZE_MAX; /* Drawing clamps this to the last row. */
         break;
     }
     return TOP_DRAW;

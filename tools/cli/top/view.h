@@ -1,4 +1,4 @@
-/* What `top` shows of a board, and what keys do to that.  Pure. */
+/* View state of `holdfast top`: sorting, search, scrolling, key bindings and rendering. */
 #ifndef HOLDFAST_TOOLS_CLI_TOP_VIEW_H
 #define HOLDFAST_TOOLS_CLI_TOP_VIEW_H
 
@@ -11,26 +11,26 @@
 
 enum top_sort { TOP_BY_TAKEN, TOP_BY_WAITERS, TOP_BY_NAME, TOP_BY_AGE, TOP_BY_LEFT };
 
-/* Of one moment, beside the board. */
+/* Time and cluster health to show in one frame. */
 struct top_news {
     uint64_t now_ms;     /* CLOCK_BOOTTIME. */
-    uint64_t wall_ms;    /* Since 1970. */
-    uint64_t counted_ms; /* For so long it is known what was taken; a minute at most. */
+    uint64_t wall_ms;    /* Unix time. */
+    uint64_t counted_ms; /* Period that the grant counts cover; at most a minute. */
     const char *health;
-    const char *why; /* Nobody answers; or "". */
-    bool alarm;      /* Something is wrong. */
-    bool reading;    /* The board is not whole yet. */
+    const char *why; /* Why the cluster is unreachable, or "". */
+    bool alarm;      /* Highlight the health line. */
+    bool reading;    /* The first listing is still incomplete. */
 };
 
 struct top_view {
     enum top_sort sort;
-    char search[TOP_SEARCH_BYTES]; /* Only locks with it in their name or an owner; "" = all. */
-    bool searching;                /* It is being typed. */
+    char search[TOP_SEARCH_BYTES]; /* Filter on lock name, owner or note; "" = none. */
+    bool searching;                /* The user is typing the filter. */
     bool helping;
-    bool noted;    /* Some hold that was seen had a note: from then on they have a column. */
-    size_t first;  /* The first lock that is seen; if there is only one: its first row. */
-    size_t n_seen; /* Locks of the last picture. */
-    struct board_lock **order; /* Owned; until the board's next refresh. */
+    bool noted;    /* A note has been displayed, so the NOTE column stays visible. */
+    size_t first;  /* Index of the first visible lock, or of the first row if there is one lock. */
+    size_t n_seen; /* Number of locks in the last frame. */
+    struct board_lock **order; /* Owned array, valid until the next board_refresh(). */
     size_t n;
 };
 
@@ -38,23 +38,23 @@ struct top_view {
 
 void top_view_deinit(struct top_view *v);
 
-/* Choose and sort; after each board_refresh(). */
+/* Filter and sort the locks.  Call this after each board_refresh(). */
 void top_view_sort(struct top_view *v, const struct board *b);
 
 enum top_action { TOP_NOTHING, TOP_DRAW, TOP_SORT, TOP_REDRAW, TOP_QUIT };
 
-/* Somebody typed this.  Return: what is to be done now. */
+/* Handle a key press.  Return: the action that the caller must take. */
 enum top_action top_view_key(struct top_view *v, const struct key *key);
 
 /* ---- render.c ---------------------------------------------------------------------- */
 
-/* How long something takes, in whole seconds: it is looked at each second. */
+/* Format a duration in whole seconds, to match the screen's refresh rate. */
 void top_write_span(uint64_t ms, char out[32]);
 
-/* Make a picture: exactly `height` lines of at most `width` columns, with attributes (SGR) but no other
- * sequences.
+/* Render a frame of exactly `height` lines, each at most `width` columns wide.  The only escape
+ * sequences used are SGR attributes.
  *
- * @lines: `height` buffers, which are emptied first. */
+ * @lines: `height` buffers, which are overwritten. */
 void top_view_draw(struct top_view *v,
                    const struct board *b,
                    const struct top_news *news,
@@ -62,7 +62,7 @@ void top_view_draw(struct top_view *v,
                    size_t height,
                    struct buf *lines);
 
-/* Print all of it as a table. */
+/* Print all locks on stdout as a plain table. */
 void top_view_print(const struct top_view *v, const struct board *b, const struct top_news *news);
 
 #endif
