@@ -16,7 +16,7 @@
 
 /* Three nodes that are well; node 1 leads.  Each test makes one thing worse. */
 struct cluster {
-    struct survey s;
+    struct nodes_report s;
     Hf__Status status[3];
     Hf__Metric metrics[3][3];
     Hf__Metric *list[3][3];
@@ -39,7 +39,7 @@ static void set_up(struct cluster *c)
             c->list[i][k] = &c->metrics[i][k];
         }
         hf__status__init(status);
-        *node = (struct survey_node){.survey = &c->s, .id = i + 1, .status = status, .votes = true};
+        *node = (struct survey_node){.report = &c->s, .id = i + 1, .status = status, .votes = true};
         (void)snprintf(node->address, sizeof node->address, "h%u:7100", i + 1);
         status->node_id = i + 1;
         status->state = i == 0 ? "leader" : "follower";

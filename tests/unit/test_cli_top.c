@@ -63,7 +63,7 @@ static Hf__Event event(uint32_t type, const char *path, const char *owner, uint6
 }
 
 static void
-happen(struct board *b, uint32_t type, const char *path, const char *owner, uint64_t token)
+happen(struct top_model *b, uint32_t type, const char *path, const char *owner, uint64_t token)
 {
     Hf__Event e = event(type, path, owner, token);
     board_event(b, &e, NOW_MS, false);
@@ -71,7 +71,7 @@ happen(struct board *b, uint32_t type, const char *path, const char *owner, uint
 
 /* One who waits has his name's first letter for his session. */
 static void
-wait_for(struct board *b, uint32_t type, const char *path, const char *owner, uint64_t token)
+wait_for(struct top_model *b, uint32_t type, const char *path, const char *owner, uint64_t token)
 {
     Hf__Event e = event(type, path, owner, token);
     e.session_id = (uint64_t)owner[0];
@@ -81,7 +81,7 @@ wait_for(struct board *b, uint32_t type, const char *path, const char *owner, ui
 }
 
 /* "job: a b | c": who holds it and who waits; "" without any lock. */
-static void assert_board(struct board *b, const char *wanted)
+static void assert_board(struct top_model *b, const char *wanted)
 {
     struct buf out = BUF_INIT;
     board_refresh(b, NOW_MS);
@@ -103,7 +103,7 @@ static void assert_board(struct board *b, const char *wanted)
 
 static void events_keep_it_up(void **state)
 {
-    struct board b;
+    struct top_model b;
     (void)state;
     board_init(&b, bytes_str(""));
     happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
@@ -132,7 +132,7 @@ static void events_keep_it_up(void **state)
 
 static void removed_files_are_not_shown(void **state)
 {
-    struct board b;
+    struct top_model b;
     (void)state;
     board_init(&b, bytes_str(""));
     happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
@@ -146,7 +146,7 @@ static void removed_files_are_not_shown(void **state)
 
 static void a_rename_with_waiters_needs_a_query(void **state)
 {
-    struct board b;
+    struct top_model b;
     (void)state;
     board_init(&b, bytes_str(""));
     happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
@@ -155,14 +155,14 @@ static void a_rename_with_waiters_needs_a_query(void **state)
     moved.path2 = pack_binary(bytes_str("work"));
     board_event(&b, &moved, NOW_MS, false);
     assert_board(&b, "job: | b; work: a");
-    assert_true(b.by_name[0]->is_unsure);
-    assert_true(b.by_name[1]->is_unsure);
+    assert_true(b.by_name[0]->is_stale);
+    assert_true(b.by_name[1]->is_stale);
     board_deinit(&b);
 }
 
 static void only_the_prefix_is_shown(void **state)
 {
-    struct board b;
+    struct top_model b;
     (void)state;
     board_init(&b, bytes_str("team/"));
     happen(&b, WIRE_EFFECT_GRANTED, "team/a", "x", 1);
@@ -177,8 +177,8 @@ static void only_the_prefix_is_shown(void **state)
     board_deinit(&b);
 }
 
-static void
-list_noted(struct board *b, const char *path, const char *owner, uint64_t token, const char *note)
+static void list_noted(
+    struct top_model *b, const char *path, const char *owner, uint64_t token, const char *note)
 {
     Hf__Node node = HF__NODE__INIT;
     Hf__Hold hold = HF__HOLD__INIT, *holds[] = {&hold};
@@ -193,7 +193,7 @@ list_noted(struct board *b, const char *path, const char *owner, uint64_t token,
     board_node(b, &node, NOW_MS);
 }
 
-static void list_lock(struct board *b, const char *path, const char *owner, uint64_t token)
+static void list_lock(struct top_model *b, const char *path, const char *owner, uint64_t token)
 {
     list_noted(b, path, owner, token, "");
 }
@@ -201,7 +201,7 @@ static void list_lock(struct board *b, const char *path, const char *owner, uint
 /* A list is older than events that came while it was on its way: these count once more. */
 static void an_old_list_does_no_harm(void **state)
 {
-    struct board b;
+    struct top_model b;
     (void)state;
     board_init(&b, bytes_str(""));
     Hf__Event ended = event(WIRE_EFFECT_ENDED, "job", "a", 1);
@@ -228,7 +228,7 @@ static void an_old_list_does_no_harm(void **state)
 /* After a gap, what is neither in the list nor in events since is gone. */
 static void a_list_ends_what_it_lacks(void **state)
 {
-    struct board b;
+    struct top_model b;
     (void)state;
     board_init(&b, bytes_str(""));
     list_lock(&b, "kept", "a", 1);
@@ -244,17 +244,17 @@ static void a_list_ends_what_it_lacks(void **state)
 /* Where events don't tell enough, the cluster is asked. */
 static void parts_make_it_unsure(void **state)
 {
-    struct board b;
+    struct top_model b;
     (void)state;
     board_init(&b, bytes_str(""));
     happen(&b, WIRE_EFFECT_GRANTED, "file", "a", 1);
-    assert_true(TAILQ_EMPTY(&b.unsure));
+    assert_true(TAILQ_EMPTY(&b.stale));
     Hf__Event part = event(WIRE_EFFECT_ENDED, "file", "a", 1);
     part.start = 10;
     board_event(&b, &part, NOW_MS, false);
-    assert_string_equal(TAILQ_FIRST(&b.unsure)->path, "file");
+    assert_string_equal(TAILQ_FIRST(&b.stale)->path, "file");
     list_lock(&b, "file", "", 0);
-    assert_true(TAILQ_EMPTY(&b.unsure));
+    assert_true(TAILQ_EMPTY(&b.stale));
     assert_board(&b, "file:");
     board_deinit(&b);
 }
@@ -262,14 +262,14 @@ static void parts_make_it_unsure(void **state)
 /* Notes are in no event: they are asked for where somebody looks, unless locks change hands too fast. */
 static void notes_are_asked_for(void **state)
 {
-    struct board b;
+    struct top_model b;
     (void)state;
     board_init(&b, bytes_str(""));
     happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
     struct board_lock *l = b.by_name[0];
     assert_false(board_want_notes(&b, l, NOW_MS + BOARD_NOTE_MS - 1));
     assert_true(board_want_notes(&b, l, NOW_MS + BOARD_NOTE_MS));
-    assert_ptr_equal(TAILQ_FIRST(&b.unsure), l);
+    assert_ptr_equal(TAILQ_FIRST(&b.stale), l);
     assert_false(board_want_notes(&b, l, NOW_MS + BOARD_NOTE_MS)); /* Once. */
     list_noted(&b, "job", "a", 1, "backup");
     assert_string_equal(TAILQ_FIRST(&l->holds)->note, "backup");
@@ -284,7 +284,7 @@ static void notes_are_asked_for(void **state)
 #define HEIGHT_MAX 30
 
 struct screen {
-    struct board board;
+    struct top_model board;
     struct top_view view;
     struct top_news news;
     struct buf lines[HEIGHT_MAX];
@@ -512,9 +512,9 @@ static void more_than_are_listed(void **state)
                       "a                              wait                      and 4999 more",
                       "most often taken   q quit   h help   / search",
                   });
-    assert_true(TAILQ_EMPTY(&s->board.unsure));
+    assert_true(TAILQ_EMPTY(&s->board.stale));
     wait_for(&s->board, WIRE_EFFECT_REFUSED, "a", "y", 0);
-    assert_false(TAILQ_EMPTY(&s->board.unsure));
+    assert_false(TAILQ_EMPTY(&s->board.stale));
 }
 
 /* Of many who share or wait, some stand for all, unless it is the only lock. */

@@ -58,7 +58,7 @@ static int set_joining_option(struct cli *cli, int id)
         cli->name = optarg;
         return EXIT_DONE;
     case OPTION_PORT:
-        return set_count("port", optarg, MACHINE_PORT_MAX, &cli->port);
+        return set_count("port", optarg, HOST_PORT_MAX, &cli->port);
     case OPTION_FOR:
         return set_duration("for", optarg, 1000, &cli->for_ms);
     case OPTION_USES:
@@ -194,9 +194,10 @@ static uint64_t bits_of(const struct option_row *rows)
 
 static int check_options(const struct command_row *row, const struct option *all, uint64_t given)
 {
-    uint64_t wrong = given & ~((bits_of(command_options) & ~row->refused) | bits_of(row->options));
+    uint64_t invalid =
+        given & ~((bits_of(command_options) & ~row->refused) | bits_of(row->options));
     for (; all->name != NULL; all++)
-        if ((wrong & OPTION_BIT(all->val)) != 0)
+        if ((invalid & OPTION_BIT(all->val)) != 0)
             return cli_fail(EXIT_USAGE, "%s has no option --%s (see holdfast %s --help)", row->name,
                             all->name, row->name);
     return EXIT_DONE;
@@ -234,18 +235,18 @@ parse(struct cli *cli, const struct option *all, int argc, char **argv, uint64_t
     int id, code = EXIT_DONE;
     opterr = 0; /* fail_option() prints the errors. */
     while ((id = getopt_long(argc, argv, ":hn:E:", all, NULL)) != -1) {
-        bool asked = (*ret_given & OPTION_BIT(OPTION_HELP)) != 0;
+        bool help_given = (*ret_given & OPTION_BIT(OPTION_HELP)) != 0;
         if (id == 'n')
             id = OPTION_N;
         if (id == 'E')
             id = OPTION_E;
         if (id == 'h')
             id = OPTION_HELP;
-        if (code == EXIT_DONE && id == OPTION_VERSION && !asked) {
+        if (code == EXIT_DONE && id == OPTION_VERSION && !help_given) {
             *ret_given |= OPTION_BIT(id);
             return EXIT_DONE;
         }
-        if (code != EXIT_DONE || asked)
+        if (code != EXIT_DONE || help_given)
             cli->errors |= id == OPTION_ERRORS;
         else
             code = id < OPTION_ID_FIRST ? fail_option(id, argc, argv) : set_option(cli, id);
@@ -310,7 +311,8 @@ choose_command(struct cli *cli, const struct option *all, uint64_t given, int n,
         return cli_fail(EXIT_USAGE, "a command is needed (see holdfast --help)");
     if (row == NULL)
         return suggest_command(words[0]);
-    for (char **word = row->takes_line ? NULL : cli->command; word != NULL && *word != NULL;)
+    for (char **word = row->takes_command_line ? NULL : cli->command;
+         word != NULL && *word != NULL;)
         words[n++] = *word++; /* Overwrites the "--". */
     if (row->verb != NULL && n > 1)
         row = command_find(words[0], words[1]);
@@ -360,7 +362,7 @@ int main(int argc, char **argv)
     (void)sigaction(SIGPIPE, &ignore, &cli.old_pipe);
     (void)setlocale(LC_CTYPE, "C.UTF-8"); /* wcwidth() needs a UTF-8 locale. */
     if (uv_loop_init(&cli.loop) < 0)
-        return cli_fail(EXIT_AWAY, "no event loop: out of descriptors?");
+        return cli_fail(EXIT_UNAVAILABLE, "no event loop: out of descriptors?");
     if (cluster != NULL && cluster[0] != '\0')
         cli.cluster = xstrdup(cluster);
     if (tls != NULL && tls[0] != '\0')

@@ -14,13 +14,13 @@
 #define EXAMPLE   "node/1, mount/HOST, gateway/NAME or client/NAME, each with =DNS-NAME-OR-IP,..."
 
 /* A parsed KIND/NAME[=DNS,IP,...] argument. */
-struct wish {
+struct cert_spec {
     struct identity identity;
     char *text; /* Owned buffer that `names` points into. */
     const char *names[NAMES_MAX + 1];
 };
 
-static int parse(const char *word, struct wish *ret)
+static int parse(const char *word, struct cert_spec *ret)
 {
     struct buf uri = BUF_INIT;
     unsigned n = 0;
@@ -59,46 +59,46 @@ static char *directory_of(const char *dir, const struct identity *identity)
 
 static int issue(const struct cli *cli, const char *dir, const char *word, json_t *made)
 {
-    struct wish wish = {0};
-    char *sentence = NULL;
-    int code = parse(word, &wish);
+    struct cert_spec cert_spec = {0};
+    char *message = NULL;
+    int code = parse(word, &cert_spec);
     if (code != EXIT_DONE)
         return code;
-    char *out = directory_of(dir, &wish.identity);
+    char *out = directory_of(dir, &cert_spec.identity);
     unsigned days = cli->days != 0 ? cli->days : DAYS;
-    int rv = authority_issue(dir, &wish.identity, wish.names, days, out, &sentence);
+    int rv = authority_issue(dir, &cert_spec.identity, cert_spec.names, days, out, &message);
     if (rv < 0)
-        code = cli_fail(rv == -EEXIST ? EXIT_REFUSED : EXIT_CANT_WRITE, "%s", sentence);
+        code = cli_fail(rv == -EEXIST ? EXIT_REFUSED : EXIT_CANT_WRITE, "%s", message);
     else if (cli->json)
         (void)json_array_append_new(made, json_string(out));
     else
         (void)printf("made %s (ca.crt, tls.crt, tls.key)\n", out);
-    free(sentence);
+    free(message);
     free(out);
-    free(wish.text);
+    free(cert_spec.text);
     return code;
 }
 
 int cli_cert(struct cli *cli, int n, char **words)
 {
-    char *sentence = NULL;
+    char *message = NULL;
     int code = EXIT_DONE;
     if (n < 2)
         return cli_fail(EXIT_USAGE, "cert needs a directory and whom to make certificates for: "
                                     "holdfast cert DIR node/1 node/2 node/3 mount/HOST client/ME");
     /* Validate all names before writing anything. */
     for (int i = 1; i < n && code == EXIT_DONE; i++) {
-        struct wish wish = {0};
-        code = parse(words[i], &wish);
+        struct cert_spec cert_spec = {0};
+        code = parse(words[i], &cert_spec);
         if (code == EXIT_DONE)
-            free(wish.text);
+            free(cert_spec.text);
     }
     if (code != EXIT_DONE)
         return code;
-    int rv = authority_create(words[0], DAYS_CA, &sentence);
+    int rv = authority_create(words[0], DAYS_CA, &message);
     if (rv < 0) {
-        code = cli_fail(EXIT_CANT_WRITE, "%s", sentence);
-        free(sentence);
+        code = cli_fail(EXIT_CANT_WRITE, "%s", message);
+        free(message);
         return code;
     }
     if (rv > 0 && !cli->json)

@@ -20,7 +20,7 @@
 #define SILENT_MS     3000 /* `replace` treats a node that is silent this long as dead. */
 #define MOMENT_MS     200  /* A node that is silent this long may be dead. */
 /* Consecutive polls that prove a node alive; spans more than MOMENT_MS. */
-#define HEARD_LOOKS       4
+#define ALIVE_POLLS       4
 #define MEMBER_TIMEOUT_MS 60000 /* Long enough for a new node to catch up. */
 
 static const char *role_name(int role)
@@ -66,7 +66,7 @@ static struct member find(const struct members *all, uint64_t id)
     return (struct member){.role = -1};
 }
 
-/* ---- One change ------------------------------------------------------------------------ */
+/* ---- One change ------------------------------------------------------------------------------ */
 
 /* Return true if the member list shows that the change has taken effect. */
 static bool reached(const struct members *all, const Hf__Admin *admin)
@@ -93,7 +93,7 @@ static bool reached(const struct members *all, const Hf__Admin *admin)
 /* Return true if a promotion was refused because of an unresponsive node and is worth retrying: a
  * busy node may be silent briefly.  This matches the text of the leader's error message. */
 static bool
-may_answer_yet(const struct cli *cli, const Hf__Admin *admin, const char *text, uint64_t began)
+may_retry_promotion(const struct cli *cli, const Hf__Admin *admin, const char *text, uint64_t began)
 {
     return admin->what == HF__ADMIN__WHAT__MEMBER_PROMOTE &&
            strstr(text, "does not answer") != NULL && began - cli_left_ms(cli) < SILENT_MS;
@@ -110,7 +110,7 @@ static int change(struct cli *cli, const Hf__Admin *admin, const char *what)
         if (status == 0)
             return EXIT_DONE;
         bool unclear = status == -ECONNRESET || status == -ETIMEDOUT || status == -EBUSY ||
-                       may_answer_yet(cli, admin, text, began);
+                       may_retry_promotion(cli, admin, text, began);
         if (!unclear || cli_left_ms(cli) == 0)
             return cli_fail_status(cli, status, what, text);
         if (members_get(cli, &all) == 0 && reached(&all, admin))
@@ -121,15 +121,15 @@ static int change(struct cli *cli, const Hf__Admin *admin, const char *what)
     }
 }
 
-static int change_node(struct cli *cli, Hf__Admin__What what, uint64_t id, const char *sentence)
+static int change_node(struct cli *cli, Hf__Admin__What what, uint64_t id, const char *message)
 {
     Hf__Admin admin = HF__ADMIN__INIT;
     admin.what = what;
     admin.node_id = id;
-    return change(cli, &admin, sentence);
+    return change(cli, &admin, message);
 }
 
-bool members_is_heard(const struct member *m)
+bool members_is_reachable(const struct member *m)
 {
     return m->match_index > 0 && m->silent_ms < HEARD_MS;
 }
@@ -147,7 +147,7 @@ static bool wait_until_heard(struct cli *cli, uint64_t id, unsigned tries)
             return true; /* Unknown; let the caller proceed. */
         m = find(&all, id);
         if (m.role == -1 || m.role == HF__MEMBER__ROLE__VOTER || id == all.leader_id ||
-            members_is_heard(&m))
+            members_is_reachable(&m))
             return true;
         cli_sleep(cli, HEARD_POLL_MS);
     }
@@ -158,7 +158,7 @@ int members_wait(struct cli *cli, uint64_t id)
 {
     if (wait_until_heard(cli, id, HEARD_TRIES))
         return EXIT_DONE;
-    return cli_fail(EXIT_AWAY,
+    return cli_fail(EXIT_UNAVAILABLE,
                     "the leader hears nothing of node %" PRIu64 ": can the nodes reach each "
                     "other's ports?",
                     id);
@@ -170,7 +170,7 @@ int members_promote(struct cli *cli, uint64_t id)
     return change_node(cli, HF__ADMIN__WHAT__MEMBER_PROMOTE, id, "member promote");
 }
 
-int members_lead(struct cli *cli, uint64_t id)
+int members_transfer_leader(struct cli *cli, uint64_t id)
 {
     return change_node(cli, HF__ADMIN__WHAT__TRANSFER, id, "leader transfer");
 }
@@ -199,7 +199,7 @@ static void warn_if_silent(struct cli *cli, const struct member *m, const char *
             m->id, m->raft, remedy);
 }
 
-/* ---- Argument parsing ---------------------------------------------------------------------- */
+/* ---- Argument parsing ------------------------------------------------------------------------ */
 
 static int parse_id(const char *word, uint64_t *ret_id)
 {
@@ -245,7 +245,7 @@ static int parse_member(int n, char **words, struct member *ret_member)
     return code;
 }
 
-/* ---- The subcommands ------------------------------------------------------------------- */
+/* ---- The subcommands ------------------------------------------------------------------------- */
 
 static int print_members(struct cli *cli)
 {
@@ -292,7 +292,7 @@ static int remove_node(struct cli *cli, uint64_t id)
 {
     struct members all;
     if (members_get(cli, &all) == 0 && all.leader_id == id && all.n > 1) {
-        int code = members_lead(cli, 0);
+        int code = members_transfer_leader(cli, 0);
         if (code != EXIT_DONE)
             return code;
         cli_sleep(cli, SETTLE_MS); /* Let the old leader learn of the new one. */
@@ -320,7 +320,7 @@ static bool wait_until_silent(struct cli *cli, uint64_t id)
 static bool is_dead(struct cli *cli, uint64_t id)
 {
     struct members all;
-    for (unsigned n_heard = 0; n_heard < HEARD_LOOKS && cli_left_ms(cli) > RETRY_MS;) {
+    for (unsigned n_heard = 0; n_heard < ALIVE_POLLS && cli_left_ms(cli) > RETRY_MS;) {
         if (members_get(cli, &all) == 0) {
             uint64_t silent_ms = id == all.leader_id ? 0 : find(&all, id).silent_ms;
             if (silent_ms > SILENT_MS)
@@ -395,10 +395,10 @@ static int replace_node(struct cli *cli, uint64_t old_id, const struct member *f
     return code;
 }
 
-static int connect_to_majority(struct cli *cli, const char *what)
+static int connect_to_quorum(struct cli *cli, const char *what)
 {
     int code = cli_connect(cli, false);
-    return code == EXIT_DONE ? cli_need_majority(cli, what) : code;
+    return code == EXIT_DONE ? cli_need_quorum(cli, what) : code;
 }
 
 static int do_replace(struct cli *cli, int n, char **words)
@@ -414,7 +414,7 @@ static int do_replace(struct cli *cli, int n, char **words)
         code = cli_fail(EXIT_USAGE, "the new node needs a new id: %" PRIu64 " has voted before",
                         old_id);
     if (code == EXIT_DONE)
-        code = connect_to_majority(cli, "member replace");
+        code = connect_to_quorum(cli, "member replace");
     return code == EXIT_DONE ? replace_node(cli, old_id, &fresh) : code;
 }
 
@@ -425,7 +425,7 @@ static int do_add(struct cli *cli, int n, char **words)
         return cli_fail(EXIT_USAGE, "member add ID=RAFTHOST:PORT,CLIENTHOST:PORT");
     int code = parse_member(n, words, &fresh);
     if (code == EXIT_DONE)
-        code = connect_to_majority(cli, "member add");
+        code = connect_to_quorum(cli, "member add");
     if (code == EXIT_DONE)
         code = members_add(cli, &fresh);
     if (code == EXIT_DONE)
@@ -441,7 +441,7 @@ static int do_move(struct cli *cli, int n, char **words)
         return cli_fail(EXIT_USAGE, "member move ID=RAFTHOST:PORT,CLIENTHOST:PORT");
     int code = parse_member(n, words, &moved);
     if (code == EXIT_DONE)
-        code = connect_to_majority(cli, "member move");
+        code = connect_to_quorum(cli, "member move");
     if (code == EXIT_DONE)
         code = change_addresses(cli, HF__ADMIN__WHAT__MEMBER_MOVE, &moved);
     if (code == EXIT_DONE)
@@ -458,7 +458,7 @@ static int do_one(struct cli *cli, const char *verb, int n, char **words)
     (void)snprintf(what, sizeof what, "member %s", verb);
     int code = parse_id(words[0], &id);
     if (code == EXIT_DONE)
-        code = connect_to_majority(cli, what);
+        code = connect_to_quorum(cli, what);
     if (code != EXIT_DONE)
         return code;
     if (strcmp(verb, "promote") == 0)
@@ -480,7 +480,7 @@ int cli_member(struct cli *cli, int n, char **words)
     if (strcmp(verb, "list") == 0 && n == 1) {
         if (!cli->timeout_given)
             cli->timeout_ms = 10000;
-        code = connect_to_majority(cli, "member list");
+        code = connect_to_quorum(cli, "member list");
         return code == EXIT_DONE ? print_members(cli) : code;
     }
     if (strcmp(verb, "add") == 0)
@@ -507,9 +507,9 @@ int cli_leader(struct cli *cli, int n, char **words)
         return cli_fail(EXIT_USAGE, "leader transfer [ID]");
     if (n == 2 && text_number(words[1], &id) < 0)
         return cli_fail(EXIT_USAGE, "'%s' is no node id", words[1]);
-    int code = connect_to_majority(cli, "leader transfer");
+    int code = connect_to_quorum(cli, "leader transfer");
     if (code == EXIT_DONE)
-        code = members_lead(cli, id);
+        code = members_transfer_leader(cli, id);
     if (code != EXIT_DONE || !cli->json)
         return code;
     return print_json(json_pack("{s:I, s:b}", "to", (json_int_t)id, "transferred", 1));

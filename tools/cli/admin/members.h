@@ -26,12 +26,13 @@ int members_get(struct cli *cli, struct members *ret_members);
  */
 int members_add(struct cli *cli, const struct member *m); /* Adds the node as a standby. */
 int members_promote(struct cli *cli, uint64_t id);
-int members_lead(struct cli *cli, uint64_t id); /* Transfers leadership; 0 = to the best node. */
+int members_transfer_leader(struct cli *cli,
+                            uint64_t id); /* Transfers leadership; 0 = to the best node. */
 
 /* Wait until the leader has heard from node `id`.  Return: an exit code; errors are printed. */
 int members_wait(struct cli *cli, uint64_t id);
 
 /* Return true if the leader has heard from the member within the last second. */
-bool members_is_heard(const struct member *m);
+bool members_is_reachable(const struct member *m);
 
 #endif

@@ -31,7 +31,7 @@ static json_t *json_of(const struct cli *cli,
 static int check(struct cli *cli, char **words)
 {
     struct policy *policy = NULL;
-    char *sentence = NULL;
+    char *message = NULL;
     enum policy_verb verb;
     if (policy_verb_parse(words[2], &verb) < 0)
         return cli_fail(EXIT_USAGE, "'%s' is no verb: read, acquire, break or admin", words[2]);
@@ -40,11 +40,11 @@ static int check(struct cli *cli, char **words)
                         "'%s' is no certificate's name: KIND/NAME, as in mount/web1, with node, "
                         "mount, gateway or client as the kind",
                         words[1]);
-    int result = policy_load(words[0], &policy, &sentence);
+    int result = policy_load(words[0], &policy, &message);
     if (result < 0) {
         int code = result == -EINVAL ? EXIT_BAD_DATA : EXIT_NOTHING;
-        (void)cli_fail(code, "%s: %s", words[0], sentence);
-        free(sentence);
+        (void)cli_fail(code, "%s: %s", words[0], message);
+        free(message);
         return code;
     }
     struct policy_subject subject = {

@@ -114,6 +114,6 @@ int cli_snapshot(struct cli *cli, int n, char **words)
         return cli_fail(EXIT_USAGE, "snapshot save FILE");
     int code = cli_connect(cli, false);
     if (code == EXIT_DONE)
-        code = cli_need_majority(cli, "snapshot save");
+        code = cli_need_quorum(cli, "snapshot save");
     return code == EXIT_DONE ? save(cli, words[1]) : code;
 }

@@ -25,7 +25,7 @@ enum cli_exit {
     EXIT_USAGE = 2,            /* Invalid arguments. */
     EXIT_BAD_DATA = 65,        /* policy check: invalid policy file. */
     EXIT_NOTHING = 66,         /* show: the lock is free; policy check: unreadable file. */
-    EXIT_AWAY = 69,            /* No node is reachable, or there is no leader. */
+    EXIT_UNAVAILABLE = 69,     /* No node is reachable, or there is no leader. */
     EXIT_DIFFER = 70,          /* status: the nodes' lock tables differ. */
     EXIT_OS = 71,              /* A process or service could not be started. */
     EXIT_CANT_WRITE = 73,      /* A file or stdout could not be written. */
@@ -50,7 +50,7 @@ struct cli {
      * directly. */
     char *socket;
     char *socket_key;    /* Owned: key that the proxy socket requires. */
-    char *socket_away;   /* Owned: path of a proxy socket that is not visible to this process. */
+    char *hidden_socket; /* Owned: path of a proxy socket that is not visible to this process. */
     bool by_mount;       /* The subcommand may use a mount's proxy socket. */
     const char *found;   /* Mount that supplied the node addresses, or NULL. */
     const char *tls_dir; /* --tls or $HOLDFAST_TLS; NULL = plaintext. */
@@ -118,7 +118,7 @@ struct cli {
     bool yes;        /* take-over --yes */
 };
 
-/* ---- connect.c -------------------------------------------------------------------------- */
+/* ---- connect.c ------------------------------------------------------------------------------- */
 
 /* Locate the cluster and create cli->client.
  *
@@ -165,7 +165,7 @@ bool cli_is_refused(const struct cli *cli);
 /* Run the event loop for `ms` milliseconds, or until interrupted. */
 void cli_sleep(struct cli *cli, uint64_t ms);
 
-/* ---- lock_name.c ------------------------------------------------------------------------ */
+/* ---- lock_name.c ----------------------------------------------------------------------------- */
 
 /* Convert a command-line argument to a lock name.  A name such as "a/b" is used as is.  A path on a
  * mount ("/locks/a/b", or "b" in /locks/a) is translated, and selects that mount's cluster unless a
@@ -184,7 +184,7 @@ int cli_fail_name(const char *argument);
 /* Strip trailing slashes, which shell completion adds to directories, in place.  Return: `word`. */
 char *cli_without_slash(char *word);
 
-/* ---- request.c -------------------------------------------------------------------------- */
+/* ---- request.c ------------------------------------------------------------------------------- */
 
 /* Size of an owner ID from cli_make_owner(), which combines host name, PID, UID and a random
  * number. The random part keeps IDs unique across containers that share a host name.  That matters
@@ -218,10 +218,10 @@ void cli_result_set(struct cli_result *ret, const struct client_result *r);
 
 /* Release a lease that was granted but will not be reported to the user, unless its owner already
  * held it before the request. */
-void cli_give_back(struct cli *cli, struct bytes path, uint64_t token);
+void cli_release_unreported(struct cli *cli, struct bytes path, uint64_t token);
 
 /* Wait a few seconds at most for in-flight requests, so that an unwanted grant is released and a
- * waiter leaves the queue before the process exits.  Call this after cli_give_back() or an acquire
+ * waiter leaves the queue before the process exits.  Call this after cli_release_unreported() or an acquire
  * that got no response.  Another signal aborts the wait.
  *
  * Return: true if nothing remains held or queued; false if that is unknown. */
@@ -240,19 +240,19 @@ int cli_admin(struct cli *cli,
               char *text,
               size_t text_size);
 
-/* ---- preflight.c -------------------------------------------------------------------------- */
+/* ---- preflight.c ----------------------------------------------------------------------------- */
 
 /* Wait until the cluster has a quorum.  Without an explicit --timeout, give up after a few seconds
  * if too few voters are reachable.
  *
  * Return: EXIT_DONE, or another exit code after printing an error about the operation `what`. */
-int cli_need_majority(struct cli *cli, const char *what);
+int cli_need_quorum(struct cli *cli, const char *what);
 /* Check that node `id` responds at the client address `address`.
  *
  * Return: EXIT_DONE, or another exit code after printing an error about the operation `what`. */
 int cli_need_node(struct cli *cli, const char *what, uint64_t id, const char *address);
 
-/* ---- errors.c -------------------------------------------------------------------------- */
+/* ---- errors.c -------------------------------------------------------------------------------- */
 
 /* Print an error for the operation `what`, which failed with the negative errno `status`.
  *
@@ -261,7 +261,7 @@ int cli_need_node(struct cli *cli, const char *what, uint64_t id, const char *ad
 int cli_fail_status(struct cli *cli, int status, const char *what, const char *text);
 int cli_fail_code(const struct cli_result *r, const char *what, const char *path);
 
-/* ---- tracing.c -------------------------------------------------------------------------- */
+/* ---- tracing.c ------------------------------------------------------------------------------- */
 
 /* Read the trace context from the environment, and start the span exporter if --otlp was given.
  *
@@ -277,7 +277,7 @@ struct span *cli_tracing_span(struct cli *cli, const char *name);
 /* Export the trace context to child processes in $TRACEPARENT and $TRACESTATE. */
 void cli_tracing_environment(const struct cli *cli);
 
-/* ---- output.c ----------------------------------------------------------------------------- */
+/* ---- output.c -------------------------------------------------------------------------------- */
 
 /* Parse a duration such as "500ms", "90s", "1h30m" or "2d".  A bare number means seconds.
  *
@@ -313,7 +313,7 @@ int print_json(json_t *value);
 /* Append `value` as one line of a JSON stream, and free it. */
 void json_add_line(json_t *value, struct buf *out);
 
-/* ---- walk.c ----------------------------------------------------------------------------- */
+/* ---- walk.c ---------------------------------------------------------------------------------- */
 
 /* Callback of cli_walk(), which visits the entries below a prefix in order, one directory at a
  * time. cli_walk() returns the status of cli_query(); -EACCES means that the first directory is
@@ -321,7 +321,7 @@ void json_add_line(json_t *value, struct buf *out);
 typedef void (*cli_node_fn)(void *arg, const Hf__Node *node);
 int cli_walk(struct cli *cli, const char *prefix, cli_node_fn visit_node, void *arg);
 
-/* ---- locks/lock_json.c --------------------------------------------------------------------- */
+/* ---- locks/lock_json.c ----------------------------------------------------------------------- */
 
 /* Return the holders, waiters and small file at a path as JSON.  @with_text: include file contents.
  */
@@ -330,7 +330,7 @@ json_t *lock_json(const Hf__Node *node, bool with_text);
 /* Return an event as JSON, using the event names of wire/event_line.h. */
 json_t *event_json(const Hf__Event *event);
 
-/* ---- locks/file_info.c --------------------------------------------------------------------- */
+/* ---- locks/file_info.c ----------------------------------------------------------------------- */
 
 /* Return true if the entry is a small file without holders or waiters. */
 bool node_is_file(const Hf__Node *node);
@@ -356,7 +356,7 @@ char *cli_fail_quietly(bool on);
 /* For --errors: print the cli_fail() messages as JSON, unless print_json() has printed a result. */
 void print_json_error(int code);
 
-/* ---- The subcommands -------------------------------------------------------------------- */
+/* ---- The subcommands ------------------------------------------------------------------------- */
 
 int cli_status(struct cli *cli, int n, char **words);
 int cli_doctor(struct cli *cli, int n, char **words);

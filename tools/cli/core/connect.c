@@ -19,7 +19,7 @@
 #define RELAY_MS         4000 /* Connect timeout via a mount, which may try several nodes. */
 #define DEFAULT_MOUNT    "/locks"
 
-/* ---- Finding the cluster --------------------------------------------------------------- */
+/* ---- Finding the cluster --------------------------------------------------------------------- */
 
 char *cli_cluster_of(const char *directory)
 {
@@ -73,8 +73,8 @@ void cli_use_mount(struct cli *cli, const char *directory)
     cli->socket_key = read_xattr(directory, XATTR_SOCKET_KEY);
     if (cli->socket != NULL && cli->socket_key != NULL && access(cli->socket, W_OK) == 0)
         return;
-    if (cli->socket != NULL && errno == ENOENT && cli->socket_away == NULL)
-        cli->socket_away = xstrdup(cli->socket);
+    if (cli->socket != NULL && errno == ENOENT && cli->hidden_socket == NULL)
+        cli->hidden_socket = xstrdup(cli->socket);
     forget_socket(cli);
 }
 
@@ -91,14 +91,14 @@ static int find_cluster(struct cli *cli)
     }
     if (errno == ENODATA || errno == ENOTSUP || errno == ENOENT)
         return cli_fail(
-            EXIT_AWAY,
+            EXIT_UNAVAILABLE,
             "%s is no Holdfast mount; name the cluster with --cluster HOST:PORT,... or a "
             "mount with --mount DIR",
             mount);
-    return cli_fail(EXIT_AWAY, "the mount %s does not answer: %s", mount, strerror(errno));
+    return cli_fail(EXIT_UNAVAILABLE, "the mount %s does not answer: %s", mount, strerror(errno));
 }
 
-/* ---- Event loop ---------------------------------------------------------------------------- */
+/* ---- Event loop ------------------------------------------------------------------------------ */
 
 static void on_signal(uv_signal_t *handle, int number)
 {
@@ -121,16 +121,16 @@ static void watch_signals(struct cli *cli)
 
 int cli_load_tls(struct cli *cli)
 {
-    char *sentence = NULL;
+    char *message = NULL;
     if (cli->tls_dir == NULL || cli->tls != NULL)
         return EXIT_DONE;
     int code = EXIT_DONE;
-    if (tls_context_load(cli->tls_dir, &cli->tls, &sentence) < 0)
-        code = cli_fail(EXIT_USAGE, "%s", sentence);
+    if (tls_context_load(cli->tls_dir, &cli->tls, &message) < 0)
+        code = cli_fail(EXIT_USAGE, "%s", message);
     else if (tls_context_check_time(cli->tls, (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S),
-                                    &sentence) < 0)
-        code = cli_fail(EXIT_NOT_ALLOWED, "%s/tls.crt: %s", cli->tls_dir, sentence);
-    free(sentence);
+                                    &message) < 0)
+        code = cli_fail(EXIT_NOT_ALLOWED, "%s/tls.crt: %s", cli->tls_dir, message);
+    free(message);
     return code;
 }
 
@@ -158,10 +158,9 @@ static char *addresses_of(const struct cli *cli)
 /* Fall back to the certificate that `holdfast cluster create` or `join` installed for root. */
 static int use_root_tls(struct cli *cli)
 {
-    if (cli->tls_dir != NULL || cli->socket != NULL ||
-        access(MACHINE_ROOT_TLS "/tls.key", R_OK) < 0)
+    if (cli->tls_dir != NULL || cli->socket != NULL || access(HOST_ROOT_TLS "/tls.key", R_OK) < 0)
         return EXIT_DONE;
-    cli->tls_dir = MACHINE_ROOT_TLS;
+    cli->tls_dir = HOST_ROOT_TLS;
     return cli_load_tls(cli);
 }
 
@@ -202,7 +201,7 @@ int cli_connect(struct cli *cli, bool with_session)
                         "commas between",
                         cli->cluster);
     if (rc < 0)
-        return cli_fail(EXIT_AWAY, "can't start: %s", strerror(-rc));
+        return cli_fail(EXIT_UNAVAILABLE, "can't start: %s", strerror(-rc));
     cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
     if (!cli->own_signals)
         watch_signals(cli);
@@ -216,8 +215,8 @@ static void on_client_gone(void *arg)
 
 void cli_disconnect(struct cli *cli)
 {
-    free(cli->socket_away);
-    cli->socket_away = NULL;
+    free(cli->hidden_socket);
+    cli->hidden_socket = NULL;
     if (cli->client == NULL) {
         forget_socket(cli);
         return;

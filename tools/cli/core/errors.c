@@ -10,15 +10,15 @@ static int fail_timeout(struct cli *cli, const char *what)
     struct client_info info = client_info(cli->client);
     if (!info.connected)
         return cli_fail(
-            EXIT_AWAY, "%s: no node of %s answers%s%s%s%s%s", what, cli->cluster,
+            EXIT_UNAVAILABLE, "%s: no node of %s answers%s%s%s%s%s", what, cli->cluster,
             info.error[0] != '\0' ? "; the last one tried was " : "", info.error,
-            cli->socket_away != NULL ? "; the mount could be asked, but its socket " : "",
-            cli->socket_away != NULL ? cli->socket_away : "",
-            cli->socket_away != NULL ? " is not to be seen here: in a container, bind the "
-                                       "directory /run/holdfast, too"
-                                     : "");
+            cli->hidden_socket != NULL ? "; the mount could be asked, but its socket " : "",
+            cli->hidden_socket != NULL ? cli->hidden_socket : "",
+            cli->hidden_socket != NULL ? " is not to be seen here: in a container, bind the "
+                                         "directory /run/holdfast, too"
+                                       : "");
     if (info.leader_id == 0)
-        return cli_fail(EXIT_AWAY,
+        return cli_fail(EXIT_UNAVAILABLE,
                         "%s: the cluster has no leader (%s answers, but a majority of the nodes is "
                         "needed)",
                         what, info.address);

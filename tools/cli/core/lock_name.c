@@ -53,7 +53,7 @@ static int through_mount(struct cli *cli, const char *argument, char **ret_path)
 
 /* Resolve a relative name against an absolute directory.  Symbolic links are not followed, because
  * on a mount they are locks. */
-static char *seen_from(const char *directory, const char *name)
+static char *resolve_relative(const char *directory, const char *name)
 {
     struct buf out = BUF_INIT;
     buf_add(&out, directory, strcmp(directory, "/") == 0 ? 0 : strlen(directory));
@@ -74,7 +74,7 @@ static char *seen_from(const char *directory, const char *name)
  * was specified.
  *
  * Return: the absolute path, which the caller frees; NULL if the argument is a plain lock name. */
-static char *file_here(const struct cli *cli, const char *argument)
+static char *path_in_cwd(const struct cli *cli, const char *argument)
 {
     char here[PATH_MAX];
     bool mount_named = cli->mount != NULL && cli->mount != getenv("HOLDFAST_MOUNT");
@@ -83,7 +83,7 @@ static char *file_here(const struct cli *cli, const char *argument)
         return NULL;
     char *cluster = cli_cluster_of(here);
     free(cluster);
-    return cluster != NULL ? seen_from(here, argument) : NULL;
+    return cluster != NULL ? resolve_relative(here, argument) : NULL;
 }
 
 int cli_fail_name(const char *argument)
@@ -99,7 +99,7 @@ int cli_fail_name(const char *argument)
 int cli_path(struct cli *cli, const char *argument, char **ret_path)
 {
     char *path = NULL;
-    char *file = argument[0] != '/' ? file_here(cli, argument) : NULL;
+    char *file = argument[0] != '/' ? path_in_cwd(cli, argument) : NULL;
     int code = EXIT_DONE;
     if (file != NULL || argument[0] == '/')
         code = through_mount(cli, file != NULL ? file : argument, &path);

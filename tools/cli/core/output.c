@@ -14,17 +14,17 @@
 #include <time.h>
 
 /* print_json() has printed a result, so print_json_error() prints nothing. */
-static bool answered;
+static bool result_printed;
 static char failure[2048]; /* Messages from cli_fail(), one per line. */
 static bool quiet;
 
 /* Print a message on stderr.  Control characters are escaped, because the message may contain names
  * that another user chose.  Backslashes are kept, because parts of it are already escaped. */
-static void say(const char *sentence, bool may_block)
+static void print_message(const char *message, bool may_block)
 {
     struct buf out = BUF_INIT;
     buf_printf(&out, "holdfast: ");
-    for (const char *at = sentence; *at != '\0';) {
+    for (const char *at = message; *at != '\0';) {
         size_t n = strcspn(at, "\\\n");
         utf8_escape(&out, bytes_of(at, n));
         at += n;
@@ -45,7 +45,7 @@ void cli_report(const char *format, ...)
     va_start(args, format);
     char *message = xvasprintf(format, args);
     va_end(args);
-    say(message, false);
+    print_message(message, false);
     free(message);
 }
 
@@ -53,26 +53,26 @@ int cli_fail(int code, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    char *sentence = xvasprintf(format, args);
+    char *message = xvasprintf(format, args);
     va_end(args);
     if (!quiet)
-        say(sentence, true);
+        print_message(message, true);
     size_t n = strlen(failure);
     if (n > 0 && n < sizeof failure - 1)
         failure[n++] = '\n';
-    size_t size = strnlen(sentence, sizeof failure - 1 - n); /* Truncate to fit. */
-    memcpy(failure + n, sentence, size);
+    size_t size = strnlen(message, sizeof failure - 1 - n); /* Truncate to fit. */
+    memcpy(failure + n, message, size);
     failure[n + size] = '\0';
-    free(sentence);
+    free(message);
     return code;
 }
 
 char *cli_fail_quietly(bool on)
 {
-    char *said = xstrdup(failure);
+    char *recorded = xstrdup(failure);
     quiet = on;
     failure[0] = '\0';
-    return said;
+    return recorded;
 }
 
 int text_number(const char *text, uint64_t *ret_number)
@@ -161,7 +161,7 @@ int print_json(json_t *value)
     if (json_is_object(value))
         (void)json_object_set_new(value, "format", json_integer(JSON_FORMAT));
     char *text = json_dumps(value, JSON_INDENT(2));
-    answered = true;
+    result_printed = true;
     json_decref(value);
     if (text == NULL)
         return cli_fail(70, "the answer can't be written as JSON");
@@ -172,12 +172,12 @@ int print_json(json_t *value)
 
 void print_json_error(int code)
 {
-    if (!answered)
+    if (!result_printed)
         (void)print_json(
             json_pack("{s:o, s:i}", "error", text_json(bytes_str(failure)), "exit_status", code));
 }
 
-/* ---- Tables ---------------------------------------------------------------------------- */
+/* ---- Tables ---------------------------------------------------------------------------------- */
 
 void table_init(struct table *t, unsigned n_columns, const char *const *heading)
 {

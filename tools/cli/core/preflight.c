@@ -8,43 +8,43 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define LOOK_MS 1000
-#define LOST_MS 2000  /* Give up after this long without a quorum. */
-#define AWAY_MS 10000 /* Give up after this long without any response. */
-#define NODE_MS 3000  /* Time allowed for a newly started node to respond. */
+#define QUERY_MS       1000
+#define LOST_MS        2000  /* Give up after this long without a quorum. */
+#define UNREACHABLE_MS 10000 /* Give up after this long without any response. */
+#define NODE_MS        3000  /* Time allowed for a newly started node to respond. */
 
 /* One node's view of which voters are reachable. */
-struct outlook {
-    unsigned n_voters, n_away;
-    char away[200]; /* Unreachable voters, as "node 2, node 3". */
+struct voter_view {
+    unsigned n_voters, n_unreachable;
+    char unreachable[200]; /* Unreachable voters, as "node 2, node 3". */
 };
 
 static void on_status(void *arg, const struct client_reply *reply)
 {
-    struct outlook *o = arg;
+    struct voter_view *o = arg;
     const Hf__QueryReply *q = reply->query;
     if (q == NULL || q->status == NULL || q->status->level_newest == 0)
         return; /* Older nodes do not report which peers they reach. */
     for (size_t i = 0; i < q->n_members; i++) {
         const Hf__Member *m = q->members[i];
-        size_t used = strlen(o->away);
+        size_t used = strlen(o->unreachable);
         if (m->role != HF__MEMBER__ROLE__VOTER)
             continue;
         o->n_voters++;
         if (m->level_known || m->node_id == q->status->node_id)
             continue;
-        o->n_away++;
-        (void)snprintf(o->away + used, sizeof o->away - used, "%snode %" PRIu64,
+        o->n_unreachable++;
+        (void)snprintf(o->unreachable + used, sizeof o->unreachable - used, "%snode %" PRIu64,
                        used > 0 ? ", " : "", m->node_id);
     }
 }
 
-/* Run a query with a timeout of at most LOOK_MS. */
-static int ask(struct cli *cli, Hf__Query__What what, cli_reply_fn fn, void *arg)
+/* Run a query with a timeout of at most QUERY_MS. */
+static int query_briefly(struct cli *cli, Hf__Query__What what, cli_reply_fn fn, void *arg)
 {
     Hf__Query query = HF__QUERY__INIT;
     uint64_t end_ns = cli->end_mono_ns,
-             soon_ns = clock_mono_ns(clock_system()) + LOOK_MS * NS_PER_MS;
+             soon_ns = clock_mono_ns(clock_system()) + QUERY_MS * NS_PER_MS;
     query.what = what;
     cli->end_mono_ns = soon_ns < end_ns ? soon_ns : end_ns;
     int status = cli_query(cli, &query, fn, arg);
@@ -52,34 +52,35 @@ static int ask(struct cli *cli, Hf__Query__What what, cli_reply_fn fn, void *arg
     return status;
 }
 
-int cli_need_majority(struct cli *cli, const char *what)
+int cli_need_quorum(struct cli *cli, const char *what)
 {
     uint64_t begin_ms = cli_left_ms(cli), lost_ms = 0; /* Remaining times, which count down. */
-    while (ask(cli, HF__QUERY__WHAT__MEMBERS, NULL, NULL) == -ETIMEDOUT) {
-        struct outlook o = {0};
+    while (query_briefly(cli, HF__QUERY__WHAT__MEMBERS, NULL, NULL) == -ETIMEDOUT) {
+        struct voter_view o = {0};
         if (cli_is_refused(cli)) /* Retrying cannot succeed. */
             return cli_fail_status(cli, -ETIMEDOUT, what, NULL);
-        int status = ask(cli, HF__QUERY__WHAT__STATUS, on_status, &o);
+        int status = query_briefly(cli, HF__QUERY__WHAT__STATUS, on_status, &o);
         uint64_t left_ms = cli_left_ms(cli);
-        bool lost = o.n_away > 0 && 2 * (o.n_voters - o.n_away) <= o.n_voters;
+        bool lost = o.n_unreachable > 0 && 2 * (o.n_voters - o.n_unreachable) <= o.n_voters;
         if (!lost)
             lost_ms = 0;
         else if (lost_ms == 0)
             lost_ms = left_ms;
         if (lost && (left_ms == 0 || (!cli->timeout_given && lost_ms - left_ms >= LOST_MS)))
-            return cli_fail(EXIT_AWAY,
+            return cli_fail(EXIT_UNAVAILABLE,
                             "%s: %u of %u voters don't answer (%s): start them; if they are gone "
                             "for good, see Restore in the manual",
-                            what, o.n_away, o.n_voters, o.away);
-        if (left_ms == 0 || (status != 0 && !cli->timeout_given && begin_ms - left_ms > AWAY_MS))
+                            what, o.n_unreachable, o.n_voters, o.unreachable);
+        if (left_ms == 0 ||
+            (status != 0 && !cli->timeout_given && begin_ms - left_ms > UNREACHABLE_MS))
             return cli_fail_status(cli, -ETIMEDOUT, what, NULL);
     }
     return EXIT_DONE; /* The change itself reports any other error. */
 }
 
-/* ---- One node --------------------------------------------------------------------------- */
+/* ---- One node -------------------------------------------------------------------------------- */
 
-struct look {
+struct node_check {
     uint64_t id; /* ID of the node that responded; 0 = no response. */
     char error[300];
     bool done, closed;
@@ -87,7 +88,7 @@ struct look {
 
 static void on_node(void *arg, const struct client_reply *reply)
 {
-    struct look *l = arg;
+    struct node_check *l = arg;
     if (reply->status == 0 && reply->query->status != NULL)
         l->id = reply->query->status->node_id;
     else
@@ -97,7 +98,7 @@ static void on_node(void *arg, const struct client_reply *reply)
 
 static void on_closed(void *arg)
 {
-    struct look *l = arg;
+    struct node_check *l = arg;
     l->closed = true;
 }
 
@@ -105,7 +106,7 @@ int cli_need_node(struct cli *cli, const char *what, uint64_t id, const char *ad
 {
     Hf__Query query = HF__QUERY__INIT;
     char agent[VERSION_AGENT_BYTES];
-    struct look l = {0};
+    struct node_check l = {0};
     struct client *client;
     struct client_config config = {.loop = &cli->loop,
                                    .addresses = address,

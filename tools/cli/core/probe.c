@@ -27,9 +27,9 @@ struct probe {
     uint64_t end_ns;
 };
 
-/* ---- The child ------------------------------------------------------------------------------ */
+/* ---- The child ------------------------------------------------------------------------------- */
 
-static void tell(int out, char what, const void *data, size_t size)
+static void send_progress(int out, char what, const void *data, size_t size)
 {
     char message[1 + TEXT_BYTES_MAX];
     message[0] = what;
@@ -58,33 +58,33 @@ static void try_address(int out, const char *text)
         return;
     (void)snprintf(port, sizeof port, "%u", address.port);
     if (getaddrinfo(address.host, port, &hints, &list) != 0) {
-        tell(out, 'n', NULL, 0);
+        send_progress(out, 'n', NULL, 0);
         return;
     }
-    tell(out, 'c', NULL, 0);
+    send_progress(out, 'c', NULL, 0);
     for (const struct addrinfo *at = list; at != NULL; at = at->ai_next) {
         error = connect_to(at);
         if (error == 0)
             break;
     }
     freeaddrinfo(list);
-    tell(out, 'd', &error, sizeof error);
+    send_progress(out, 'd', &error, sizeof error);
 }
 
 static void try_file(int out, const char *path)
 {
-    char answer[TEXT_BYTES_MAX];
+    char result[TEXT_BYTES_MAX];
     int error = 0, fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd >= 0 ? read(fd, answer + sizeof error, sizeof answer - sizeof error) : -1;
+    ssize_t n = fd >= 0 ? read(fd, result + sizeof error, sizeof result - sizeof error) : -1;
     if (n < 0)
         error = errno;
-    memcpy(answer, &error, sizeof error);
-    tell(out, 'd', answer, sizeof error + (n > 0 ? (size_t)n : 0));
+    memcpy(result, &error, sizeof error);
+    send_progress(out, 'd', result, sizeof error + (n > 0 ? (size_t)n : 0));
 }
 
 /* Run the probe in the child.  Close inherited descriptors first, so that a hung child does not
  * keep another process's pipe open. */
-static void __attribute__((noreturn)) try_it(int out, const char *target, bool is_file)
+static void __attribute__((noreturn)) run_probe(int out, const char *target, bool is_file)
 {
     int nothing = open("/dev/null", O_RDWR);
     for (int fd = 0; fd < 3; fd++)
@@ -98,7 +98,7 @@ static void __attribute__((noreturn)) try_it(int out, const char *target, bool i
     _exit(0);
 }
 
-/* ---- The parent ----------------------------------------------------------------------------- */
+/* ---- The parent ------------------------------------------------------------------------------ */
 
 static struct probe *start(const char *target, bool is_file)
 {
@@ -109,7 +109,7 @@ static struct probe *start(const char *target, bool is_file)
     (void)fflush(stdout);
     p->pid = pipe2(fds, O_CLOEXEC) == 0 ? fork() : -1;
     if (p->pid == 0)
-        try_it(fds[1], target, is_file);
+        run_probe(fds[1], target, is_file);
     if (fds[1] >= 0)
         (void)close(fds[1]);
     p->fd = fds[0];
@@ -127,7 +127,7 @@ struct probe *probe_file(const char *path)
 }
 
 /* Read the child's output until end of file or the deadline. */
-static void listen_to(const struct probe *p, struct buf *out)
+static void read_output(const struct probe *p, struct buf *out)
 {
     for (;;) {
         uint64_t now = clock_mono_ns(clock_system());
@@ -152,21 +152,21 @@ static enum probe_result result_of(int error)
 
 enum probe_result probe_finish(struct probe *p, char **ret_text, int *ret_errno)
 {
-    struct buf told = BUF_INIT;
+    struct buf output = BUF_INIT;
     int error = ETIMEDOUT;
-    listen_to(p, &told);
-    buf_add(&told, "", 1);
-    const char *at = (const char *)told.data;
+    read_output(p, &output);
+    buf_add(&output, "", 1);
+    const char *at = (const char *)output.data;
     bool resolved = p->is_file || *at == 'c';
     at += *at == 'c';
-    bool done = *at == 'd' && told.size > sizeof error + 1;
+    bool done = *at == 'd' && output.size > sizeof error + 1;
     if (done)
         memcpy(&error, at + 1, sizeof error);
     if (ret_text != NULL)
         *ret_text = error == 0 ? xstrdup(at + 1 + sizeof error) : NULL;
     if (ret_errno != NULL)
         *ret_errno = error;
-    buf_deinit(&told);
+    buf_deinit(&output);
     if (p->fd >= 0)
         (void)close(p->fd);
     if (p->pid > 0) {

@@ -109,7 +109,8 @@ static void on_result(void *arg, const struct client_result *r)
     struct call *call = arg;
     call->status = r->status;
     if (call->lease.size > 0 && r->status == 0 && r->result->code == WIRE_CODE_OK)
-        cli_give_back(call->cli, bytes_of(call->lease.data, call->lease.size), r->result->token);
+        cli_release_unreported(call->cli, bytes_of(call->lease.data, call->lease.size),
+                               r->result->token);
     if (!call->abandoned)
         cli_result_set(call->result, r);
     end_call(call);
@@ -136,7 +137,7 @@ void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result 
     }
 }
 
-void cli_give_back(struct cli *cli, struct bytes path, uint64_t token)
+void cli_release_unreported(struct cli *cli, struct bytes path, uint64_t token)
 {
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData packed = pack_binary(path);

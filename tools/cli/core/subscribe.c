@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define LOOK_MS    10
+#define POLL_MS    10
 #define REFUSED_MS 3000 /* Treat this long a silence from a connected mount as a denial. */
-#define PATIENT_MS 1000
+#define NOTICE_MS  1000
 
-/* ---- Events ---------------------------------------------------------------------------- */
+/* ---- Events ---------------------------------------------------------------------------------- */
 
 static bool begins_with(ProtobufCBinaryData path, const char *prefix)
 {
@@ -19,21 +19,21 @@ static bool begins_with(ProtobufCBinaryData path, const char *prefix)
 
 static void on_event(void *arg, const Hf__Event *event)
 {
-    struct follow *f = arg;
+    struct subscription *f = arg;
     if (f->begun && (begins_with(event->path, f->prefix) || begins_with(event->path2, f->prefix)))
         f->on_event(f->arg, event);
 }
 
 static void on_gap(void *arg)
 {
-    struct follow *f = arg;
+    struct subscription *f = arg;
     if (f->begun)
         f->on_gap(f->arg);
 }
 
 static void on_watch(void *arg, uint64_t version, uint64_t index)
 {
-    struct follow *f = arg;
+    struct subscription *f = arg;
     (void)version; /* The watch is set only once. */
     f->index = index;
     f->begun = true;
@@ -41,12 +41,12 @@ static void on_watch(void *arg, uint64_t version, uint64_t index)
         f->on_begun(f->arg);
 }
 
-/* ---- Subscribing --------------------------------------------------------------------------- */
+/* ---- Subscribing ----------------------------------------------------------------------------- */
 
 /* Tell an interactive user that the cluster has not responded yet.  Logs get only the outcome. */
-static void on_impatient(uv_timer_t *timer)
+static void on_notice_timer(uv_timer_t *timer)
 {
-    const struct follow *f = timer->data;
+    const struct subscription *f = timer->data;
     char why[CLIENT_REASON_BYTES];
     client_reason(f->cli->client, why, sizeof why);
     if (isatty(STDERR_FILENO) == 1)
@@ -55,7 +55,7 @@ static void on_impatient(uv_timer_t *timer)
 }
 
 /* Watch the directory part of the prefix.  on_event() filters by the rest. */
-static void subscribe(struct follow *f)
+static void subscribe(struct subscription *f)
 {
     char *directory = xstrdup(f->prefix), *slash = strrchr(directory, '/');
     const char *prefixes[] = {directory};
@@ -65,7 +65,7 @@ static void subscribe(struct follow *f)
 }
 
 /* Check that the user may read the prefix. */
-static int check(struct follow *f, const char *what)
+static int check(struct subscription *f, const char *what)
 {
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__LIST_PREFIX;
@@ -73,27 +73,27 @@ static int check(struct follow *f, const char *what)
     query.limit = 1;
     query.brief = true;
     int status = cli_query(f->cli, &query, NULL, NULL);
-    f->by_leave = status == -EACCES && f->cli->socket != NULL;
-    if (status == 0 || f->by_leave)
+    f->proxy_decides = status == -EACCES && f->cli->socket != NULL;
+    if (status == 0 || f->proxy_decides)
         return EXIT_DONE;
     return cli_fail_status(f->cli, status, what, NULL);
 }
 
 /* Subscribe and wait for confirmation.  Return: an exit code; errors are printed. */
-static int begin(struct follow *f, const char *what)
+static int begin(struct subscription *f, const char *what)
 {
     struct cli *cli = f->cli;
     int code = check(f, what);
     if (code != EXIT_DONE)
         return code;
     subscribe(f);
-    if (f->by_leave && cli_left_ms(cli) > REFUSED_MS)
+    if (f->proxy_decides && cli_left_ms(cli) > REFUSED_MS)
         cli->end_mono_ns = clock_mono_ns(clock_system()) + REFUSED_MS * NS_PER_MS;
     while (!f->begun && !cli->interrupted && !cli_is_refused(cli) && cli_left_ms(cli) > 0)
-        cli_sleep(cli, LOOK_MS);
+        cli_sleep(cli, POLL_MS);
     if (f->begun)
         return EXIT_DONE;
-    if (f->by_leave && !cli->interrupted && client_in_touch(cli->client))
+    if (f->proxy_decides && !cli->interrupted && client_in_touch(cli->client))
         return cli_fail(EXIT_NOT_ALLOWED,
                         "%s: not authorised: the mount tells of events whom it lets open its file "
                         "'.holdfast/events'",
@@ -101,7 +101,7 @@ static int begin(struct follow *f, const char *what)
     return cli_fail_status(cli, cli->interrupted ? -EINTR : -ETIMEDOUT, what, "");
 }
 
-int follow_begin(struct follow *f, struct cli *cli, const char *what, int n, char **words)
+int subscribe_begin(struct subscription *f, struct cli *cli, const char *what, int n, char **words)
 {
     f->cli = cli;
     cli->by_mount = true;
@@ -118,15 +118,15 @@ int follow_begin(struct follow *f, struct cli *cli, const char *what, int n, cha
         code = cli_connect(cli, false);
     if (code != EXIT_DONE)
         return code;
-    (void)uv_timer_init(&cli->loop, &f->patience); /* These libuv calls cannot fail. */
-    f->patience.data = f;
-    (void)uv_timer_start(&f->patience, on_impatient, PATIENT_MS, 0);
+    (void)uv_timer_init(&cli->loop, &f->notice_timer); /* These libuv calls cannot fail. */
+    f->notice_timer.data = f;
+    (void)uv_timer_start(&f->notice_timer, on_notice_timer, NOTICE_MS, 0);
     code = begin(f, what);
-    uv_close((uv_handle_t *)&f->patience, NULL);
+    uv_close((uv_handle_t *)&f->notice_timer, NULL);
     return code;
 }
 
-void follow_deinit(struct follow *f)
+void subscribe_deinit(struct subscription *f)
 {
     free(f->prefix);
     f->prefix = NULL;

@@ -9,13 +9,13 @@
 #include "tools/cli/core/cli.h"
 
 /* An event subscription.  It must stay valid until cli_disconnect(). */
-struct follow {
+struct subscription {
     struct cli *cli;
-    char *prefix;        /* Owned. */
-    uint64_t index;      /* All events after this log index are delivered. */
-    uv_timer_t patience; /* Prints a notice if the cluster is slow to respond. */
+    char *prefix;            /* Owned. */
+    uint64_t index;          /* All events after this log index are delivered. */
+    uv_timer_t notice_timer; /* Prints a notice if the cluster is slow to respond. */
     bool begun;
-    bool by_leave;               /* The mount's proxy decides whether this user may subscribe. */
+    bool proxy_decides;          /* The mount's proxy decides whether this user may subscribe. */
     void (*on_begun)(void *arg); /* Called before the first event; may be NULL. */
     void (*on_event)(void *arg, const Hf__Event *event); /* Called in log order. */
     void (*on_gap)(void *arg);                           /* Called when events were missed. */
@@ -25,11 +25,11 @@ struct follow {
 /* Connect and wait until the subscription is active.  A user who may not read the prefix gets an
  * error, because the cluster would otherwise filter out every event silently.
  *
- * @f: has its callbacks set.  Call follow_deinit() on it even if this function fails.
+ * @f: has its callbacks set.  Call subscribe_deinit() on it even if this function fails.
  * @what: name of the subcommand, for error messages.
  * Return: EXIT_DONE, or another exit code after printing an error. */
-int follow_begin(struct follow *f, struct cli *cli, const char *what, int n, char **words);
+int subscribe_begin(struct subscription *f, struct cli *cli, const char *what, int n, char **words);
 
-void follow_deinit(struct follow *f);
+void subscribe_deinit(struct subscription *f);
 
 #endif

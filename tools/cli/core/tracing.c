@@ -10,13 +10,13 @@
 int cli_tracing_begin(struct cli *cli)
 {
     const char *parent = getenv("TRACEPARENT"), *state = getenv("TRACESTATE");
-    const char *wrong = NULL;
-    char *sentence = NULL;
+    const char *invalid = NULL;
+    char *message = NULL;
     if (parent != NULL && trace_parse(bytes_str(parent), &cli->trace) && state != NULL)
         (void)trace_state_parse(bytes_str(state), cli->trace.state); /* Ignored if invalid. */
-    if (cli->otlp_url != NULL && otlp_check_url(cli->otlp_url, false, &wrong) < 0) {
+    if (cli->otlp_url != NULL && otlp_check_url(cli->otlp_url, false, &invalid) < 0) {
         char *url = url_without_secrets(cli->otlp_url);
-        int code = cli_fail(EXIT_USAGE, "--otlp %s: %s", url, wrong);
+        int code = cli_fail(EXIT_USAGE, "--otlp %s: %s", url, invalid);
         free(url);
         return code;
     }
@@ -26,9 +26,9 @@ int cli_tracing_begin(struct cli *cli)
         .ratio_of_url = 1, /* With --otlp, sample every trace by default. */
         .service = "holdfast",
     };
-    if (otlp_start(&config, &cli->otlp, &cli->spans, &sentence) < 0) {
-        int code = cli_fail(EXIT_OS, "--otlp: %s", sentence);
-        free(sentence);
+    if (otlp_start(&config, &cli->otlp, &cli->spans, &message) < 0) {
+        int code = cli_fail(EXIT_OS, "--otlp: %s", message);
+        free(message);
         return code;
     }
     return EXIT_DONE;

@@ -17,7 +17,7 @@ static char *host_of(const char *address)
 }
 
 /* Probe an unresponsive node's address and return a suitable remedy.  The caller frees it. */
-static char *way_to(const char *address, bool is_here)
+static char *remedy_for_address(const char *address, bool is_here)
 {
     char *host = host_of(address), *text;
     enum probe_result result =
@@ -51,9 +51,9 @@ static char *way_to(const char *address, bool is_here)
     return text;
 }
 
-/* ---- Problems that `status --check` also reports ------------------------------------------- */
+/* ---- Problems that `status --check` also reports --------------------------------------------- */
 
-static const struct survey_node *find_node(const struct survey *s, uint64_t id)
+static const struct survey_node *find_node(const struct nodes_report *s, uint64_t id)
 {
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].id == id && id != 0)
@@ -97,7 +97,7 @@ static char *remedy_of(const char *word, const char *host)
 /* Find the node that a problem refers to.  Without a quorum, an unreachable node may be known only
  * by the address that starts the problem's text. */
 static const struct survey_node *
-find_subject(const struct survey *s, const json_t *problem, const char *text)
+find_subject(const struct nodes_report *s, const json_t *problem, const char *text)
 {
     const struct survey_node *node =
         find_node(s, (uint64_t)json_integer_value(json_object_get(problem, "node")));
@@ -117,7 +117,7 @@ static bool is_self(const struct doctor_node *node, const char *address)
 /* Record the cluster's problems as findings.  @explained: a node has reported why it has no leader.
  */
 static void take_problems(struct doctor *d,
-                          const struct survey *s,
+                          const struct nodes_report *s,
                           const struct doctor_node *node,
                           bool explained)
 {
@@ -131,10 +131,10 @@ static void take_problems(struct doctor *d,
             continue; /* The prefix also matches "leaderless". */
         const struct survey_node *about = find_subject(s, p, text);
         char *host = host_of(about != NULL ? about->address : "");
-        doctor_find(d, word, xasprintf("In the cluster: %s", text),
-                    strcmp(word, "away") == 0 && about != NULL
-                        ? way_to(about->address, is_self(node, about->address))
-                        : remedy_of(word, host));
+        doctor_report(d, word, xasprintf("In the cluster: %s", text),
+                      strcmp(word, "away") == 0 && about != NULL
+                          ? remedy_for_address(about->address, is_self(node, about->address))
+                          : remedy_of(word, host));
         free(host);
     }
     json_decref(problems);
@@ -143,10 +143,10 @@ static void take_problems(struct doctor *d,
 /* Record the nodes' own reasons for not serving, which have the form "CAUSE; REMEDY".
  *
  * Return: true if any was recorded. */
-static bool take_reasons(struct doctor *d, const struct survey *s)
+static bool take_reasons(struct doctor *d, const struct nodes_report *s)
 {
     static const char leaderless[] = "no leader is known; ";
-    bool told = false;
+    bool reported = false;
     for (unsigned i = 0; i < s->n; i++) {
         const Hf__Status *status = s->nodes[i].status;
         const char *reason = status != NULL ? status->reason : "";
@@ -154,19 +154,19 @@ static bool take_reasons(struct doctor *d, const struct survey *s)
         const char *remedy = strstr(reason + n, "; ");
         if (reason[0] == '\0' || (n > 0 && !s->majority))
             continue; /* A lost quorum is reported once, by take_problems(). */
-        doctor_find(d, "node",
-                    xasprintf("Node %" PRIu64 " says: %.*s", status->node_id,
-                              (int)(remedy != NULL ? remedy - reason : (long)strlen(reason)),
-                              reason),
-                    xstrdup(remedy != NULL ? remedy + 2 : "wait a moment and look again"));
-        told = true;
+        doctor_report(d, "node",
+                      xasprintf("Node %" PRIu64 " says: %.*s", status->node_id,
+                                (int)(remedy != NULL ? remedy - reason : (long)strlen(reason)),
+                                reason),
+                      xstrdup(remedy != NULL ? remedy + 2 : "wait a moment and look again"));
+        reported = true;
     }
-    return told;
+    return reported;
 }
 
-/* ---- Connectivity between nodes ------------------------------------------------------------ */
+/* ---- Connectivity between nodes -------------------------------------------------------------- */
 
-static void judge_views(struct doctor *d, const struct survey *s)
+static void check_views(struct doctor *d, const struct nodes_report *s)
 {
     for (unsigned i = 0; i < s->n; i++) {
         const struct survey_node *from = &s->nodes[i];
@@ -178,7 +178,7 @@ static void judge_views(struct doctor *d, const struct survey *s)
                 to->status->uptime_ms < SETTLED_MS)
                 continue; /* Connected, too old to report it, down, or just started. */
             char *host = host_of(from->address);
-            doctor_find(
+            doctor_report(
                 d, "unheard",
                 xasprintf("In the cluster: node %" PRIu64 " can't reach node %" PRIu64
                           " at %s, though both run",
@@ -191,7 +191,7 @@ static void judge_views(struct doctor *d, const struct survey *s)
     }
 }
 
-/* ---- Clocks -------------------------------------------------------------------------------- */
+/* ---- Clocks ---------------------------------------------------------------------------------- */
 
 /* Return the milliseconds by which a node's clock is ahead of the local one.  The node read its
  * clock between the local times `begin_ms` and `end_ms`. */
@@ -207,9 +207,10 @@ static int64_t ahead_ms(const Hf__Status *status, int64_t begin_ms, int64_t end_
                                  : 0;
 }
 
-static void judge_clocks(struct doctor *d, const struct survey *s, int64_t begin_ms, int64_t end_ms)
+static void
+check_clocks(struct doctor *d, const struct nodes_report *s, int64_t begin_ms, int64_t end_ms)
 {
-    static const char mend[] = "timedatectl set-ntp true; timedatectl timesync-status";
+    static const char remedy[] = "timedatectl set-ntp true; timedatectl timesync-status";
     unsigned n_off = 0, n_there = 0;
     for (unsigned i = 0; i < s->n; i++) {
         const Hf__Status *status = s->nodes[i].status;
@@ -223,27 +224,27 @@ static void judge_clocks(struct doctor *d, const struct survey *s, int64_t begin
         /* If all nodes differ, the local clock is wrong. */
         bool ours = n_off == n_there && n_there > 1;
         if (llabs(ms) > CLOCK_MS)
-            doctor_find(d, "clock",
-                        ours ? xasprintf("This host's clock is %s %s those of all nodes",
-                                         text_of_duration((uint64_t)llabs(ms), by),
-                                         ms > 0 ? "behind" : "ahead of")
-                             : xasprintf("The clock of node %" PRIu64 " is %s %s this host's",
-                                         node->id, text_of_duration((uint64_t)llabs(ms), by),
-                                         ms > 0 ? "ahead of" : "behind"),
-                        ours ? xstrdup(mend)
-                             : xasprintf("on the host that is wrong (%s?): %s", host, mend));
+            doctor_report(d, "clock",
+                          ours ? xasprintf("This host's clock is %s %s those of all nodes",
+                                           text_of_duration((uint64_t)llabs(ms), by),
+                                           ms > 0 ? "behind" : "ahead of")
+                               : xasprintf("The clock of node %" PRIu64 " is %s %s this host's",
+                                           node->id, text_of_duration((uint64_t)llabs(ms), by),
+                                           ms > 0 ? "ahead of" : "behind"),
+                          ours ? xstrdup(remedy)
+                               : xasprintf("on the host that is wrong (%s?): %s", host, remedy));
         free(host);
         if (llabs(ms) > CLOCK_MS && ours)
             return; /* Report the local clock only once. */
     }
 }
 
-/* ---- Membership of this host's node -------------------------------------------------------- */
+/* ---- Membership of this host's node ---------------------------------------------------------- */
 
 /* Find a member in the member list of the most up-to-date node. */
-static const Hf__Member *find_member(const struct survey *s, uint64_t id)
+static const Hf__Member *find_member(const struct nodes_report *s, uint64_t id)
 {
-    const Hf__QueryReply *reply = survey_best(s)->reply;
+    const Hf__QueryReply *reply = health_best_node(s)->reply;
     for (size_t i = 0; reply != NULL && i < reply->n_members; i++)
         if (reply->members[i]->node_id == id)
             return reply->members[i];
@@ -251,22 +252,22 @@ static const Hf__Member *find_member(const struct survey *s, uint64_t id)
 }
 
 static void
-judge_membership(struct doctor *d, const struct survey *s, const struct doctor_node *node)
+check_membership(struct doctor *d, const struct nodes_report *s, const struct doctor_node *node)
 {
     const struct doctor_member *self = doctor_node_self(node);
     const Hf__Member *known = find_member(s, node->id);
-    if (self == NULL || survey_best(s)->reply == NULL)
+    if (self == NULL || health_best_node(s)->reply == NULL)
         return;
     if (known == NULL)
-        doctor_find(d, "no-member",
-                    xasprintf("This host's node %" PRIu64 " is no member of the cluster", node->id),
-                    xasprintf("holdfast member add %" PRIu64
-                              "=%s,%s (a number that a node had before "
-                              "can't be used again)",
-                              node->id, self->raft, self->client));
+        doctor_report(
+            d, "no-member",
+            xasprintf("This host's node %" PRIu64 " is no member of the cluster", node->id),
+            xasprintf("holdfast member add %" PRIu64 "=%s,%s (a number that a node had before "
+                      "can't be used again)",
+                      node->id, self->raft, self->client));
     else if (strcmp(known->raft_address, self->raft) != 0 ||
              strcmp(known->client_address, self->client) != 0)
-        doctor_find(
+        doctor_report(
             d, "member-address",
             xasprintf("This host's node %" PRIu64 " is at %s,%s by its options, but the cluster "
                       "knows it at %s,%s",
@@ -277,30 +278,31 @@ judge_membership(struct doctor *d, const struct survey *s, const struct doctor_n
                       node->id, self->raft, self->client));
 }
 
-/* ---- Running the checks -------------------------------------------------------------------- */
+/* ---- Running the checks ---------------------------------------------------------------------- */
 
 /* When no node responds, probe each address to find out why. */
-static void judge_addresses(struct doctor *d, const char *cluster, const struct doctor_node *node)
+static void check_addresses(struct doctor *d, const char *cluster, const struct doctor_node *node)
 {
     char *list = xstrdup(cluster != NULL ? cluster : ""), *rest = list, *address;
     while ((address = strsep(&rest, ",")) != NULL) {
         bool is_here = is_self(node, address);
         if (strchr(address, ':') != NULL && strncmp(address, "unix:", 5) != 0 &&
             (is_here || probe_finish(probe_address(address), NULL, NULL) != PROBE_FINE))
-            doctor_find(d, "away", xasprintf("No node answers at %s", address),
-                        way_to(address, is_here));
+            doctor_report(d, "away", xasprintf("No node answers at %s", address),
+                          remedy_for_address(address, is_here));
     }
     free(list);
 }
 
 /* Report a stopped member whose data directory is empty, because starting it might bootstrap a new
  * cluster.  A running node reports data loss itself. */
-static void judge_loss(struct doctor *d, const struct survey *s, const struct doctor_node *node)
+static void
+check_loss(struct doctor *d, const struct nodes_report *s, const struct doctor_node *node)
 {
     const struct survey_node *own = find_node(s, node->id);
     if (own == NULL || own->status != NULL || !doctor_data_is_empty(node))
         return;
-    doctor_find(
+    doctor_report(
         d, "data-lost",
         xasprintf("The cluster has this host's node %" PRIu64
                   " as a member, but its data directory %s is empty",
@@ -311,42 +313,42 @@ static void judge_loss(struct doctor *d, const struct survey *s, const struct do
                   node->id));
 }
 
-static void find_silence(struct doctor *d, const char *sentence, const struct doctor_node *node)
+static void
+report_unreachable(struct doctor *d, const char *message, const struct doctor_node *node)
 {
-    const char *why = strstr(sentence, ": ");
-    bool wants_tls = strstr(sentence, "certificate") != NULL;
-    doctor_find(d, "cluster",
-                xasprintf("The cluster does not answer: %s", why != NULL ? why + 2 : sentence),
-                xstrdup(wants_tls
-                            ? "name the directory of a certificate that you can read: holdfast "
-                              "doctor --tls DIR"
-                            : "see what is said of its nodes"));
-    judge_addresses(d, d->cli->cluster, node);
+    const char *why = strstr(message, ": ");
+    bool wants_tls = strstr(message, "certificate") != NULL;
+    doctor_report(
+        d, "cluster", xasprintf("The cluster does not answer: %s", why != NULL ? why + 2 : message),
+        xstrdup(wants_tls ? "name the directory of a certificate that you can read: holdfast "
+                            "doctor --tls DIR"
+                          : "see what is said of its nodes"));
+    check_addresses(d, d->cli->cluster, node);
 }
 
 void doctor_cluster(struct doctor *d, const struct doctor_node *node)
 {
-    struct survey *s;
+    struct nodes_report *s;
     int64_t begin_ms = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_MS);
     free(cli_fail_quietly(true));
-    int code = survey_make(d->cli, "doctor", &s);
-    char *sentence = cli_fail_quietly(false);
+    int code = query_nodes_all(d->cli, "doctor", &s);
+    char *message = cli_fail_quietly(false);
     if (code == EXIT_DONE) {
         int64_t end_ms = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_MS);
-        doctor_looked_at(d, xasprintf("the cluster of %u node%s", s->n, s->n == 1 ? "" : "s"));
+        doctor_checked(d, xasprintf("the cluster of %u node%s", s->n, s->n == 1 ? "" : "s"));
         bool explained = take_reasons(d, s);
         take_problems(d, s, node, explained);
-        judge_views(d, s);
-        judge_clocks(d, s, begin_ms, end_ms);
+        check_views(d, s);
+        check_clocks(d, s, begin_ms, end_ms);
         if (s->majority) /* Without a quorum the member list is unknown. */
             doctor_next_start(d, s);
         if (node->there) {
-            judge_membership(d, s, node);
-            judge_loss(d, s, node);
+            check_membership(d, s, node);
+            check_loss(d, s, node);
         }
-        survey_free(s);
+        query_nodes_free(s);
     } else {
-        find_silence(d, sentence, node);
+        report_unreachable(d, message, node);
     }
-    free(sentence);
+    free(message);
 }

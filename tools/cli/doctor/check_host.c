@@ -20,7 +20,7 @@
 #define GROUPS_MAX   256
 #define ROUNDS_MAX   16 /* Maximum message exchanges in a TLS handshake. */
 
-/* ---- Permissions of the service user ------------------------------------------------------- */
+/* ---- Permissions of the service user --------------------------------------------------------- */
 
 /* Call access() as `user`, in a child process because dropping root is irreversible.
  *
@@ -49,7 +49,7 @@ static int access_as(const struct passwd *user, const char *path, int mode)
  * The caller frees it.
  *
  * @dir: the directory that the user should own. */
-static char *opening(const struct passwd *user, const char *path, const char *dir)
+static char *access_remedy(const struct passwd *user, const char *path, const char *dir)
 {
     const char *name = user != NULL ? user->pw_name : "USER";
     for (const char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
@@ -63,7 +63,7 @@ static char *opening(const struct passwd *user, const char *path, const char *di
     return xasprintf("chown -R %s %s/", name, dir);
 }
 
-/* ---- Certificates -------------------------------------------------------------------------- */
+/* ---- Certificates ---------------------------------------------------------------------------- */
 
 /* Test whether peers with the same CA would accept the certificate, using an in-memory handshake.
  *
@@ -105,7 +105,7 @@ static char *renewal(const char *dir, const char *name, const char *reload)
 }
 
 /* Report a certificate that is not valid now or expires soon.  Return: true if it is valid now. */
-static bool judge_times(struct doctor *d,
+static bool check_times(struct doctor *d,
                         const char *dir,
                         const struct tls_context *context,
                         const char *name,
@@ -113,50 +113,50 @@ static bool judge_times(struct doctor *d,
 {
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
     int64_t left_s = tls_context_expires_s(context) - now_s;
-    char left[32], *sentence = NULL;
-    bool good = tls_context_check_time(context, now_s, &sentence) == 0;
+    char left[32], *message = NULL;
+    bool good = tls_context_check_time(context, now_s, &message) == 0;
     if (!good)
-        doctor_find(d, "certificate-time", xasprintf("%s/tls.crt: %s", dir, sentence),
-                    renewal(dir, name, reload));
-    else if (left_s < SURVEY_CERTIFICATE_S)
-        doctor_find(d, "certificate-ends",
-                    xasprintf("%s/tls.crt ends in %s", dir,
-                              text_of_duration((uint64_t)left_s * 1000, left)),
-                    renewal(dir, name, reload));
-    free(sentence);
+        doctor_report(d, "certificate-time", xasprintf("%s/tls.crt: %s", dir, message),
+                      renewal(dir, name, reload));
+    else if (left_s < HEALTH_CERT_WARNING_S)
+        doctor_report(d, "certificate-ends",
+                      xasprintf("%s/tls.crt ends in %s", dir,
+                                text_of_duration((uint64_t)left_s * 1000, left)),
+                      renewal(dir, name, reload));
+    free(message);
     return good;
 }
 
-static void judge_identity(
+static void check_identity(
     struct doctor *d, const char *dir, const char *who, const char *name, const char *reload)
 {
     size_t n = strlen(name);
     if (strncmp(who, name, n) == 0 && (who[n] == '\0' || who[n] == '/'))
         return;
-    doctor_find(d, "certificate-identity",
-                xasprintf("%s/tls.crt is for %s, and must be for %s", dir, who, name),
-                renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST", reload));
+    doctor_report(d, "certificate-identity",
+                  xasprintf("%s/tls.crt is for %s, and must be for %s", dir, who, name),
+                  renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST", reload));
 }
 
 bool doctor_certificate(struct doctor *d, const char *dir, const char *name, const char *reload)
 {
     struct tls_context *context = NULL;
-    char *sentence = NULL, uri[IDENTITY_URI_BYTES_MAX + 1];
-    int rv = tls_context_load(dir, &context, &sentence);
+    char *message = NULL, uri[IDENTITY_URI_BYTES_MAX + 1];
+    int rv = tls_context_load(dir, &context, &message);
     if (rv != -EACCES || geteuid() == 0)
-        doctor_looked_at(d, xasprintf("the certificates in %s", dir));
+        doctor_checked(d, xasprintf("the certificates in %s", dir));
     if (rv < 0 && (rv != -EACCES || geteuid() == 0)) /* Only root can diagnose an unreadable key. */
-        doctor_find(d, "certificate", xasprintf("The certificates can't be used: %s", sentence),
-                    renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST", reload));
-    free(sentence);
+        doctor_report(d, "certificate", xasprintf("The certificates can't be used: %s", message),
+                      renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST", reload));
+    free(message);
     if (rv < 0)
         return false;
     const char *who = strchr(identity_format(tls_context_identity(context), uri), ':') + 1;
-    judge_identity(d, dir, who, name, reload);
-    bool good = judge_times(d, dir, context, who, reload);
+    check_identity(d, dir, who, name, reload);
+    bool good = check_times(d, dir, context, who, reload);
     char *why = good ? try_handshake(context) : NULL;
     if (why != NULL)
-        doctor_find(
+        doctor_report(
             d, "certificate-refused",
             xasprintf("By the ca.crt and ca.crl beside it, nobody will accept %s/tls.crt: %s", dir,
                       why),
@@ -168,50 +168,50 @@ bool doctor_certificate(struct doctor *d, const char *dir, const char *name, con
 }
 
 static void
-judge_tls_files(struct doctor *d, const struct doctor_node *node, const struct passwd *user)
+check_tls_files(struct doctor *d, const struct doctor_node *node, const struct passwd *user)
 {
     static const char *const files[] = {"ca.crt", "tls.crt", "tls.key", "ca.crl"};
     for (unsigned i = 0; i < sizeof files / sizeof files[0]; i++) {
         char *path = xasprintf("%s/%s", node->tls, files[i]);
         bool closed = access_as(user, path, R_OK) == EACCES;
         if (closed)
-            doctor_find(d, "certificate-closed",
-                        xasprintf("%s can't be read by the user %s, who runs the node", path,
-                                  user != NULL ? user->pw_name : "of this command"),
-                        opening(user, path, node->tls));
+            doctor_report(d, "certificate-closed",
+                          xasprintf("%s can't be read by the user %s, who runs the node", path,
+                                    user != NULL ? user->pw_name : "of this command"),
+                          access_remedy(user, path, node->tls));
         free(path);
         if (closed)
             return; /* Report only the first unreadable file. */
     }
 }
 
-/* ---- Policy -------------------------------------------------------------------------------- */
+/* ---- Policy ---------------------------------------------------------------------------------- */
 
 /* Check the policy file.  A running node ignores an invalid file, but then fails to restart. */
 static void
-judge_policy(struct doctor *d, const struct doctor_node *node, const struct passwd *user)
+check_policy(struct doctor *d, const struct doctor_node *node, const struct passwd *user)
 {
     struct policy *policy = NULL;
-    char *sentence = NULL;
+    char *message = NULL;
     bool closed = access_as(user, node->policy, R_OK) == EACCES;
-    int rv = closed ? 0 : policy_load(node->policy, &policy, &sentence);
-    doctor_looked_at(d, xasprintf("the policy %s", node->policy));
+    int rv = closed ? 0 : policy_load(node->policy, &policy, &message);
+    doctor_checked(d, xasprintf("the policy %s", node->policy));
     if (closed)
-        doctor_find(d, "policy-closed",
-                    xasprintf("The policy %s can't be read by the user %s, who runs the node",
-                              node->policy, user != NULL ? user->pw_name : "of this command"),
-                    xasprintf("chmod a+r %s, and a+x the directories above it", node->policy));
+        doctor_report(d, "policy-closed",
+                      xasprintf("The policy %s can't be read by the user %s, who runs the node",
+                                node->policy, user != NULL ? user->pw_name : "of this command"),
+                      xasprintf("chmod a+r %s, and a+x the directories above it", node->policy));
     else if (rv < 0)
-        doctor_find(
+        doctor_report(
             d, "policy",
-            xasprintf("The node can't start with the policy %s: %s", node->policy, sentence),
+            xasprintf("The node can't start with the policy %s: %s", node->policy, message),
             xstrdup(node->is_service ? "correct it and type: systemctl reload-or-restart holdfastd"
                                      : "correct it, and send the node SIGHUP or start it"));
-    free(sentence);
+    free(message);
     policy_free(policy);
 }
 
-/* ---- Data directory ------------------------------------------------------------------------ */
+/* ---- Data directory -------------------------------------------------------------------------- */
 
 /* Return `path` or its nearest existing ancestor, below which the node creates the rest.  Owned. */
 static char *existing(const char *path)
@@ -223,13 +223,13 @@ static char *existing(const char *path)
     return at;
 }
 
-static void judge_room(struct doctor *d, const char *data)
+static void check_room(struct doctor *d, const char *data)
 {
     char *there = existing(data);
     struct statvfs v;
     if (statvfs(there, &v) == 0 &&
-        survey_disk_is_low((uint64_t)v.f_bavail * v.f_frsize, (uint64_t)v.f_blocks * v.f_frsize))
-        doctor_find(
+        health_disk_is_low((uint64_t)v.f_bavail * v.f_frsize, (uint64_t)v.f_blocks * v.f_frsize))
+        doctor_report(
             d, "disk",
             xasprintf("Little room is left for the node's data in %s: %" PRIu64 " MB", there,
                       (uint64_t)v.f_bavail * v.f_frsize / 1000000),
@@ -238,25 +238,25 @@ static void judge_room(struct doctor *d, const char *data)
     free(there);
 }
 
-static void judge_data(struct doctor *d, const struct doctor_node *node, const struct passwd *user)
+static void check_data(struct doctor *d, const struct doctor_node *node, const struct passwd *user)
 {
     struct stat st;
     if (stat(node->data, &st) < 0 && errno == EACCES)
         return; /* This user cannot inspect the directory. */
-    doctor_looked_at(d, xasprintf("the data directory %s", node->data));
-    judge_room(d, node->data);
+    doctor_checked(d, xasprintf("the data directory %s", node->data));
+    check_room(d, node->data);
     if (stat(node->data, &st) < 0)
         return; /* The node creates the directory when it first starts. */
     if (!S_ISDIR(st.st_mode))
-        doctor_find(d, "data",
-                    xasprintf("The node's data directory %s is no directory", node->data),
-                    xstrdup("name another one with --data"));
+        doctor_report(d, "data",
+                      xasprintf("The node's data directory %s is no directory", node->data),
+                      xstrdup("name another one with --data"));
     else if (access_as(user, node->data, R_OK | W_OK | X_OK) != 0)
-        doctor_find(
+        doctor_report(
             d, "data-owner",
             xasprintf("The node's data directory %s can't be written by %s, who runs the node",
                       node->data, user != NULL ? user->pw_name : "you"),
-            opening(user, node->data, node->data));
+            access_remedy(user, node->data, node->data));
 }
 
 bool doctor_data_is_empty(const struct doctor_node *node)
@@ -276,19 +276,19 @@ void doctor_host(struct doctor *d, struct doctor_node *node)
     const struct passwd *user = node->is_service ? getpwnam(SERVICE_USER) : getpwuid(geteuid());
     char *name = xasprintf("node/%" PRIu64, node->id);
     if (node->tls != NULL && node->is_service && user == NULL)
-        doctor_find(d, "user",
-                    xasprintf("There is no user %s, who runs the node and has to read %s",
-                              SERVICE_USER, node->tls),
-                    xasprintf("useradd --system %s; chown -R %s %s", SERVICE_USER, SERVICE_USER,
-                              node->tls));
+        doctor_report(d, "user",
+                      xasprintf("There is no user %s, who runs the node and has to read %s",
+                                SERVICE_USER, node->tls),
+                      xasprintf("useradd --system %s; chown -R %s %s", SERVICE_USER, SERVICE_USER,
+                                node->tls));
     else if (node->tls != NULL)
-        judge_tls_files(d, node, user);
+        check_tls_files(d, node, user);
     if (node->tls != NULL)
         node->tls_works = doctor_certificate(
             d, node->tls, name, node->is_service ? "systemctl reload holdfastd" : "kill -HUP PID");
     if (node->policy != NULL)
-        judge_policy(d, node, user);
+        check_policy(d, node, user);
     if (node->data != NULL)
-        judge_data(d, node, user);
+        check_data(d, node, user);
     free(name);
 }

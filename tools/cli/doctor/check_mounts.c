@@ -128,14 +128,14 @@ static unsigned read_units(struct doctor_mount *list, unsigned n)
     for (const struct dirent *e; d != NULL && n < MOUNTS_MAX && (e = readdir(d)) != NULL;) {
         const char *end = strrchr(e->d_name, '.');
         struct config_file config;
-        char *sentence = NULL;
+        char *message = NULL;
         if (end == NULL || end == e->d_name || strcmp(end, UNIT_END) != 0)
             continue;
         char *path = xasprintf(UNIT_FILES "/%s", e->d_name);
         char *unit = xasprintf("%.*s", (int)(end - e->d_name), e->d_name), *dir = dir_of_unit(unit);
         unsigned i = find_dir(list, n, dir);
         /* The mount reports syntax errors itself. */
-        (void)config_file_read(path, &config, &sentence);
+        (void)config_file_read(path, &config, &message);
         char *source = value_in(&config, "source");
         if (i == n)
             list[n++] = (struct doctor_mount){.dir = xstrdup(dir),
@@ -147,7 +147,7 @@ static unsigned read_units(struct doctor_mount *list, unsigned n)
         if (list[i].tls == NULL)
             list[i].tls = value_in(&config, "tls");
         config_file_deinit(&config);
-        free(sentence);
+        free(message);
         free(source);
         free(dir);
         free(unit);
@@ -165,7 +165,7 @@ static char *file_of(const struct doctor_mount *m)
 }
 
 /* Return the command that restarts a mount.  The caller frees it. */
-static char *way_back(const struct doctor_mount *m)
+static char *restart_command(const struct doctor_mount *m)
 {
     return m->unit != NULL ? xasprintf("systemctl restart '" UNIT "%s'", m->unit)
                            : xasprintf("mount %s", m->dir);
@@ -182,7 +182,7 @@ static unsigned count_files(const char *dir)
     return n;
 }
 
-static void find_missing(struct doctor *d, const struct doctor_mount *m)
+static void report_not_mounted(struct doctor *d, const struct doctor_mount *m)
 {
     unsigned n = count_files(m->dir);
     char files[100] = "";
@@ -190,14 +190,14 @@ static void find_missing(struct doctor *d, const struct doctor_mount *m)
         (void)snprintf(files, sizeof files, " (%u file%s there already: local, and no locks)", n,
                        n == 1 ? " is" : "s are");
     char *place = file_of(m);
-    doctor_find(d, "not-mounted",
-                xasprintf("%s is in %s, but not mounted: who locks a file there locks nothing%s",
-                          m->dir, place, files),
-                m->unit != NULL ? xasprintf("systemctl enable --now '" UNIT
-                                            "%s'; if it ends again, this says why: "
-                                            "journalctl -u '" UNIT "%s' -n 20",
-                                            m->unit, m->unit)
-                                : xasprintf("mkdir -p %s; mount %s", m->dir, m->dir));
+    doctor_report(d, "not-mounted",
+                  xasprintf("%s is in %s, but not mounted: who locks a file there locks nothing%s",
+                            m->dir, place, files),
+                  m->unit != NULL ? xasprintf("systemctl enable --now '" UNIT
+                                              "%s'; if it ends again, this says why: "
+                                              "journalctl -u '" UNIT "%s' -n 20",
+                                              m->unit, m->unit)
+                                  : xasprintf("mkdir -p %s; mount %s", m->dir, m->dir));
     free(place);
 }
 
@@ -214,14 +214,14 @@ static char *line_of(const char *text, const char *key)
 }
 
 /* Check the contents of a mount's .holdfast/status.  Return: true if the mount is connected. */
-static bool judge_text(struct doctor *d, const struct doctor_mount *m, const char *text)
+static bool check_text(struct doctor *d, const struct doctor_mount *m, const char *text)
 {
     char *connected = line_of(text, "connected"), *error = line_of(text, "error");
     char *state = line_of(text, "session_state");
     bool cut_off = strcmp(connected, "no") == 0;
     bool lost = strcmp(state, "lost") == 0 || strcmp(state, "none") == 0;
     if (cut_off || lost)
-        doctor_find(
+        doctor_report(
             d, "mount-away",
             xasprintf("The mount %s has %s%s%s: nothing can be locked there now", m->dir,
                       cut_off ? "no connection to the cluster" : "no session in the cluster",
@@ -234,23 +234,23 @@ static bool judge_text(struct doctor *d, const struct doctor_mount *m, const cha
 }
 
 /* Check an active mount.  Return: true if it responds and is connected. */
-static bool judge_mount(struct doctor *d, const struct doctor_mount *m)
+static bool check_mount(struct doctor *d, const struct doctor_mount *m)
 {
-    char *text = NULL, *back = way_back(m);
+    char *text = NULL, *back = restart_command(m);
     int error = 0;
     enum probe_result result = probe_finish(m->probe, &text, &error);
-    bool fine = result == PROBE_FINE && judge_text(d, m, text);
-    doctor_looked_at(d, xasprintf("the mount %s", m->dir));
+    bool fine = result == PROBE_FINE && check_text(d, m, text);
+    doctor_checked(d, xasprintf("the mount %s", m->dir));
     free(text);
     if (!fine && d->cli->mount != NULL && strcmp(d->cli->mount, m->dir) == 0)
         d->cli->mount = NULL; /* Using this mount would hang the cluster checks too. */
     if (result == PROBE_SILENT)
-        doctor_find(
+        doctor_report(
             d, "mount-hangs",
             xasprintf("The mount %s does not answer: its daemon is stopped or hangs", m->dir),
             xasprintf("umount -l %s; %s (locks that were taken there end)", m->dir, back));
     else if (result == PROBE_FAILED && (error == ENOTCONN || error == ECONNABORTED || error == EIO))
-        doctor_find(
+        doctor_report(
             d, "mount-dead",
             xasprintf("The mount %s is dead: its daemon has ended, and every call there fails",
                       m->dir),
@@ -259,10 +259,10 @@ static bool judge_mount(struct doctor *d, const struct doctor_mount *m)
     return fine;
 }
 
-/* ---- Configuration for the next start ------------------------------------------------------ */
+/* ---- Configuration for the next start -------------------------------------------------------- */
 
 /* Return true if `address` is a member's client address. */
-static bool is_member(const struct survey *s, const char *address)
+static bool is_member(const struct nodes_report *s, const char *address)
 {
     for (unsigned i = 0; i < s->n; i++)
         if (strcasecmp(s->nodes[i].address, address) == 0)
@@ -272,7 +272,7 @@ static bool is_member(const struct survey *s, const char *address)
 
 /* Count the nodes that a mount would find through `source`.  A reachable address that matches no
  * member may be an alias for all nodes, so it counts as all. */
-static unsigned count_found(const struct survey *s, const char *source)
+static unsigned count_found(const struct nodes_report *s, const char *source)
 {
     char *list = xstrdup(source), *rest = list, *address;
     unsigned n = 0;
@@ -284,7 +284,7 @@ static unsigned count_found(const struct survey *s, const char *source)
     return n;
 }
 
-void doctor_next_start(struct doctor *d, const struct survey *s)
+void doctor_next_start(struct doctor *d, const struct nodes_report *s)
 {
     struct buf all = BUF_INIT;
     size_t i;
@@ -303,38 +303,38 @@ void doctor_next_start(struct doctor *d, const struct survey *s)
         if (n > 1 || (n == 1 && s->n_voters < 3) || (n == 0 && !is_theirs))
             /* One address is enough if the cluster cannot survive a node failure anyway. */
             continue;
-        doctor_find(d, "mount-nodes",
-                    n == 0 ? xasprintf("The mount %s will not find the cluster when it starts "
-                                       "again: no node is at %s any more",
-                                       dir, source)
-                           : xasprintf("The mount %s depends on one node when it starts: its "
-                                       "options name no other (%s)",
-                                       dir, source),
-                    xasprintf("in %s, in the place of %s: %s (no restart is needed)", file, source,
-                              (char *)all.data));
+        doctor_report(d, "mount-nodes",
+                      n == 0 ? xasprintf("The mount %s will not find the cluster when it starts "
+                                         "again: no node is at %s any more",
+                                         dir, source)
+                             : xasprintf("The mount %s depends on one node when it starts: its "
+                                         "options name no other (%s)",
+                                         dir, source),
+                      xasprintf("in %s, in the place of %s: %s (no restart is needed)", file,
+                                source, (char *)all.data));
     }
     buf_deinit(&all);
 }
 
-/* ---- Running the checks -------------------------------------------------------------------- */
+/* ---- Running the checks ---------------------------------------------------------------------- */
 
-void doctor_way_deinit(struct doctor_way *way)
+void doctor_route_deinit(struct doctor_route *route)
 {
-    free(way->mount);
-    free(way->source);
-    free(way->tls);
+    free(route->mount);
+    free(route->source);
+    free(route->tls);
 }
 
 static void
-take_way(struct doctor_way *way, const struct doctor_mount *m, bool works, bool tls_works)
+update_route(struct doctor_route *route, const struct doctor_mount *m, bool works, bool tls_works)
 {
     /* Prefer the configuration, which may have gained nodes since the mount started. */
     const char *source = m->next_source != NULL ? m->next_source : m->source;
     bool has_nodes = strchr(source, ':') != NULL; /* Otherwise the source is `local`. */
-    if (way->mount != NULL || (!works && (way->source != NULL || !has_nodes)))
+    if (route->mount != NULL || (!works && (route->source != NULL || !has_nodes)))
         return;
-    doctor_way_deinit(way);
-    *way = (struct doctor_way){
+    doctor_route_deinit(route);
+    *route = (struct doctor_route){
         .mount = works ? xstrdup(m->dir) : NULL,
         .source = has_nodes ? xstrdup(source) : NULL,
         .tls = m->tls != NULL ? xstrdup(m->tls) : NULL,
@@ -342,19 +342,19 @@ take_way(struct doctor_way *way, const struct doctor_mount *m, bool works, bool 
     };
 }
 
-void doctor_mounts(struct doctor *d, struct doctor_way *ret_way)
+void doctor_mounts(struct doctor *d, struct doctor_route *ret_route)
 {
     struct doctor_mount *list = xcalloc(MOUNTS_MAX, sizeof *list);
     unsigned n = read_units(list, read_fstab(list, read_mounts(list)));
-    *ret_way = (struct doctor_way){0};
+    *ret_route = (struct doctor_route){0};
     for (unsigned i = 0; i < n; i++) {
         struct doctor_mount *m = &list[i];
         if (m->probe == NULL)
-            find_missing(d, m);
-        bool works = m->probe != NULL && judge_mount(d, m);
-        take_way(ret_way, m, works,
-                 m->tls != NULL &&
-                     doctor_certificate(d, m->tls, "mount", "pkill -HUP -x mount.holdfast"));
+            report_not_mounted(d, m);
+        bool works = m->probe != NULL && check_mount(d, m);
+        update_route(ret_route, m, works,
+                     m->tls != NULL &&
+                         doctor_certificate(d, m->tls, "mount", "pkill -HUP -x mount.holdfast"));
         if (m->next_source != NULL && strchr(m->next_source, ':') != NULL) {
             char *file = file_of(m);
             (void)json_array_append_new(d->starts,

@@ -25,7 +25,7 @@
 #define FILE_BYTES_MAX 65536
 #define DAEMON_MS      2000
 
-/* ---- Parsing the systemd environment file -------------------------------------------------- */
+/* ---- Parsing the systemd environment file ---------------------------------------------------- */
 
 /* Return the unquoted value of HOLDFASTD_OPTIONS, or NULL if it is not set.  The caller frees it.
  */
@@ -60,7 +60,7 @@ static char *value_of(const char *text)
 
 /* Report encodings that systemd misreads: it treats a byte-order mark as part of the first name,
  * and does not continue a line that ends in a backslash and '\r'. */
-static void judge_text(struct doctor *d, const struct buf *text)
+static void check_text(struct doctor *d, const struct buf *text)
 {
     static const char mark[] = "\xef\xbb\xbf", line_end[] = "\\\r";
     const char *wrong = NULL;
@@ -71,10 +71,10 @@ static void judge_text(struct doctor *d, const struct buf *text)
     else if (memmem(text->data, text->size, line_end, sizeof line_end - 1) != NULL)
         wrong = "its lines end as on Windows";
     if (wrong != NULL)
-        doctor_find(d, "options-file",
-                    xasprintf("systemd can't read %s as it was saved: %s", FILE_NAME, wrong),
-                    xstrdup("save it as on Linux, which dos2unix " FILE_NAME
-                            " does, and type: systemctl restart holdfastd"));
+        doctor_report(d, "options-file",
+                      xasprintf("systemd can't read %s as it was saved: %s", FILE_NAME, wrong),
+                      xstrdup("save it as on Linux, which dos2unix " FILE_NAME
+                              " does, and type: systemctl restart holdfastd"));
 }
 
 static char *read_options(struct doctor *d)
@@ -82,7 +82,7 @@ static char *read_options(struct doctor *d)
     struct buf text = BUF_INIT;
     char *value = NULL;
     if (text_file_read(FILE_NAME, FILE_BYTES_MAX, &text) == 0 && text.size > 0) {
-        judge_text(d, &text);
+        check_text(d, &text);
         if (text_file_clean(&text) == NULL) {
             buf_add(&text, "", 1);
             value = value_of((const char *)text.data);
@@ -92,7 +92,7 @@ static char *read_options(struct doctor *d)
     return value;
 }
 
-/* ---- Parsing the options ------------------------------------------------------------------- */
+/* ---- Parsing the options --------------------------------------------------------------------- */
 
 enum {
     NODE_ID = OPTION_ID_FIRST,
@@ -116,7 +116,7 @@ static void add_member(struct doctor_node *node, const char *text)
     struct doctor_member m = {0};
     char *copy = xstrdup(text), *raft = strchr(copy, '=');
     char *client = raft != NULL ? strchr(raft, ',') : NULL;
-    if (client != NULL && node->n_members < SURVEY_NODES_MAX) {
+    if (client != NULL && node->n_members < QUERY_NODES_MAX) {
         *raft++ = *client++ = '\0';
         if (text_number(copy, &m.id) == 0) {
             m.raft = xstrdup(raft);
@@ -157,14 +157,14 @@ static void take_file(struct doctor_node *node, const char *path)
     const bool given[] = {node->id != 0, node->data != NULL, node->tls != NULL,
                           node->policy != NULL, node->n_members > 0};
     struct config_file config;
-    char *sentence = NULL;
-    (void)config_file_read(path, &config, &sentence); /* holdfastd reports syntax errors. */
+    char *message = NULL;
+    (void)config_file_read(path, &config, &message); /* holdfastd reports syntax errors. */
     for (unsigned i = 0; i < config.n_lines; i++)
         for (const struct option *o = known; o->val != NODE_CONFIG; o++)
             if (config.lines[i].value != NULL && strcmp(config.lines[i].name, o->name) == 0 &&
                 !given[o->val - NODE_ID])
                 take(node, o->val, config.lines[i].value);
-    free(sentence);
+    free(message);
     config_file_deinit(&config);
 }
 
@@ -184,7 +184,7 @@ static void parse(struct doctor_node *node, int argc, char **argv)
         node->data = xstrdup(SERVICE_DATA);
 }
 
-/* ---- Validation by holdfastd --------------------------------------------------------------- */
+/* ---- Validation by holdfastd ----------------------------------------------------------------- */
 
 static void __attribute__((noreturn)) become_daemon(char **argv, int out)
 {
@@ -198,7 +198,7 @@ static void __attribute__((noreturn)) become_daemon(char **argv, int out)
 }
 
 /* Read from a pipe until end of file or DAEMON_MS has passed. */
-static void read_answer(int fd, char *out, size_t size)
+static void read_output(int fd, char *out, size_t size)
 {
     uint64_t end = clock_mono_ns(clock_system()) + DAEMON_MS * NS_PER_MS;
     size_t n = 0;
@@ -219,7 +219,7 @@ static void read_answer(int fd, char *out, size_t size)
  * node. --version is passed twice, because the last option may consume one as its argument.
  *
  * Return: an owned error message; NULL if the options are valid or holdfastd is not installed. */
-static char *ask_daemon(char **words, int n)
+static char *validate_with_daemon(char **words, int n)
 {
     char *argv[WORDS_MAX + 3] = {0}, text[1024];
     char version[] = "--version";
@@ -234,7 +234,7 @@ static char *ask_daemon(char **words, int n)
     if (pid == 0)
         become_daemon(argv, fds[1]);
     (void)close(fds[1]);
-    read_answer(fds[0], text, sizeof text);
+    read_output(fds[0], text, sizeof text);
     (void)close(fds[0]);
     if (pid < 0)
         return NULL;
@@ -246,7 +246,7 @@ static char *ask_daemon(char **words, int n)
     return refused ? xstrdup(text) : NULL;
 }
 
-/* ---- Running the checks -------------------------------------------------------------------- */
+/* ---- Running the checks ---------------------------------------------------------------------- */
 
 const struct doctor_member *doctor_node_self(const struct doctor_node *node)
 {
@@ -256,12 +256,12 @@ const struct doctor_member *doctor_node_self(const struct doctor_node *node)
     return NULL;
 }
 
-static void judge(struct doctor *d, const struct doctor_node *node, char **words, int n)
+static void check_options(struct doctor *d, const struct doctor_node *node, char **words, int n)
 {
-    const char *mend = node->is_service ? "correct " CONFIG_NAME " or " FILE_NAME
-                                          " and type: systemctl restart holdfastd"
-                                        : "correct the options";
-    char *wrong = ask_daemon(words, n);
+    const char *remedy = node->is_service ? "correct " CONFIG_NAME " or " FILE_NAME
+                                            " and type: systemctl restart holdfastd"
+                                          : "correct the options";
+    char *wrong = validate_with_daemon(words, n);
     if (wrong == NULL && node->id == 0)
         wrong = xstrdup("--id is missing: the number of this node");
     if (wrong == NULL && node->data == NULL)
@@ -269,9 +269,9 @@ static void judge(struct doctor *d, const struct doctor_node *node, char **words
     if (wrong == NULL && doctor_node_self(node) == NULL)
         wrong = xasprintf("--member for this node (%" PRIu64 ") is missing", node->id);
     if (wrong != NULL)
-        doctor_find(d, "options",
-                    xasprintf("This host's node can't start with its options: %s", wrong),
-                    xstrdup(mend));
+        doctor_report(d, "options",
+                      xasprintf("This host's node can't start with its options: %s", wrong),
+                      xstrdup(remedy));
     free(wrong);
 }
 
@@ -279,10 +279,10 @@ static void judge(struct doctor *d, const struct doctor_node *node, char **words
 static bool is_configured(void)
 {
     struct config_file config;
-    char *sentence = NULL;
-    bool is_wrong = config_file_read("-" CONFIG_NAME, &config, &sentence) < 0;
+    char *message = NULL;
+    bool is_wrong = config_file_read("-" CONFIG_NAME, &config, &message) < 0;
     bool is_said = is_wrong || config.n_lines > 0;
-    free(sentence);
+    free(message);
     config_file_deinit(&config);
     return is_said;
 }
@@ -308,9 +308,9 @@ void doctor_options(struct doctor *d, struct doctor_node *ret)
     char *copy[WORDS_MAX + 1];
     memcpy(copy, words, sizeof copy); /* getopt_long() permutes its arguments. */
     parse(ret, n, copy);
-    judge(d, ret, words, n);
-    doctor_looked_at(d, xasprintf("the options of node %" PRIu64 "%s", ret->id,
-                                  ret->is_service ? " in " CONFIG_NAME " and " FILE_NAME : ""));
+    check_options(d, ret, words, n);
+    doctor_checked(d, xasprintf("the options of node %" PRIu64 "%s", ret->id,
+                                ret->is_service ? " in " CONFIG_NAME " and " FILE_NAME : ""));
     free(text);
 }
 

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-void doctor_find(struct doctor *d, const char *word, char *text, char *remedy)
+void doctor_report(struct doctor *d, const char *word, char *text, char *remedy)
 {
     (void)json_array_append_new(d->findings, json_pack("{s:s, s:o, s:o}", "finding", word, "text",
                                                        text_json(bytes_str(text)), "remedy",
@@ -12,7 +12,7 @@ void doctor_find(struct doctor *d, const char *word, char *text, char *remedy)
     free(remedy);
 }
 
-void doctor_looked_at(struct doctor *d, char *text)
+void doctor_checked(struct doctor *d, char *text)
 {
     (void)json_array_append_new(d->looked_at, text_json(bytes_str(text)));
     free(text);
@@ -76,7 +76,7 @@ static void add_others(struct buf *list, const struct doctor_node *node, const c
 /* Choose how to reach the cluster, unless the user specified it.  Prefer the members in the node's
  * options.  Otherwise use a mount, which works even for users who cannot read its key. */
 static void
-choose_way(struct cli *cli, const struct doctor_node *node, const struct doctor_way *way)
+choose_route(struct cli *cli, const struct doctor_node *node, const struct doctor_route *route)
 {
     struct buf list = BUF_INIT;
     const char *tls = NULL;
@@ -84,19 +84,19 @@ choose_way(struct cli *cli, const struct doctor_node *node, const struct doctor_
         return;
     for (unsigned i = 0; i < node->n_members; i++)
         buf_printf(&list, "%s%s", i > 0 ? "," : "", node->members[i].client);
-    if (node->n_members > 0 && way->source != NULL)
-        add_others(&list, node, way->source);
+    if (node->n_members > 0 && route->source != NULL)
+        add_others(&list, node, route->source);
     buf_add(&list, "", 1);
     if (node->n_members > 0 && (node->tls == NULL || node->tls_works || cli->tls_dir != NULL)) {
         cli->cluster = xstrdup((char *)list.data);
         tls = node->tls;
-    } else if (way->mount != NULL) {
-        cli->mount = way->mount;
-        tls = way->tls_works ? way->tls : NULL;
-    } else if (way->source != NULL &&
-               (way->tls == NULL || way->tls_works || cli->tls_dir != NULL)) {
-        cli->cluster = xstrdup(way->source);
-        tls = way->tls;
+    } else if (route->mount != NULL) {
+        cli->mount = route->mount;
+        tls = route->tls_works ? route->tls : NULL;
+    } else if (route->source != NULL &&
+               (route->tls == NULL || route->tls_works || cli->tls_dir != NULL)) {
+        cli->cluster = xstrdup(route->source);
+        tls = route->tls;
     }
     if (cli->tls_dir == NULL)
         cli->tls_dir = tls;
@@ -104,21 +104,22 @@ choose_way(struct cli *cli, const struct doctor_node *node, const struct doctor_
 }
 
 /* Report that no cluster could be queried. */
-static void
-find_nobody(struct doctor *d, const struct doctor_node *node, const struct doctor_way *way)
+static void report_no_cluster(struct doctor *d,
+                              const struct doctor_node *node,
+                              const struct doctor_route *route)
 {
     if (json_array_size(d->findings) > 0)
         return; /* The existing findings explain why. */
-    if (node->n_members > 0 || way->source != NULL)
-        doctor_find(
+    if (node->n_members > 0 || route->source != NULL)
+        doctor_report(
             d, "not-asked",
             xstrdup(
                 "The cluster could not be asked: you can't read the certificates that are here"),
             xstrdup(
                 "run it as root, or name a certificate of your own: holdfast doctor --tls DIR"));
     else
-        doctor_find(d, "nothing", xstrdup("Nothing of Holdfast is here: no node, and no mount"),
-                    xstrdup("name a cluster: holdfast doctor --cluster HOST:PORT,..."));
+        doctor_report(d, "nothing", xstrdup("Nothing of Holdfast is here: no node, and no mount"),
+                      xstrdup("name a cluster: holdfast doctor --cluster HOST:PORT,..."));
 }
 
 int cli_doctor(struct cli *cli, int n, char **words)
@@ -129,21 +130,21 @@ int cli_doctor(struct cli *cli, int n, char **words)
                        .starts = json_array(),
                        .is_named = cli->cluster != NULL || cli->mount != NULL};
     struct doctor_node node;
-    struct doctor_way way;
+    struct doctor_route route;
     (void)words;
     if (n != 0)
         return cli_fail(EXIT_USAGE, "doctor takes no words but a node's options behind '--'");
     doctor_options(&d, &node);
     if (node.there)
         doctor_host(&d, &node);
-    doctor_mounts(&d, &way);
-    choose_way(cli, &node, &way);
+    doctor_mounts(&d, &route);
+    choose_route(cli, &node, &route);
     cli->by_mount = true;
     if (cli->cluster != NULL || cli->mount != NULL)
         doctor_cluster(&d, &node);
     else
-        find_nobody(&d, &node, &way);
-    cli_disconnect(cli); /* The client borrows from `node` and `way`, so close it first. */
+        report_no_cluster(&d, &node, &route);
+    cli_disconnect(cli); /* The client borrows from `node` and `route`, so close it first. */
     bool well = json_array_size(d.findings) == 0;
     if (cli->json)
         (void)print_json(json_pack("{s:b, s:O, s:O}", "well", (int)well, "findings", d.findings,
@@ -154,6 +155,6 @@ int cli_doctor(struct cli *cli, int n, char **words)
     json_decref(d.looked_at);
     json_decref(d.starts);
     doctor_node_deinit(&node);
-    doctor_way_deinit(&way);
+    doctor_route_deinit(&route);
     return well ? EXIT_DONE : EXIT_REFUSED;
 }

@@ -24,12 +24,12 @@ struct doctor {
  *
  * @word: machine-readable type of the finding.
  * @remedy: commands or instructions that fix the problem. */
-void doctor_find(struct doctor *d, const char *word, char *text, char *remedy);
+void doctor_report(struct doctor *d, const char *word, char *text, char *remedy);
 
 /* Record that something was checked.  Takes ownership of `text`. */
-void doctor_looked_at(struct doctor *d, char *text);
+void doctor_checked(struct doctor *d, char *text);
 
-/* ---- check_options.c ----------------------------------------------------------------------- */
+/* ---- check_options.c ------------------------------------------------------------------------- */
 
 struct doctor_member {
     uint64_t id;
@@ -43,7 +43,7 @@ struct doctor_node {
     uint64_t id;     /* 0 = not given. */
     char *data, *tls, *policy; /* Owned; NULL = not given. */
     bool tls_works;
-    struct doctor_member members[SURVEY_NODES_MAX];
+    struct doctor_member members[QUERY_NODES_MAX];
     unsigned n_members;
 };
 
@@ -55,7 +55,7 @@ void doctor_node_deinit(struct doctor_node *node);
 /* Return the node's own --member entry, or NULL if it has none. */
 const struct doctor_member *doctor_node_self(const struct doctor_node *node);
 
-/* ---- check_host.c -------------------------------------------------------------------------- */
+/* ---- check_host.c ---------------------------------------------------------------------------- */
 
 void doctor_host(struct doctor *d, struct doctor_node *node);
 
@@ -69,24 +69,24 @@ bool doctor_data_is_empty(const struct doctor_node *node);
  * Return: true if the certificate is usable. */
 bool doctor_certificate(struct doctor *d, const char *dir, const char *name, const char *reload);
 
-/* ---- check_mounts.c ------------------------------------------------------------------------ */
+/* ---- check_mounts.c -------------------------------------------------------------------------- */
 
 /* A way to reach the cluster, derived from this host's mounts.  Unknown fields are NULL. */
-struct doctor_way {
+struct doctor_route {
     char *mount;  /* Owned: directory of a working mount. */
     char *source; /* Owned: the mount's node addresses. */
     char *tls;    /* Owned: the mount's certificate directory. */
     bool tls_works;
 };
 
-void doctor_mounts(struct doctor *d, struct doctor_way *ret_way);
-void doctor_way_deinit(struct doctor_way *way);
+void doctor_mounts(struct doctor *d, struct doctor_route *ret_route);
+void doctor_route_deinit(struct doctor_route *route);
 
 /* Check that each configured mount can find the cluster after a restart.  A running mount discovers
  * new nodes, but its configuration may be outdated. */
-void doctor_next_start(struct doctor *d, const struct survey *s);
+void doctor_next_start(struct doctor *d, const struct nodes_report *s);
 
-/* ---- check_cluster.c ----------------------------------------------------------------------- */
+/* ---- check_cluster.c ------------------------------------------------------------------------- */
 
 /* Check the cluster.  @node: this host's node, if node->there is set. */
 void doctor_cluster(struct doctor *d, const struct doctor_node *node);

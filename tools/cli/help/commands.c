@@ -268,7 +268,7 @@ const struct command_row commands[] = {
         .instead = " lock exec with flock do wrap command ",
         .options = run_options,
         .refused = OPTION_BIT(OPTION_CLUSTER) | OPTION_BIT(OPTION_MOUNT) | NO_JSON,
-        .takes_line = true,
+        .takes_command_line = true,
         .own_exits = true,
     },
     {
@@ -302,7 +302,7 @@ const struct command_row commands[] = {
             "most.",
         .instead = " diagnose diag check health debug fix verify why ",
         .options = no_options,
-        .takes_line = true,
+        .takes_command_line = true,
     },
     {
         .name = "cluster",
@@ -322,7 +322,7 @@ const struct command_row commands[] = {
         .instead = " new init bootstrap start setup found make ",
         .options = create_options,
         .refused = NO_CLUSTER,
-        .asks_nobody = true,
+        .is_offline = true,
     },
     {
         .name = "cluster",
@@ -364,7 +364,7 @@ const struct command_row commands[] = {
         .instead = " token word invitation ticket ",
         .options = invite_options,
         .refused = NO_CLUSTER,
-        .asks_nobody = true,
+        .is_offline = true,
     },
     {
         .name = "cluster",
@@ -401,7 +401,7 @@ const struct command_row commands[] = {
         .instead = " listen answer ",
         .options = no_options,
         .refused = NO_CLUSTER | NO_JSON,
-        .asks_nobody = true,
+        .is_offline = true,
     },
     {
         .name = "cluster",
@@ -554,7 +554,7 @@ const struct command_row commands[] = {
             "overwrites nothing.",
         .instead = " certs certificate certificates ca tls ",
         .options = cert_options,
-        .asks_nobody = true,
+        .is_offline = true,
     },
     {
         .name = "policy",
@@ -568,7 +568,7 @@ const struct command_row commands[] = {
                 "See holdfast-policy(5).",
         .instead = " access may can test explain ",
         .options = policy_options,
-        .asks_nobody = true,
+        .is_offline = true,
     },
     {
         .name = "help",
@@ -581,7 +581,7 @@ const struct command_row commands[] = {
         .instead = " man usage commands ",
         .options = no_options,
         .refused = NO_CLUSTER,
-        .asks_nobody = true,
+        .is_offline = true,
     },
     {
         .name = "completion",
@@ -595,7 +595,7 @@ const struct command_row commands[] = {
         .instead = " complete completions autocomplete ",
         .options = no_options,
         .refused = NO_CLUSTER | NO_JSON,
-        .asks_nobody = true,
+        .is_offline = true,
     },
     {0},
 };
@@ -604,7 +604,7 @@ const struct exit_row command_exits[] = {
     {"0", EXIT_OF_ALL, "It is done."},
     {"0", "top", "Somebody typed 'q', or the one view is printed."},
     {"0", "events", "Nobody reads the output any more."},
-    {"1", EXIT_OF_ASKERS,
+    {"1", EXIT_OF_ONLINE,
      "It was refused: the lock is held by another, not held, not yours, or forbidden."},
     {"1", "policy check", "Denied."},
     {"1", "member check", "The node is needed."},
@@ -628,7 +628,7 @@ const struct exit_row command_exits[] = {
     {"65", "policy check", "The file is no policy."},
     {"66", "show", "Nobody holds the lock or waits for it."},
     {"66", "policy check", "The file can't be read."},
-    {"69", EXIT_OF_ASKERS, "No node answers, or the cluster has no leader."},
+    {"69", EXIT_OF_ONLINE, "No node answers, or the cluster has no leader."},
     {"69", "run", "The cluster does not answer, has no leader, or is too busy."},
     {"70", "status", "Nodes at the same index have different digests."},
     {"71", "run", "No process can be made."},
@@ -636,11 +636,11 @@ const struct exit_row command_exits[] = {
     {"71", "cluster join", "A service does not start."},
     {"71", "cluster take-over", "A service does not start."},
     {"73", EXIT_OF_ALL, "The file, or the answer, can't be written."},
-    {"75", EXIT_OF_ASKERS, "Time ran out (--wait, --timeout), or the cluster is too busy."},
+    {"75", EXIT_OF_ONLINE, "Time ran out (--wait, --timeout), or the cluster is too busy."},
     {"75", "run",
      "The locks are held by others (--wait 0), or did not become free in time.  "
      "--conflict-exit-code sets another status."},
-    {"77", EXIT_OF_ASKERS, "You are not authorised."},
+    {"77", EXIT_OF_ONLINE, "You are not authorised."},
     {"77", "cluster create", "You are not root."},
     {"77", "cluster invite", "You are not root."},
     {"77", "cluster serve", "You are not root."},
@@ -650,7 +650,7 @@ const struct exit_row command_exits[] = {
     {"126", "run", "CMD can't be executed."},
     {"127", "run", "CMD does not exist."},
     {"128+N", "run", "Signal N ended CMD, or 'run' while it waited."},
-    {"130", EXIT_OF_ASKERS, "The program was interrupted."},
+    {"130", EXIT_OF_ONLINE, "The program was interrupted."},
     {"130", "top", "The program was interrupted, or its terminal is gone."},
     {"130", "events", "The program was interrupted, as by Ctrl-C."},
     {0},
@@ -683,5 +683,5 @@ bool command_exit_fits(const struct exit_row *row, const struct command_row *com
         special = strcmp(r->status, row->status) == 0 && is_own(r, name);
     free(name);
     return own || (!special && (is_own(row, EXIT_OF_ALL) ||
-                                (is_own(row, EXIT_OF_ASKERS) && !command->asks_nobody)));
+                                (is_own(row, EXIT_OF_ONLINE) && !command->is_offline)));
 }

@@ -74,9 +74,9 @@ struct command_row {
     const char *instead; /* Synonyms for suggestions, each surrounded by spaces; or "". */
     const struct option_row *options; /* In addition to the common options. */
     uint64_t refused;                 /* OPTION_BIT()s of the common options that do not apply. */
-    bool asks_nobody; /* Does not contact a cluster, so it has fewer exit statuses. */
-    bool own_exits;   /* The common exit statuses do not apply. */
-    bool takes_line;  /* Another program's command line follows "--". */
+    bool is_offline;         /* Does not contact a cluster, so it has fewer exit statuses. */
+    bool own_exits;          /* The common exit statuses do not apply. */
+    bool takes_command_line; /* Another program's command line follows "--". */
 };
 
 extern const struct command_row commands[];
@@ -87,7 +87,7 @@ struct exit_row {
     const char *status;     /* NULL ends the table; rows with equal status must be adjacent. */
     const char *command;    /* A command such as "policy check", or an EXIT_OF_* class. */
 #define EXIT_OF_ALL    "*"  /* All commands except those with own_exits. */
-#define EXIT_OF_ASKERS "**" /* Like EXIT_OF_ALL, but without offline commands. */
+#define EXIT_OF_ONLINE "**" /* Like EXIT_OF_ALL, but without offline commands. */
     const char *text;
 };
 extern const struct exit_row command_exits[];
@@ -103,14 +103,14 @@ const struct command_row *command_find(const char *name, const char *verb);
 /* Return the command's full name, such as "member add".  The caller frees it. */
 char *command_name(const struct command_row *row);
 
-/* ---- help.c ------------------------------------------------------------------------------- */
+/* ---- help.c ---------------------------------------------------------------------------------- */
 
 /* Print the general help, or that of one command.  Without `with_verb`, help_print() lists the
  * verbs of a command that has several. */
 void help_print_all(void);
 void help_print(const struct command_row *row, bool with_verb);
 
-/* ---- suggest.c ---------------------------------------------------------------------------- */
+/* ---- suggest.c ------------------------------------------------------------------------------- */
 
 #define SUGGESTIONS_MAX 3u
 
@@ -143,7 +143,7 @@ int suggest_verb(const char *name, const char *typed);
  * @typed: the option, including its dashes. */
 int suggest_option(const struct command_row *row, const char *typed);
 
-/* ---- The help and completion subcommands --------------------------------------------------- */
+/* ---- The help and completion subcommands ----------------------------------------------------- */
 
 int cli_help(struct cli *cli, int n, char **words);
 int cli_completion(struct cli *cli, int n, char **words);

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* ---- Reading the command table ------------------------------------------------------------- */
+/* ---- Reading the command table --------------------------------------------------------------- */
 
 enum files { FILES_NONE, FILES_ANY, FILES_DIRECTORIES };
 
@@ -110,7 +110,7 @@ static void print_quoted(const char *text, const char *quote)
     (void)putchar('\'');
 }
 
-/* ---- bash ---------------------------------------------------------------------------------- */
+/* ---- bash ------------------------------------------------------------------------------------ */
 
 static void bash_word(const char *key, const char *word, const char *text)
 {
@@ -216,7 +216,7 @@ static void print_bash(void)
                 stdout);
 }
 
-/* ---- zsh ----------------------------------------------------------------------------------- */
+/* ---- zsh ------------------------------------------------------------------------------------- */
 
 static void zsh_item(const char *before, const char *word, const char *text)
 {
@@ -323,7 +323,7 @@ static void print_zsh(void)
                 stdout);
 }
 
-/* ---- fish ---------------------------------------------------------------------------------- */
+/* ---- fish ------------------------------------------------------------------------------------ */
 
 static void fish_word(const char *key, const char *word, const char *text)
 {

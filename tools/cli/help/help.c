@@ -129,16 +129,16 @@ void help_print(const struct command_row *row, bool with_verb)
     }
     char *name = command_name(row);
     const char *options = row->options->id != 0 ? " [OPTION]..." : "";
-    (void)printf("Usage: holdfast %s%s%s%s%s\n\n", name, row->takes_line ? options : "",
+    (void)printf("Usage: holdfast %s%s%s%s%s\n\n", name, row->takes_command_line ? options : "",
                  row->arguments[0] != '\0' ? " " : "", row->arguments,
-                 row->takes_line ? "" : options);
+                 row->takes_command_line ? "" : options);
     free(name);
     print_wrapped(row->text, 0);
     print_options(row);
     print_exits(row);
 }
 
-/* ---- JSON ---------------------------------------------------------------------------------- */
+/* ---- JSON ------------------------------------------------------------------------------------ */
 
 static json_t *options_json(const struct option_row *rows, uint64_t refused)
 {

@@ -12,16 +12,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define LOOK_MS   500
+#define POLL_MS   500
 #define SILENT_MS 3000 /* Report an outage only after this long, to ignore elections. */
 
 struct event_stream {
     struct cli *cli;
-    struct follow follow;
-    struct outflow out;
+    struct subscription subscription;
+    struct async_stdout out;
     uv_timer_t timer;
     uint64_t silent_ms; /* Loop time at which contact was lost; 0 while connected. */
-    bool silence_told;
+    bool outage_reported;
 };
 
 /* Append a `from=client` line, with the field `key`=`value` unless `key` is NULL. */
@@ -50,15 +50,15 @@ static void print_own(struct event_stream *s, const char *event, const char *key
 {
     struct buf line = BUF_INIT;
     add_own(s->cli, event, key, value, &line);
-    outflow_add(&s->out, bytes_of(line.data, line.size));
+    async_stdout_add(&s->out, bytes_of(line.data, line.size));
     buf_deinit(&line);
 }
 
 static void on_begun(void *arg)
 {
     struct event_stream *s = arg;
-    outflow_open(&s->out, &s->cli->loop);
-    print_own(s, "following", "index", s->follow.index);
+    async_stdout_open(&s->out, &s->cli->loop);
+    print_own(s, "following", "index", s->subscription.index);
 }
 
 static void on_event(void *arg, const Hf__Event *event)
@@ -69,62 +69,63 @@ static void on_event(void *arg, const Hf__Event *event)
         json_add_line(event_json(event), &line);
     else
         event_line(event, &line);
-    outflow_add(&s->out, bytes_of(line.data, line.size));
+    async_stdout_add(&s->out, bytes_of(line.data, line.size));
     buf_deinit(&line);
 }
 
 /* Print a non-fatal notice.  Unlike cli_fail(), this does not record it for --errors. */
-static void tell(const char *sentence, const char *why)
+static void print_notice(const char *message, const char *why)
 {
-    (void)fprintf(stderr, "holdfast: %s%s\n", sentence, why);
+    (void)fprintf(stderr, "holdfast: %s%s\n", message, why);
 }
 
 static void on_missed(void *arg)
 {
     struct event_stream *s = arg;
     print_own(s, "missed", NULL, 0);
-    tell("events are missing: the cluster was out of reach, and no longer knows all that happened "
-         "meanwhile, or is another one; 'holdfast ls' tells how the locks are now",
-         "");
+    print_notice(
+        "events are missing: the cluster was out of reach, and no longer knows all that happened "
+        "meanwhile, or is another one; 'holdfast ls' tells how the locks are now",
+        "");
 }
 
 static void add_gap(void *arg, uint64_t bytes, struct buf *out)
 {
     const struct event_stream *s = arg;
     add_own(s->cli, "gap", "bytes", bytes, out);
-    tell("events are missing: they came faster than they were read", "");
+    print_notice("events are missing: they came faster than they were read", "");
 }
 
-static void on_look(uv_timer_t *timer)
+static void check_connection(uv_timer_t *timer)
 {
     struct event_stream *s = timer->data;
     uint64_t now = uv_now(timer->loop);
     char why[CLIENT_REASON_BYTES];
     if (client_in_touch(s->cli->client)) {
-        if (s->silence_told)
-            tell("the cluster answers again", "");
+        if (s->outage_reported)
+            print_notice("the cluster answers again", "");
         s->silent_ms = 0;
-        s->silence_told = false;
+        s->outage_reported = false;
         return;
     }
     if (s->silent_ms == 0)
         s->silent_ms = now;
-    if (s->silence_told || now - s->silent_ms < SILENT_MS)
+    if (s->outage_reported || now - s->silent_ms < SILENT_MS)
         return;
     client_reason(s->cli->client, why, sizeof why);
-    tell("no answer from the cluster; events go on when it answers: ", why);
-    s->silence_told = true;
+    print_notice("no answer from the cluster; events go on when it answers: ", why);
+    s->outage_reported = true;
 }
 
 /* Stream events until interrupted or stdout closes.  Return: the exit code. */
-static int go_on(struct event_stream *s)
+static int stream_events(struct event_stream *s)
 {
     struct cli *cli = s->cli;
     (void)uv_timer_init(&cli->loop, &s->timer); /* These libuv calls cannot fail. */
     s->timer.data = s;
-    (void)uv_timer_start(&s->timer, on_look, LOOK_MS, LOOK_MS);
+    (void)uv_timer_start(&s->timer, check_connection, POLL_MS, POLL_MS);
     bool ended = cli_run(cli, &s->out.ended);
-    outflow_close(&s->out);
+    async_stdout_close(&s->out);
     uv_close((uv_handle_t *)&s->timer, NULL);
     if (ended && s->out.error != 0)
         return cli_fail(EXIT_CANT_WRITE, "the events can't be written: %s", strerror(s->out.error));
@@ -137,17 +138,17 @@ int cli_events(struct cli *cli, int n, char **words)
 {
     struct event_stream *s = xcalloc(1, sizeof *s);
     s->cli = cli;
-    s->follow.on_begun = on_begun;
-    s->follow.on_event = on_event;
-    s->follow.on_gap = on_missed;
-    s->follow.arg = s;
+    s->subscription.on_begun = on_begun;
+    s->subscription.on_event = on_event;
+    s->subscription.on_gap = on_missed;
+    s->subscription.arg = s;
     s->out.add_gap = add_gap;
     s->out.arg = s;
-    int code = follow_begin(&s->follow, cli, "events", n, words);
+    int code = subscribe_begin(&s->subscription, cli, "events", n, words);
     if (code == EXIT_DONE)
-        code = go_on(s);
+        code = stream_events(s);
     cli_disconnect(cli); /* Also finishes closing the libuv handles. */
-    follow_deinit(&s->follow);
+    subscribe_deinit(&s->subscription);
     free(s);
     return code;
 }

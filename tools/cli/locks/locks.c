@@ -10,18 +10,18 @@
 #define TTL_MS_DEFAULT 30000
 #define PAGE           1000
 
-/* ---- acquire, renew, release, break -------------------------------------------------------- */
+/* ---- acquire, renew, release, break ---------------------------------------------------------- */
 
 /* Send a command.  Retry an acquire or renew if the session was lost or the grant expired before
  * the response arrived.  The retry is safe: an owner that already holds the lock gets the same
  * hold. */
-static void ask(struct cli *cli, Hf__Command *command, struct cli_result *ret_result)
+static void send_with_retry(struct cli *cli, Hf__Command *command, struct cli_result *ret_result)
 {
-    bool may_repeat = command->op == WIRE_OP_ACQUIRE || command->op == WIRE_OP_RENEW;
+    bool may_retry = command->op == WIRE_OP_ACQUIRE || command->op == WIRE_OP_RENEW;
     uint64_t end_ns = clock_boot_ns(clock_system()) + command->wait_ms * NS_PER_MS;
     cli_command(cli, command, ret_result);
     for (unsigned n = 1;
-         may_repeat && ret_result->status == 0 && client_should_retry(ret_result->code, n); n++) {
+         may_retry && ret_result->status == 0 && client_should_retry(ret_result->code, n); n++) {
         uint64_t now = clock_boot_ns(clock_system());
         command->wait_ms = end_ns > now ? (end_ns - now) / NS_PER_MS : 0;
         cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
@@ -49,7 +49,7 @@ static int run_command(struct cli *cli,
         bytes = pack_binary(bytes_str(path));
         command->paths = &bytes;
         command->n_paths = 1;
-        ask(cli, command, ret_result);
+        send_with_retry(cli, command, ret_result);
         if (ret_result->status == -EPERM)
             code = cli_fail(EXIT_NOT_ALLOWED, "%s: not authorised: %s", what, ret_result->text);
         else if (ret_result->status != 0)
@@ -146,7 +146,7 @@ int cli_acquire(struct cli *cli, int n, char **words)
     if (code == EXIT_DONE && !too_late(&r)) {
         code = print_hold(cli, path, &r, cli->owner);
     } else if (code == EXIT_DONE) {
-        cli_give_back(cli, bytes_str(path), r.token);
+        cli_release_unreported(cli, bytes_str(path), r.token);
         code = fail_too_late("acquire", path);
     }
     if (code != EXIT_DONE && cli->client != NULL && is_unknown(cli, &r))
@@ -230,7 +230,7 @@ int cli_break(struct cli *cli, int n, char **words)
     return code;
 }
 
-/* ---- show ---------------------------------------------------------------------------------- */
+/* ---- show ------------------------------------------------------------------------------------ */
 
 static void print_field(const char *key, struct bytes value)
 {
@@ -302,7 +302,7 @@ static void print_holders(const Hf__Node *node)
     print_waiters(node);
 }
 
-struct looking {
+struct show_state {
     struct cli *cli;
     int code;
     const char *path;
@@ -324,7 +324,7 @@ static char *free_text(const Hf__QueryReply *q)
 /* Print the result of `show`.  An unlocked small file is printed too, but with EXIT_NOTHING. */
 static void on_show(void *arg, const struct client_reply *reply)
 {
-    struct looking *l = arg;
+    struct show_state *l = arg;
     const Hf__QueryReply *q = reply->query;
     const Hf__Node *node = q != NULL && q->n_nodes > 0 ? q->nodes[0] : NULL;
     char *more = free_text(q);
@@ -361,7 +361,7 @@ int cli_show(struct cli *cli, int n, char **words)
     if (code == EXIT_DONE)
         code = cli_connect(cli, false);
     if (code == EXIT_DONE) {
-        struct looking l = {.cli = cli, .path = words[0]};
+        struct show_state l = {.cli = cli, .path = words[0]};
         query.what = HF__QUERY__WHAT__SHOW;
         query.path = pack_binary(bytes_str(path));
         query.with_text = true;
@@ -372,7 +372,7 @@ int cli_show(struct cli *cli, int n, char **words)
     return code;
 }
 
-/* ---- ls -------------------------------------------------------------------------------- */
+/* ---- ls -------------------------------------------------------------------------------------- */
 
 struct listing {
     struct table table;
@@ -476,10 +476,10 @@ static int list_all(struct cli *cli, const char *prefix, struct listing *l)
         query.after = pack_binary(bytes_of(l->after.data, l->after.size));
         l->more = false;
         /* The query points into the old cursor, so on_list() must write to a new buffer. */
-        struct buf asked = l->after;
+        struct buf cursor = l->after;
         l->after = BUF_INIT;
         status = cli_query(cli, &query, on_list, l);
-        buf_deinit(&asked);
+        buf_deinit(&cursor);
     } while (status == 0 && l->more);
     if (status == -EACCES && cli->socket != NULL) /* A mount may allow listing by directory. */
         status = cli_walk(cli, prefix, list_node, l);

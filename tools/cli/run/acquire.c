@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #define WAITING_MS 500 /* Delay before reporting which holder blocks the request. */
-#define AGAIN_MS   50  /* Delay before retrying after a session is lost. */
+#define RETRY_MS   50  /* Delay before retrying after a session is lost. */
 
 /* An acquire request in flight. */
 struct run_request {
@@ -27,40 +27,40 @@ struct run_request {
     bool unwanted;     /* The request was canceled; release whatever it is granted. */
 };
 
-/* ---- Requests ------------------------------------------------------------------------------ */
+/* ---- Requests -------------------------------------------------------------------------------- */
 
-static bool is_granted(const struct cli_result *answer)
+static bool is_granted(const struct cli_result *outcome)
 {
-    return answer->status == 0 && answer->code == WIRE_CODE_OK;
+    return outcome->status == 0 && outcome->code == WIRE_CODE_OK;
 }
 
 /* Return true if the lock is busy or in its lock-delay. */
-static bool is_taken(const struct cli_result *answer)
+static bool is_busy(const struct cli_result *outcome)
 {
-    return answer->status == 0 &&
-           (answer->code == WIRE_CODE_CONFLICT || answer->code == WIRE_CODE_TIMEOUT ||
-            answer->code == WIRE_CODE_DELAYED);
+    return outcome->status == 0 &&
+           (outcome->code == WIRE_CODE_CONFLICT || outcome->code == WIRE_CODE_TIMEOUT ||
+            outcome->code == WIRE_CODE_DELAYED);
 }
 
-static void on_answer(void *arg, const struct client_result *result)
+static void on_response(void *arg, const struct client_result *result)
 {
     struct run_request *q = arg;
     struct run *r = q->run;
-    struct cli_result answer;
-    cli_result_set(&answer, result);
+    struct cli_result outcome;
+    cli_result_set(&outcome, result);
     TAILQ_REMOVE(&r->requests, q, entry);
     if (q->is_pool && result->status == 0 && result->result->path_index < q->n &&
-        !is_taken(&answer)) {
+        !is_busy(&outcome)) {
         q->first += result->result->path_index;
         q->n = 1;
     }
-    if (q->unwanted || r->answered) {
-        if (is_granted(&answer))
-            run_give_back(r, q->first, q->n, answer.token);
+    if (q->unwanted || r->decided) {
+        if (is_granted(&outcome))
+            run_give_back(r, q->first, q->n, outcome.token);
     } else {
-        r->answer = answer;
-        r->answered = !is_taken(&answer) || TAILQ_EMPTY(&r->requests);
-        if (!is_taken(&answer)) { /* Record which locks were granted or caused the error. */
+        r->outcome = outcome;
+        r->decided = !is_busy(&outcome) || TAILQ_EMPTY(&r->requests);
+        if (!is_busy(&outcome)) { /* Record which locks were granted or caused the error. */
             r->first = q->first;
             r->n = q->n;
         }
@@ -76,7 +76,7 @@ const char *run_note(const struct run *r)
     return slash != NULL ? slash + 1 : r->cli->command[0];
 }
 
-static void ask(struct run *r, unsigned first, unsigned n, uint64_t wait_ms)
+static void send_request(struct run *r, unsigned first, unsigned n, uint64_t wait_ms)
 {
     struct cli *cli = r->cli;
     Hf__Command command = HF__COMMAND__INIT;
@@ -87,7 +87,7 @@ static void ask(struct run *r, unsigned first, unsigned n, uint64_t wait_ms)
         paths[i] = pack_binary(bytes_str(r->places[first + i].path));
     command.op = WIRE_OP_ACQUIRE;
     command.flags = cli->any && n > 1 ? WIRE_F_ANY : 0;
-    command.token = r->beside;
+    command.token = r->related_token;
     command.paths = paths;
     command.n_paths = n;
     command.owner = pack_binary(bytes_str(r->owner));
@@ -104,15 +104,15 @@ static void ask(struct run *r, unsigned first, unsigned n, uint64_t wait_ms)
     struct run_request *q = xcalloc(1, sizeof *q);
     *q = (struct run_request){
         .run = r, .first = first, .n = n, .is_pool = command.flags == WIRE_F_ANY};
-    int rc = client_command(cli->client, &command, cli->timeout_ms, on_answer, q, &q->handle);
+    int rc = client_command(cli->client, &command, cli->timeout_ms, on_response, q, &q->handle);
     if (rc == 0) {
         TAILQ_INSERT_TAIL(&r->requests, q, entry);
         return;
     }
     free(q);
-    if (!r->answered) {
-        r->answer = (struct cli_result){.status = rc};
-        r->answered = true;
+    if (!r->decided) {
+        r->outcome = (struct cli_result){.status = rc};
+        r->decided = true;
     }
 }
 
@@ -121,9 +121,9 @@ static void ask(struct run *r, unsigned first, unsigned n, uint64_t wait_ms)
 static void await(struct run *r)
 {
     struct run_request *q;
-    if (!cli_run(r->cli, &r->answered))
-        r->answer = (struct cli_result){.status = r->cli->interrupted ? -EINTR : -ETIMEDOUT};
-    r->answered = true;
+    if (!cli_run(r->cli, &r->decided))
+        r->outcome = (struct cli_result){.status = r->cli->interrupted ? -EINTR : -ETIMEDOUT};
+    r->decided = true;
     TAILQ_FOREACH(q, &r->requests, entry)
     {
         if (!q->unwanted)
@@ -143,47 +143,47 @@ static uint64_t wait_left(const struct run *r, uint64_t begin_ns)
     return gone_ms < cli->wait_ms ? cli->wait_ms - gone_ms : 0;
 }
 
-static void ask_for_all(struct run *r, uint64_t begin_ns)
+static void request_all(struct run *r, uint64_t begin_ns)
 {
-    r->answered = false;
-    ask(r, 0, r->n_words, wait_left(r, begin_ns));
+    r->decided = false;
+    send_request(r, 0, r->n_words, wait_left(r, begin_ns));
     await(r);
 }
 
 /* Try the locks one at a time, then wait for all.  Concurrent tries could all be granted, and
  * another client would briefly find no free lock. */
-static void ask_for_each(struct run *r, uint64_t begin_ns)
+static void request_each(struct run *r, uint64_t begin_ns)
 {
     for (unsigned i = 0; i < r->n_words; i++) {
-        r->answered = false;
-        ask(r, i, 1, 0);
+        r->decided = false;
+        send_request(r, i, 1, 0);
         await(r);
-        if (!is_taken(&r->answer))
+        if (!is_busy(&r->outcome))
             return;
     }
     uint64_t wait_ms = wait_left(r, begin_ns);
     if (wait_ms == 0) {
         if (r->cli->wait_ms > 0) /* The tries used up --wait. */
-            r->answer.code = WIRE_CODE_TIMEOUT;
+            r->outcome.code = WIRE_CODE_TIMEOUT;
         return;
     }
-    r->answered = false;
+    r->decided = false;
     for (unsigned i = 0; i < r->n_words; i++)
-        ask(r, i, 1, wait_ms);
+        send_request(r, i, 1, wait_ms);
     await(r);
 }
 
 /* The cluster, or the mount through which the request goes, may be too old for a pool.  A policy
  * may also allow only some of the locks. */
-static void ask_for_any(struct run *r, uint64_t begin_ns)
+static void request_any(struct run *r, uint64_t begin_ns)
 {
-    ask_for_all(r, begin_ns);
-    int status = r->answer.status;
+    request_all(r, begin_ns);
+    int status = r->outcome.status;
     if (r->n_words > 1 && (status == -EOPNOTSUPP || status == -EPERM || status == -EMSGSIZE))
-        ask_for_each(r, begin_ns);
+        request_each(r, begin_ns);
 }
 
-/* ---- Results ------------------------------------------------------------------------------- */
+/* ---- Results --------------------------------------------------------------------------------- */
 
 bool run_is_pool(const struct run *r)
 {
@@ -191,49 +191,50 @@ bool run_is_pool(const struct run *r)
 }
 
 /* Report that the locks are busy, unless --quiet is set.  Return: the conflict exit code. */
-static int fail_taken(const struct run *r, const char *names)
+static int fail_busy(const struct run *r, const char *names)
 {
     const struct cli *cli = r->cli;
-    const struct cli_result *answer = &r->answer;
+    const struct cli_result *outcome = &r->outcome;
     if (cli->quiet)
         return cli->busy_status;
-    if (run_is_pool(r) && answer->code == WIRE_CODE_TIMEOUT)
+    if (run_is_pool(r) && outcome->code == WIRE_CODE_TIMEOUT)
         return cli_fail(cli->busy_status, "%s: none of them became free in time", names);
     if (run_is_pool(r))
         return cli_fail(cli->busy_status, "%s: none of them is free", names);
-    if (answer->code == WIRE_CODE_TIMEOUT)
+    if (outcome->code == WIRE_CODE_TIMEOUT)
         return cli_fail(cli->busy_status, "%s: did not become free in time", names);
-    if (answer->code == WIRE_CODE_DELAYED)
+    if (outcome->code == WIRE_CODE_DELAYED)
         return cli_fail(cli->busy_status, "%s: in the lock-delay of a holder that expired", names);
     return cli_fail(cli->busy_status, "%s: held by %s", names,
-                    answer->holder[0] != '\0' ? answer->holder : "nobody, but others wait for it");
+                    outcome->holder[0] != '\0' ? outcome->holder
+                                               : "nobody, but others wait for it");
 }
 
 int run_fail_status(struct cli *cli, int status)
 {
     int code = cli_fail_status(cli, status, "run", "");
-    return code == EXIT_TIMED_OUT ? EXIT_AWAY : code;
+    return code == EXIT_TIMED_OUT ? EXIT_UNAVAILABLE : code;
 }
 
 static int fail(struct run *r)
 {
     struct cli *cli = r->cli;
-    const struct cli_result *answer = &r->answer;
-    if (answer->status == -EINTR)
+    const struct cli_result *outcome = &r->outcome;
+    if (outcome->status == -EINTR)
         return 128 + r->stop_signal;
-    if (answer->status == -EPERM)
-        return cli_fail(EXIT_NOT_ALLOWED, "run: not authorised: %s", answer->text);
-    if (answer->status != 0)
-        return run_fail_status(cli, answer->status);
+    if (outcome->status == -EPERM)
+        return cli_fail(EXIT_NOT_ALLOWED, "run: not authorised: %s", outcome->text);
+    if (outcome->status != 0)
+        return run_fail_status(cli, outcome->status);
     char *names = run_names(r);
-    int code = is_taken(answer) ? fail_taken(r, names) : cli_fail_code(answer, "run", names);
+    int code = is_busy(outcome) ? fail_busy(r, names) : cli_fail_code(outcome, "run", names);
     free(names);
     return code;
 }
 
-/* Start holding the granted locks.  If that fails, release them and set *ret_again if a retry can
+/* Start holding the granted locks.  If that fails, release them and set *ret_retry if a retry can
  * help. */
-static int begin_to_hold(struct run *r, bool *ret_again)
+static int begin_to_hold(struct run *r, bool *ret_retry)
 {
     int status = run_hold_begin(r);
     r->held = status == 0;
@@ -243,8 +244,8 @@ static int begin_to_hold(struct run *r, bool *ret_again)
     r->token = 0;
     if (status == -EINTR)
         return 128 + r->stop_signal;
-    *ret_again = !r->timed_out;
-    return r->timed_out ? EXIT_AWAY : EXIT_DONE;
+    *ret_retry = !r->timed_out;
+    return r->timed_out ? EXIT_UNAVAILABLE : EXIT_DONE;
 }
 
 static int acquire_them(struct run *r)
@@ -262,29 +263,29 @@ static int acquire_them(struct run *r)
             cli_make_owner(r->owner);
         cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
         if (cli->any)
-            ask_for_any(r, begin_ns);
+            request_any(r, begin_ns);
         else
-            ask_for_all(r, begin_ns);
+            request_all(r, begin_ns);
         /* A lost session takes its queued requests and its grants with it. */
-        bool ended = r->answer.status == 0 && (client_is_session_loss(r->answer.code) ||
-                                               (!run_leases(r) && n_ended != r->n_ended));
-        if (!ended && !is_granted(&r->answer))
+        bool ended = r->outcome.status == 0 && (client_is_session_loss(r->outcome.code) ||
+                                                (!run_leases(r) && n_ended != r->n_ended));
+        if (!ended && !is_granted(&r->outcome))
             return fail(r);
         if (!ended) {
             /* The session's deadline may have passed while this process was stopped.  The cluster
              * keeps such a session's holds until another client wants them, so release them before
              * a retry, which would otherwise wait for its own lock. */
-            bool again = false;
-            r->token = r->answer.token;
-            int code = begin_to_hold(r, &again);
-            if (!again)
+            bool retry = false;
+            r->token = r->outcome.token;
+            int code = begin_to_hold(r, &retry);
+            if (!retry)
                 return code;
         }
         /* The retry reuses the owner, so finish releasing first. */
         if (!cli->interrupted && run_leases(r))
             (void)cli_settle(cli);
         if (!cli->interrupted)
-            cli_sleep(cli, AGAIN_MS);
+            cli_sleep(cli, RETRY_MS);
         if (cli->interrupted)
             return 128 + r->stop_signal;
     }

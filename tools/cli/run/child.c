@@ -24,7 +24,7 @@ static const int forwarded[] = {SIGTERM, SIGINT,  SIGHUP,  SIGQUIT,
 static const int changed[] = {SIGCHLD, SIGPIPE, SIGTTIN, SIGTTOU};
 #define N_CHANGED (sizeof changed / sizeof changed[0])
 
-/* ---- Signal handling ----------------------------------------------------------------------- */
+/* ---- Signal handling ------------------------------------------------------------------------- */
 
 /* Stop this process, except during the grace period.  SIGCONT then arrives through the signalfd. */
 static void stop_self(const struct child *c)
@@ -38,7 +38,7 @@ static bool is_terminal_stop(int number)
     return number == SIGTSTP || number == SIGTTIN || number == SIGTTOU;
 }
 
-static bool is_to_end(int number)
+static bool is_termination(int number)
 {
     return number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT;
 }
@@ -74,22 +74,22 @@ static void reap(struct child *c)
  * A signal from the terminal has already reached the process group, and one from the command is
  * assumed to have.  The command then decides what happens: descendants outside the group are
  * signaled only if the signal terminates it. */
-static void pass_on(struct child *c, const struct signalfd_siginfo *info)
+static void forward_signal(struct child *c, const struct signalfd_siginfo *info)
 {
     int number = (int)info->ssi_signo;
     pid_t command = c->ended ? 0 : c->pid;
     /* The command is the sender. */
-    bool told_us = command != 0 && info->ssi_pid == (uint32_t)command;
-    bool group_knows = info->ssi_code > 0 || told_us;
-    bool knows = told_us || (group_knows && getpgid(command) == getpgrp());
-    if (c->command_only || !is_to_end(number)) {
-        if (command != 0 && !knows)
+    bool from_command = command != 0 && info->ssi_pid == (uint32_t)command;
+    bool group_signaled = info->ssi_code > 0 || from_command;
+    bool command_signaled = from_command || (group_signaled && getpgid(command) == getpgrp());
+    if (c->command_only || !is_termination(number)) {
+        if (command != 0 && !command_signaled)
             (void)kill(command, number);
         return;
     }
     c->ending = number;
-    descendants_know(&c->descendants, group_knows ? getpgrp() : -1);
-    if (command == 0 || !knows)
+    descendants_know(&c->descendants, group_signaled ? getpgrp() : -1);
+    if (command == 0 || !command_signaled)
         descendants_signal(&c->descendants, number, command);
 }
 
@@ -106,7 +106,7 @@ static void on_one(struct child *c, const struct signalfd_siginfo *info)
     } else if (number == SIGTSTP && !runs) {
         stop_self(c);
     } else if (c->pid != 0 && !c->over) {
-        pass_on(c, info);
+        forward_signal(c, info);
     } else {
         c->callbacks.on_signal(c->callbacks.arg, number);
     }
@@ -167,7 +167,7 @@ void child_deinit(struct child *c)
         (void)close(c->error_fd);
 }
 
-/* ---- The command ------------------------------------------------------------------------ */
+/* ---- The command ----------------------------------------------------------------------------- */
 
 /* Execute the command in the child.  Only calls that are safe between fork() and exec are allowed.
  */

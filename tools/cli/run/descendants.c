@@ -16,10 +16,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#define PASSES_MAX  16   /* Maximum rounds of signaling processes that keep forking. */
-#define ABOVE_MAX   1000 /* Maximum number of ancestors to inspect. */
-#define RETRY_NS    (50 * 1000 * 1000) /* Pause before /proc is scanned again after an error. */
-#define RETRIES_MAX 10
+#define PASSES_MAX    16   /* Maximum rounds of signaling processes that keep forking. */
+#define ANCESTORS_MAX 1000 /* Maximum number of ancestors to inspect. */
+#define RETRY_NS      (50 * 1000 * 1000) /* Pause before /proc is scanned again after an error. */
+#define RETRIES_MAX   10
 
 struct process {
     pid_t pid;
@@ -38,7 +38,7 @@ struct processes {
 /* Closed during a scan of /proc, so that the scan works even if no other descriptor is free. */
 static int spare_fd = -1;
 
-/* ---- Reading /proc ------------------------------------------------------------------------- */
+/* ---- Reading /proc --------------------------------------------------------------------------- */
 
 /* Return: false with errno set on failure. */
 static bool read_file(pid_t pid, const char *name, char *text, size_t size)
@@ -96,11 +96,11 @@ static bool proc_is_ours(void)
     return text_number(name, &pid) == 0 && pid == (uint64_t)getpid();
 }
 
-bool process_is_above(pid_t pid)
+bool process_is_ancestor(pid_t pid)
 {
     struct process p = {.parent = getppid()};
     bool known = proc_is_ours();
-    for (unsigned i = 0; known && p.parent != pid && i < ABOVE_MAX; i++)
+    for (unsigned i = 0; known && p.parent != pid && i < ANCESTORS_MAX; i++)
         known = read_process(p.parent, &p);
     return known && p.parent == pid;
 }
@@ -121,12 +121,12 @@ static char *first_value(pid_t pid, const char *name)
     return value;
 }
 
-char *environment_above(const char *name)
+char *ancestor_getenv(const char *name)
 {
     struct process p = {.parent = getppid()};
     bool known = proc_is_ours();
     char *value = NULL;
-    for (unsigned i = 0; known && value == NULL && i < ABOVE_MAX; i++) {
+    for (unsigned i = 0; known && value == NULL && i < ANCESTORS_MAX; i++) {
         value = first_value(p.parent, name);
         known = read_process(p.parent, &p);
     }
@@ -185,7 +185,7 @@ static struct processes list_all(void)
     return all;
 }
 
-/* ---- The tree --------------------------------------------------------------------------- */
+/* ---- The tree -------------------------------------------------------------------------------- */
 
 static bool pids_have(const struct pids *pids, pid_t pid)
 {
@@ -208,14 +208,14 @@ static void pids_remove(struct pids *pids, pid_t pid)
             pids->list[i] = pids->list[--pids->n];
 }
 
-enum whom {
-    EVERYBODY,
-    TO_BE_TOLD, /* Skip the children of a nested `holdfast run`, which forwards signals itself. */
-    UNTOLD,     /* Like TO_BE_TOLD, but also skip signaled processes and their subtrees. */
+enum selection {
+    SELECT_ALL,
+    SELECT_DIRECT, /* Skip the children of a nested `holdfast run`, which forwards signals itself. */
+    SELECT_UNSIGNALED, /* Like SELECT_DIRECT, but also skip signaled processes and their subtrees. */
 };
 
 static void add_children(const struct descendants *d,
-                         enum whom whom,
+                         enum selection selection,
                          const struct processes *all,
                          pid_t parent,
                          struct processes *out)
@@ -230,7 +230,8 @@ static void add_children(const struct descendants *d,
     }
     for (; begin < all->n && all->list[begin].parent == parent; begin++) {
         const struct process *p = &all->list[begin];
-        if (!pids_have(&d->strangers, p->pid) && (whom != UNTOLD || !pids_have(&d->told, p->pid)))
+        if (!pids_have(&d->inherited, p->pid) &&
+            (selection != SELECT_UNSIGNALED || !pids_have(&d->signaled, p->pid)))
             out->list[out->n++] = *p;
     }
 }
@@ -246,26 +247,26 @@ static bool is_run(pid_t pid)
 
 /* List descendants with parents first: a shell whose child is killed first starts its next command.
  */
-static struct processes list_tree(const struct descendants *d, enum whom whom)
+static struct processes list_tree(const struct descendants *d, enum selection selection)
 {
     struct processes all = list_all();
     struct processes tree = {xcalloc(all.n + 1, sizeof *tree.list), 0, all.incomplete};
-    add_children(d, whom, &all, getpid(), &tree);
+    add_children(d, selection, &all, getpid(), &tree);
     for (size_t i = 0; i < tree.n; i++)
-        if (whom == EVERYBODY || !is_run(tree.list[i].pid))
-            add_children(d, whom, &all, tree.list[i].pid, &tree);
+        if (selection == SELECT_ALL || !is_run(tree.list[i].pid))
+            add_children(d, selection, &all, tree.list[i].pid, &tree);
     free(all.list);
     return tree;
 }
 
 /* For signals, which are sent only once: retry an incomplete scan for up to half a second. */
-static struct processes list_tree_retrying(const struct descendants *d, enum whom whom)
+static struct processes list_tree_retrying(const struct descendants *d, enum selection selection)
 {
-    struct processes tree = list_tree(d, whom);
+    struct processes tree = list_tree(d, selection);
     for (unsigned i = 0; tree.incomplete && i < RETRIES_MAX; i++) {
         free(tree.list);
         (void)nanosleep(&(struct timespec){.tv_nsec = RETRY_NS}, NULL);
-        tree = list_tree(d, whom);
+        tree = list_tree(d, selection);
     }
     if (tree.incomplete)
         (void)cli_fail(0, "cannot read /proc, so descendants of the command may miss a signal; "
@@ -273,7 +274,7 @@ static struct processes list_tree_retrying(const struct descendants *d, enum who
     return tree;
 }
 
-/* ---- Public functions ---------------------------------------------------------------------- */
+/* ---- Public functions ------------------------------------------------------------------------ */
 
 static bool have_children(void)
 {
@@ -291,9 +292,9 @@ void descendants_init(struct descendants *d)
     d->has_rescan = have_children() && timer_create(CLOCK_MONOTONIC, &event, &d->rescan) == 0;
     if (!d->has_rescan)
         return;
-    struct processes tree = list_tree(d, EVERYBODY);
+    struct processes tree = list_tree(d, SELECT_ALL);
     for (size_t i = 0; i < tree.n && tree.list[i].parent == getpid(); i++)
-        pids_add(&d->strangers, tree.list[i].pid);
+        pids_add(&d->inherited, tree.list[i].pid);
     free(tree.list);
 }
 
@@ -301,23 +302,23 @@ void descendants_deinit(struct descendants *d)
 {
     if (d->has_rescan)
         (void)timer_delete(d->rescan);
-    free(d->strangers.list);
-    free(d->told.list);
+    free(d->inherited.list);
+    free(d->signaled.list);
 }
 
 void descendants_reaped(struct descendants *d, pid_t pid)
 {
-    pids_remove(&d->strangers, pid);
-    pids_remove(&d->told, pid);
+    pids_remove(&d->inherited, pid);
+    pids_remove(&d->signaled, pid);
 }
 
 bool descendants_are_left(const struct descendants *d)
 {
     if (!have_children())
         return false;
-    if (d->strangers.n == 0)
+    if (d->inherited.n == 0)
         return true;
-    struct processes tree = list_tree(d, EVERYBODY);
+    struct processes tree = list_tree(d, SELECT_ALL);
     free(tree.list);
     if (tree.incomplete) /* Fails only for invalid arguments. */
         (void)timer_settime(d->rescan, 0, &(struct itimerspec){.it_value.tv_nsec = RETRY_NS}, NULL);
@@ -326,7 +327,7 @@ bool descendants_are_left(const struct descendants *d)
 
 char *descendants_text(const struct descendants *d)
 {
-    struct processes tree = list_tree(d, EVERYBODY);
+    struct processes tree = list_tree(d, SELECT_ALL);
     struct buf out = BUF_INIT;
     if (tree.n > 1)
         buf_printf(&out, "%zu processes, such as ", tree.n);
@@ -341,58 +342,58 @@ char *descendants_text(const struct descendants *d)
 
 void descendants_know(struct descendants *d, pid_t group)
 {
-    d->told.n = 0;
+    d->signaled.n = 0;
     if (group == -1)
         return;
-    struct processes tree = list_tree_retrying(d, TO_BE_TOLD);
+    struct processes tree = list_tree_retrying(d, SELECT_DIRECT);
     for (size_t i = 0; i < tree.n; i++)
         if (tree.list[i].group == group)
-            pids_add(&d->told, tree.list[i].pid);
+            pids_add(&d->signaled, tree.list[i].pid);
     free(tree.list);
 }
 
 void descendants_signal(struct descendants *d, int number, pid_t command)
 {
     /* List before cleanup processes start. */
-    struct processes tree = list_tree_retrying(d, UNTOLD);
+    struct processes tree = list_tree_retrying(d, SELECT_UNSIGNALED);
     if (command != 0)
         (void)kill(command, number);
     for (size_t i = 0; i < tree.n; i++) {
         if (tree.list[i].pid != command)
             (void)kill(tree.list[i].pid, number);
-        pids_add(&d->told, tree.list[i].pid);
+        pids_add(&d->signaled, tree.list[i].pid);
     }
     free(tree.list);
 }
 
 void descendants_stop(const struct descendants *d, int number, pid_t command)
 {
-    struct processes told = {0};
-    bool again = true;
+    struct processes signaled = {0};
+    bool retry = true;
     if (command != 0)
         (void)kill(command, number); /* Do not wait for the /proc scan. */
-    for (unsigned i = 0; again && i < PASSES_MAX; i++) {
-        struct processes now = list_tree_retrying(d, EVERYBODY);
-        again = false;
+    for (unsigned i = 0; retry && i < PASSES_MAX; i++) {
+        struct processes now = list_tree_retrying(d, SELECT_ALL);
+        retry = false;
         for (size_t k = 0; k < now.n; k++) {
             const struct process *p = &now.list[k];
-            if (told.n > 0 && bsearch(p, told.list, told.n, sizeof *p, by_pid) != NULL)
+            if (signaled.n > 0 && bsearch(p, signaled.list, signaled.n, sizeof *p, by_pid) != NULL)
                 continue;
             if (p->pid != command)
                 (void)kill(p->pid, number);
             if (p->state == 'T')
                 (void)kill(p->pid, SIGCONT); /* A stopped process cannot handle the signal. */
-            again = true;
+            retry = true;
         }
-        free(told.list);
-        told = now;
-        if (told.n > 0)
-            qsort(told.list, told.n, sizeof *told.list, by_pid);
+        free(signaled.list);
+        signaled = now;
+        if (signaled.n > 0)
+            qsort(signaled.list, signaled.n, sizeof *signaled.list, by_pid);
     }
-    free(told.list);
+    free(signaled.list);
 }
 
-/* ---- Unresponsive processes ---------------------------------------------------------------- */
+/* ---- Unresponsive processes ------------------------------------------------------------------ */
 
 static uint64_t mask_of(const char *status, const char *name)
 {

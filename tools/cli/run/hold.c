@@ -20,8 +20,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define ANSWER_MS 5000 /* Request timeout; after it, the locks are left to expire. */
-#define LOOK_MS   1000 /* Maximum interval between lease checks. */
+#define RESPONSE_MS 5000 /* Request timeout; after it, the locks are left to expire. */
+#define CHECK_MS    1000 /* Maximum interval between lease checks. */
 
 bool run_leases(const struct run *r)
 {
@@ -48,22 +48,22 @@ static uint64_t longest_ttl_ms(const struct run *r)
                                                                 : cli->session_ttl_ms);
 }
 
-/* ---- One command for each lock ---------------------------------------------------------- */
+/* ---- One command for each lock --------------------------------------------------------------- */
 
-static void on_ordered(void *arg, const struct client_result *result)
+static void on_hold_response(void *arg, const struct client_result *result)
 {
     struct run_hold *h = arg;
     struct run *r = h->run;
     bool done = result->status == 0 && result->result->code == WIRE_CODE_OK;
     h->deadline_boot_ns = done ? result->deadline_boot_ns : 0;
     r->timed_out |= result->status != 0;
-    r->ordered = --r->n_orders == 0;
+    r->all_replied = --r->n_in_flight == 0;
 }
 
 /* Send `command` for each held lock and wait.  Return: true if all responses arrived in time. */
-static bool order(struct run *r, Hf__Command *command)
+static bool send_for_each(struct run *r, Hf__Command *command)
 {
-    r->ordered = r->timed_out = false;
+    r->all_replied = r->timed_out = false;
     for (unsigned i = 0; i < r->n; i++) {
         ProtobufCBinaryData path = pack_binary(bytes_str(r->places[r->first + i].path));
         command->paths = &path;
@@ -71,10 +71,11 @@ static bool order(struct run *r, Hf__Command *command)
         command->token = r->token + i;
         r->holds[i].run = r;
         r->holds[i].deadline_boot_ns = 0;
-        if (client_command(r->cli->client, command, ANSWER_MS, on_ordered, &r->holds[i], NULL) == 0)
-            r->n_orders++;
+        if (client_command(r->cli->client, command, RESPONSE_MS, on_hold_response, &r->holds[i],
+                           NULL) == 0)
+            r->n_in_flight++;
     }
-    return (r->n_orders == 0 || cli_run(r->cli, &r->ordered)) && !r->timed_out;
+    return (r->n_in_flight == 0 || cli_run(r->cli, &r->all_replied)) && !r->timed_out;
 }
 
 void run_give_back(struct run *r, unsigned first, unsigned n, uint64_t token)
@@ -92,7 +93,7 @@ void run_give_back(struct run *r, unsigned first, unsigned n, uint64_t token)
     }
 }
 
-/* ---- Leases ----------------------------------------------------------------------------- */
+/* ---- Leases ---------------------------------------------------------------------------------- */
 
 static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
 {
@@ -104,14 +105,14 @@ static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
 static void on_kept(void *arg, const struct client_result *result)
 {
     struct run_hold *h = arg;
-    h->asked = false;
+    h->renewing = false;
     if (h->lease == NULL || result->status != 0)
         return; /* The next lease check retries. */
     if (result->result->code == WIRE_CODE_OK) {
         client_lease_renewed(h->lease, result->result->stamp_ns, result->result->ttl_ms,
                              result->deadline_boot_ns);
         client_lease_keep(h->lease, true);
-        h->kept = true;
+        h->auto_renewed = true;
     } else if (result->result->code == WIRE_CODE_NOT_HELD ||
                result->result->code == WIRE_CODE_NOT_OWNER) {
         client_lease_ended(h->lease, result->result->code);
@@ -131,17 +132,17 @@ static void keep(struct run_hold *h, unsigned i)
     command.token = r->token + i;
     command.ttl_ms = with_grace(r, r->cli->session_ttl_ms);
     uint64_t timeout_ms = r->cli->session_ttl_ms / 3 + 1;
-    h->asked = client_command(r->cli->client, &command, timeout_ms, on_kept, h, NULL) == 0;
+    h->renewing = client_command(r->cli->client, &command, timeout_ms, on_kept, h, NULL) == 0;
 }
 
-static void on_look(uv_timer_t *timer)
+static void check_leases(uv_timer_t *timer)
 {
     struct run *r = timer->data;
     uint64_t soon_ns = now_boot_ns() + r->cli->session_ttl_ms * NS_PER_MS / 3 * 2;
     for (unsigned i = 0; i < r->n; i++) {
         struct run_hold *h = &r->holds[i];
         uint64_t end_ns = h->lease != NULL ? client_lease_deadline_boot_ns(h->lease) : 0;
-        if (end_ns != 0 && end_ns < soon_ns && !h->kept && !h->asked)
+        if (end_ns != 0 && end_ns < soon_ns && !h->auto_renewed && !h->renewing)
             keep(h, i);
     }
 }
@@ -149,7 +150,7 @@ static void on_look(uv_timer_t *timer)
 /* Stop tracking and renewing the leases. */
 static void forget(struct run *r)
 {
-    (void)uv_timer_stop(&r->keeper);
+    (void)uv_timer_stop(&r->renew_timer);
     for (unsigned i = 0; i < WIRE_PATHS_MAX; i++) {
         client_lease_free(r->holds[i].lease);
         r->holds[i].lease = NULL;
@@ -158,14 +159,14 @@ static void forget(struct run *r)
 
 static int begin_leases(struct run *r)
 {
-    uint64_t look_ms = r->cli->session_ttl_ms / 10 + 1;
+    uint64_t check_ms = r->cli->session_ttl_ms / 10 + 1;
     Hf__Command command = HF__COMMAND__INIT;
     command.op = WIRE_OP_RENEW;
     command.ttl_ms = longest_ttl_ms(r);
-    bool ordered = order(r, &command);
+    bool all_replied = send_for_each(r, &command);
     if (r->cli->interrupted) /* The signal may have arrived together with the response. */
         return -EINTR;
-    if (!ordered)
+    if (!all_replied)
         return -ETIMEDOUT;
     r->least_boot_ns = now_boot_ns() + r->cli->at_least_ms * NS_PER_MS;
     for (unsigned i = 0; i < r->n; i++)
@@ -173,14 +174,14 @@ static int begin_leases(struct run *r)
             return -ESTALE;
     for (unsigned i = 0; i < r->n; i++) {
         struct run_hold *h = &r->holds[i];
-        h->asked = h->kept = false;
+        h->renewing = h->auto_renewed = false;
         h->lease =
             client_lease_new(r->cli->client, bytes_str(r->places[r->first + i].path), r->token + i,
                              command.ttl_ms, h->deadline_boot_ns, false, on_lost, h);
         client_lease_reserve_grace(h->lease);
     }
-    look_ms = look_ms < LOOK_MS ? look_ms : LOOK_MS;
-    (void)uv_timer_start(&r->keeper, on_look, look_ms, look_ms); /* Cannot fail. */
+    check_ms = check_ms < CHECK_MS ? check_ms : CHECK_MS;
+    (void)uv_timer_start(&r->renew_timer, check_leases, check_ms, check_ms); /* Cannot fail. */
     return 0;
 }
 
@@ -216,7 +217,7 @@ uint64_t run_hold_grace_end_boot_ns(const struct run *r)
     return first_ns;
 }
 
-/* ---- Releasing ----------------------------------------------------------------------------- */
+/* ---- Releasing ------------------------------------------------------------------------------- */
 
 void run_release(struct run *r)
 {
@@ -225,7 +226,8 @@ void run_release(struct run *r)
     forget(r);
     if (run_leases(r))
         r->cli->interrupted = false; /* Leases outlive the session, so wait despite a signal. */
-    (void)order(r, &command); /* If interrupted, session-bound holds expire with the session. */
+    (void)send_for_each(
+        r, &command); /* If interrupted, session-bound holds expire with the session. */
     if (r->timed_out)
         (void)cli_fail(0,
                        "the cluster does not answer; what was locked becomes free within %llu ms",
@@ -241,7 +243,7 @@ static void leave_note(struct run *r, int exit_code)
                    run_note(r));
     command.op = WIRE_OP_NOTE;
     command.note = pack_binary(bytes_str(note));
-    (void)order(r, &command); /* On failure the old note stays. */
+    (void)send_for_each(r, &command); /* On failure the old note stays. */
 }
 
 void run_hold_end(struct run *r, int exit_code)
@@ -257,12 +259,12 @@ void run_hold_end(struct run *r, int exit_code)
     command.op = WIRE_OP_RENEW;
     command.ttl_ms = left_ms > WIRE_TTL_MS_MIN ? left_ms : WIRE_TTL_MS_MIN;
     /* On failure the leases keep their TTL, which is at most --ttl longer. */
-    if (order(r, &command))
+    if (send_for_each(r, &command))
         leave_note(r, exit_code);
 }
 
 void run_hold_deinit(struct run *r)
 {
     forget(r);
-    uv_close((uv_handle_t *)&r->keeper, NULL);
+    uv_close((uv_handle_t *)&r->renew_timer, NULL);
 }

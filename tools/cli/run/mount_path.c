@@ -43,7 +43,8 @@ void place_deinit(struct place *p)
 
 static int fail_mount(const char *directory)
 {
-    return cli_fail(EXIT_AWAY, "the mount at %s does not answer: %s", directory, strerror(errno));
+    return cli_fail(EXIT_UNAVAILABLE, "the mount at %s does not answer: %s", directory,
+                    strerror(errno));
 }
 
 /* Return true if this errno means that a directory is inaccessible or not on a Holdfast mount. */
@@ -65,7 +66,7 @@ static struct place place_on_mount(char *root, const char *rest, char *cluster)
 /* Find the first component of an absolute path that is on a mount.  The search starts at "/", so it
  * needs no lookups inside the mount.
  *
- * Return: EXIT_DONE, even if no mount was found; EXIT_AWAY after printing an error. */
+ * Return: EXIT_DONE, even if no mount was found; EXIT_UNAVAILABLE after printing an error. */
 static int find_root(const char *file, struct place *ret)
 {
     for (size_t n = 0; file[n] != '\0';) {

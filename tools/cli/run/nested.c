@@ -21,7 +21,7 @@
 
 #define HELD       "HOLDFAST_HELD"
 #define TOKENS_MAX 64u /* Only this many of the newest tokens are kept. */
-#define AGAIN_MS   50  /* Delay before retrying a query that failed with EBUSY. */
+#define RETRY_MS   50  /* Delay before retrying a query that failed with EBUSY. */
 
 /* How much of one lock the ancestors leave available to this run. */
 struct rest {
@@ -44,7 +44,7 @@ struct tokens {
     unsigned n;
 };
 
-/* ---- $HOLDFAST_HELD ------------------------------------------------------------------------ */
+/* ---- $HOLDFAST_HELD -------------------------------------------------------------------------- */
 
 static void tokens_add(struct tokens *t, uint64_t token)
 {
@@ -53,11 +53,11 @@ static void tokens_add(struct tokens *t, uint64_t token)
     t->list[t->n++] = token;
 }
 
-static struct tokens tokens_above(void)
+static struct tokens ancestor_tokens(void)
 {
     struct tokens t = {0};
     /* sudo clears the variable. */
-    char *above = getenv(HELD) == NULL ? environment_above(HELD) : NULL;
+    char *above = getenv(HELD) == NULL ? ancestor_getenv(HELD) : NULL;
     const char *at = above != NULL ? above : getenv(HELD);
     while (at != NULL) {
         char *end;
@@ -88,9 +88,9 @@ static void tokens_add_inherited(struct tokens *t)
         (void)closedir(fds);
 }
 
-void run_tell_below(const struct run *r)
+void run_export_held(const struct run *r)
 {
-    struct tokens t = tokens_above();
+    struct tokens t = ancestor_tokens();
     struct buf text = BUF_INIT;
     if (r->cli->command_only) /* Descendants may wait for these locks without a deadlock. */
         return;
@@ -103,7 +103,7 @@ void run_tell_below(const struct run *r)
     buf_deinit(&text);
 }
 
-/* ---- Locks held by ancestors --------------------------------------------------------------- */
+/* ---- Locks held by ancestors ----------------------------------------------------------------- */
 
 /* Account for an ancestor's hold.  @same: the hold is on the requested lock itself, not one that
  * overlaps it through a tree lock. */
@@ -135,7 +135,7 @@ static void on_hold(void *arg, const struct client_reply *reply)
     const Hf__Node *node = reply->query->n_nodes > 0 ? reply->query->nodes[0] : NULL;
     const Hf__Hold *h = node != NULL && node->n_holds > 0 ? node->holds[0] : NULL;
     if (h == NULL || (h->kind == WIRE_KIND_API && !cli_made_owner(pack_bytes(h->owner), h->pid)) ||
-        !process_is_above((pid_t)h->pid))
+        !process_is_ancestor((pid_t)h->pid))
         return;
     struct bytes held = pack_bytes(node->path);
     for (unsigned i = 0; i < r->n_words; i++) {
@@ -144,7 +144,7 @@ static void on_hold(void *arg, const struct client_reply *reply)
         size_t common = lock_name_common(held, wanted);
         if (common > a->common) { /* Waiters for the shared directory already wait for this run. */
             a->common = common;
-            r->beside = h->token;
+            r->related_token = h->token;
         }
         if (same || lock_covers(held, wanted) || lock_covers(wanted, held))
             take(&a->rests[i], r->cli, h, same);
@@ -153,9 +153,9 @@ static void on_hold(void *arg, const struct client_reply *reply)
     }
 }
 
-/* ---- Deadlock check ------------------------------------------------------------------------ */
+/* ---- Deadlock check -------------------------------------------------------------------------- */
 
-static int judge(struct above *a)
+static int check_deadlock(struct above *a)
 {
     struct run *r = a->run;
     const struct cli *cli = r->cli;
@@ -178,7 +178,7 @@ static int judge(struct above *a)
 }
 
 /* Look up the hold with this token.  If access is denied, the run skips the check and waits. */
-static int ask(struct above *a, uint64_t token)
+static int send_request(struct above *a, uint64_t token)
 {
     struct cli *cli = a->run->cli;
     Hf__Query query = HF__QUERY__INIT;
@@ -186,25 +186,25 @@ static int ask(struct above *a, uint64_t token)
     query.token = token;
     int status = cli_query(cli, &query, on_hold, a);
     while (status == -EBUSY && cli_left_ms(cli) > 0) { /* The node is overloaded; retry. */
-        cli_sleep(cli, AGAIN_MS);
+        cli_sleep(cli, RETRY_MS);
         status = cli_query(cli, &query, on_hold, a);
     }
     return status;
 }
 
-int run_check_above(struct run *r)
+int run_check_nested(struct run *r)
 {
     struct cli *cli = r->cli;
-    struct tokens t = tokens_above();
+    struct tokens t = ancestor_tokens();
     tokens_add_inherited(&t);
     struct above a = {.run = r, .why = BUF_INIT};
     int status = 0;
     cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
     for (unsigned i = 0; i < t.n && status != -EINTR && status != -ETIMEDOUT; i++)
-        status = ask(&a, t.list[i]);
+        status = send_request(&a, t.list[i]);
     int code = status == -EINTR       ? 128 + r->stop_signal
                : status == -ETIMEDOUT ? run_fail_status(cli, status)
-                                      : judge(&a);
+                                      : check_deadlock(&a);
     buf_deinit(&a.why);
     return code;
 }

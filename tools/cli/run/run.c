@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define AGAIN_MS 500   /* Delay before retrying a query that failed with EBUSY. */
+#define RETRY_MS 500   /* Delay before retrying a query that failed with EBUSY. */
 #define LEFT_MS  5000  /* Delay after the command exits before reporting remaining descendants. */
 #define LATE_MS  10000 /* Interval after the last signal between checks for remaining processes. */
 
@@ -27,7 +27,7 @@ char *run_names(const struct run *r)
     return (char *)out.data;
 }
 
-/* ---- Loss of the locks --------------------------------------------------------------------- */
+/* ---- Loss of the locks ----------------------------------------------------------------------- */
 
 static bool relies(const struct run *r)
 {
@@ -107,7 +107,7 @@ static void on_event(void *arg, const Hf__Event *e)
                                                 : "ended by the cluster");
 }
 
-static void on_again(uv_timer_t *timer);
+static void on_retry(uv_timer_t *timer);
 
 static void on_token(void *arg, const struct client_reply *reply)
 {
@@ -115,7 +115,7 @@ static void on_token(void *arg, const struct client_reply *reply)
     if (reply->status == 0 && reply->query->code == WIRE_CODE_NOT_FOUND)
         run_lose(r, "ended by the cluster");
     else if (reply->status == -EBUSY && relies(r))              /* The node is overloaded; retry. */
-        (void)uv_timer_start(&r->again, on_again, AGAIN_MS, 0); /* Cannot fail. */
+        (void)uv_timer_start(&r->retry, on_retry, RETRY_MS, 0); /* Cannot fail. */
 }
 
 /* After missed events, query whether each lock is still held.  The queries have no timeout. */
@@ -131,7 +131,7 @@ static void on_gap(void *arg)
     }
 }
 
-static void on_again(uv_timer_t *timer)
+static void on_retry(uv_timer_t *timer)
 {
     on_gap(timer->data);
 }
@@ -143,7 +143,7 @@ static void check_deadline(struct run *r)
         run_lose(r, run_lost_silence);
 }
 
-/* ---- Signals ---------------------------------------------------------------------------- */
+/* ---- Signals --------------------------------------------------------------------------------- */
 
 static void on_signal(void *arg, int number)
 {
@@ -159,7 +159,7 @@ static void on_continue(void *arg)
         check_deadline(r);
 }
 
-/* ---- The paths -------------------------------------------------------------------------- */
+/* ---- The paths ------------------------------------------------------------------------------- */
 
 static int find_places(struct run *r)
 {
@@ -170,7 +170,7 @@ static int find_places(struct run *r)
         if (code != EXIT_DONE)
             return code;
         if (stat(p->root, &st) < 0)
-            return cli_fail(EXIT_AWAY, "the mount at %s does not answer: %s", p->root,
+            return cli_fail(EXIT_UNAVAILABLE, "the mount at %s does not answer: %s", p->root,
                             strerror(errno));
         if (i == 0)
             first = st;
@@ -226,7 +226,7 @@ static int check_pgoptions(const struct run *r)
     return EXIT_DONE;
 }
 
-/* ---- The command ------------------------------------------------------------------------ */
+/* ---- The command ----------------------------------------------------------------------------- */
 
 static void set_environment(const struct run *r)
 {
@@ -239,7 +239,7 @@ static void set_environment(const struct run *r)
     (void)setenv("HOLDFAST_TOKEN", first, 1);
     (void)setenv("HOLDFAST_TOKENS", (const char *)all.data, 1);
     (void)setenv("HOLDFAST_LOCK", r->words[r->first], 1);
-    run_tell_below(r);
+    run_export_held(r);
     cli_tracing_environment(r->cli);
     buf_deinit(&all);
     if (!r->cli->pgoptions)
@@ -303,7 +303,7 @@ static int hold_and_run_it(struct run *r)
     bool ran;
     int code = cli_connect(r->cli, true);
     if (code == EXIT_DONE)
-        code = run_check_above(r);
+        code = run_check_nested(r);
     if (code == EXIT_DONE)
         code = run_acquire(r);
     if (!r->held)
@@ -376,10 +376,10 @@ int cli_run_command(struct cli *cli, int n, char **words)
     if (error < 0)
         code = cli_fail(EXIT_OS, "the signals can't be watched: %s", strerror(-error));
     if (code == EXIT_DONE) {
-        (void)uv_timer_init(&cli->loop, &r.again); /* Cannot fail. */
+        (void)uv_timer_init(&cli->loop, &r.retry); /* Cannot fail. */
         (void)uv_timer_init(&cli->loop, &r.patience);
-        (void)uv_timer_init(&cli->loop, &r.keeper);
-        r.again.data = r.patience.data = r.keeper.data = &r;
+        (void)uv_timer_init(&cli->loop, &r.renew_timer);
+        r.retry.data = r.patience.data = r.renew_timer.data = &r;
         r.child.command_only = cli->command_only;
         cli->own_signals = true;
         cli->session_ttl_ms = cli->ttl_ms != 0 ? cli->ttl_ms : CLI_SESSION_TTL_MS;
@@ -389,7 +389,7 @@ int cli_run_command(struct cli *cli, int n, char **words)
         cli->on_gap = on_gap;
         cli->watch_arg = &r;
         code = hold_and_run(&r);
-        uv_close((uv_handle_t *)&r.again, NULL);
+        uv_close((uv_handle_t *)&r.retry, NULL);
         uv_close((uv_handle_t *)&r.patience, NULL);
         run_hold_deinit(&r);
         cli_disconnect(cli); /* The client's callbacks use `r`, so close the client first. */

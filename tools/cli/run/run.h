@@ -47,7 +47,7 @@ bool lock_covers(struct bytes tree, struct bytes lock);
  * Return: NULL if `name` contains "..", which cannot be resolved without the file system. */
 char *place_join(const char *directory, const char *name);
 
-/* ---- pgoptions.c ------------------------------------------------------------------------ */
+/* ---- pgoptions.c ----------------------------------------------------------------------------- */
 
 /* PostgreSQL refuses a connection whose user, database and options take more than 10000 bytes. */
 #define PGOPTIONS_BYTES_MAX 9000u
@@ -59,7 +59,7 @@ char *place_join(const char *directory, const char *name);
  * Return: a string that the caller frees. */
 char *pgoptions_new(const char *before, const struct place *places, unsigned n, uint64_t token);
 
-/* ---- descendants.c ---------------------------------------------------------------------- */
+/* ---- descendants.c --------------------------------------------------------------------------- */
 
 struct pids {
     pid_t *list; /* Owned. */
@@ -69,8 +69,8 @@ struct pids {
 /* Tracks the command's descendants.  This process is their subreaper, so every process below it is
  * one, except for children inherited across exec, such as the one for `> >(tee log)` in a shell. */
 struct descendants {
-    struct pids strangers; /* Children that existed before the command started. */
-    struct pids told;      /* Processes that have received the latest termination signal. */
+    struct pids inherited; /* Children that existed before the command started. */
+    struct pids signaled;  /* Processes that have received the latest termination signal. */
     timer_t rescan;        /* Raises SIGCHLD to repeat a failed scan of /proc. */
     bool has_rescan;       /* True whenever earlier children are listed. */
 };
@@ -109,15 +109,15 @@ void descendants_stop(const struct descendants *d, int number, pid_t command);
 bool process_awaits(pid_t pid, int number);
 
 /* Return true if `pid` is an ancestor of this process; false if not, or if /proc is unavailable. */
-bool process_is_above(pid_t pid);
+bool process_is_ancestor(pid_t pid);
 
 /* Look up an environment variable in the nearest ancestor that has it and whose environment is
  * readable.
  *
  * Return: the value, which the caller frees, or NULL. */
-char *environment_above(const char *name);
+char *ancestor_getenv(const char *name);
 
-/* ---- child.c ---------------------------------------------------------------------------- */
+/* ---- child.c --------------------------------------------------------------------------------- */
 
 struct child_callbacks {
     void (*on_signal)(void *arg, int number); /* A signal arrived while no command is running. */
@@ -174,7 +174,7 @@ void child_deinit(struct child *c);
 /* Convert a wait status to a shell exit code: the exit status, or 128 plus the signal number. */
 int child_exit_code(int status);
 
-/* ---- run.c ------------------------------------------------------------------------------ */
+/* ---- run.c ----------------------------------------------------------------------------------- */
 
 #define RUN_POOL_MAX 64u /* Maximum number of paths with --any. */
 
@@ -185,8 +185,8 @@ struct run_hold {
     struct run *run;
     struct client_lease *lease; /* NULL if the hold is session-bound or no longer tracked. */
     uint64_t deadline_boot_ns;  /* Deadline from the latest response; 0 if that request failed. */
-    bool asked;                 /* The first renewal for --ttl is in flight. */
-    bool kept;                  /* That first renewal succeeded; auto-renewal is on. */
+    bool renewing;              /* The first renewal for --ttl is in flight. */
+    bool auto_renewed;          /* That first renewal succeeded; auto-renewal is on. */
 };
 
 TAILQ_HEAD(run_requests, run_request); /* Used by acquire.c. */
@@ -200,7 +200,7 @@ struct run {
     unsigned first, n;
     struct child child;
     uint64_t token;      /* Token of the first held lock, or 0; the other tokens are consecutive. */
-    uv_timer_t again;    /* Retries the query that checks whether the locks are still held. */
+    uv_timer_t retry;    /* Retries the query that checks whether the locks are still held. */
     uv_timer_t patience; /* Runs while a process is expected to exit. */
     struct boot_timer grace; /* Fires when the grace period ends. */
     bool held;               /* The locks were granted, so the command may run. */
@@ -210,19 +210,19 @@ struct run {
     int stop_signal;         /* Signal received before the command started. */
     /* Used by acquire.c. */
     struct run_requests requests; /* Acquire requests in flight. */
-    struct cli_result answer;     /* The deciding result of the latest round of requests. */
-    bool answered;
-    bool waits;      /* The run is waiting and prints which holder blocks it. */
-    uint64_t told;   /* Token of the last holder printed. */
-    uint64_t beside; /* Token of an ancestor's lock in the same subtree; 0 = none. */
+    struct cli_result outcome;    /* The deciding result of the latest round of requests. */
+    bool decided;
+    bool waits;             /* The run is waiting and prints which holder blocks it. */
+    uint64_t shown_token;   /* Token of the last holder printed. */
+    uint64_t related_token; /* Token of an ancestor's lock in the same subtree; 0 = none. */
 
     char owner[CLI_OWNER_BYTES];
     /* Used by hold.c. */
     struct run_hold holds[WIRE_PATHS_MAX];
-    unsigned n_orders;       /* Requests about the holds that are in flight. */
-    bool ordered, timed_out; /* All of those requests completed; one of them timed out. */
-    uint64_t least_boot_ns;  /* End of the minimum hold time. */
-    uv_timer_t keeper;       /* Periodically checks whether leases need renewal. */
+    unsigned n_in_flight;        /* Requests about the holds that are in flight. */
+    bool all_replied, timed_out; /* All of those requests completed; one of them timed out. */
+    uint64_t least_boot_ns;      /* End of the minimum hold time. */
+    uv_timer_t renew_timer;      /* Periodically checks whether leases need renewal. */
 };
 
 /* Return the paths as "a, b, c" for a message.  The caller frees the string. */
@@ -232,18 +232,18 @@ char *run_names(const struct run *r);
 void run_lose(struct run *r, const char *why);
 extern const char run_lost_silence[]; /* Reason for run_lose(): the cluster stopped responding. */
 
-/* ---- nested.c ------------------------------------------------------------------------ */
+/* ---- nested.c -------------------------------------------------------------------------------- */
 
 /* Detect a deadlock with an enclosing run that holds the locks and waits for this process.
  *
  * Return: EXIT_DONE if there is none; otherwise an exit code, after printing an error unless
  * --quiet applies. */
-int run_check_above(struct run *r);
+int run_check_nested(struct run *r);
 
 /* Export the held tokens in $HOLDFAST_HELD, for runs nested in the command. */
-void run_tell_below(const struct run *r);
+void run_export_held(const struct run *r);
 
-/* ---- acquire.c ---------------------------------------------------------------------- */
+/* ---- acquire.c ------------------------------------------------------------------------------- */
 
 /* Acquire all the locks, or one with --any.  On success, set r->held, and identify the locks in
  * r->first, r->n and r->token.
@@ -261,12 +261,12 @@ bool run_is_pool(const struct run *r);
 /* Return the note to attach to the locks: --note, or the command's name. */
 const char *run_note(const struct run *r);
 
-/* ---- wait_message.c ---------------------------------------------------------------------- */
+/* ---- wait_message.c -------------------------------------------------------------------------- */
 
 /* Timer callback that tells an interactive user which holder the run is waiting for. */
 void run_on_waiting(uv_timer_t *timer);
 
-/* ---- hold.c ------------------------------------------------------------------------- */
+/* ---- hold.c ---------------------------------------------------------------------------------- */
 
 /* Return true if the locks are leases.  --at-least needs leases, which outlive this process. */
 bool run_leases(const struct run *r);

@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-static void say(const struct run *r, unsigned i, struct bytes held, const Hf__Hold *h)
+static void print_waiting(const struct run *r, unsigned i, struct bytes held, const Hf__Hold *h)
 {
     struct bytes wanted = bytes_str(r->places[i].path);
     struct buf text = BUF_INIT;
@@ -35,7 +35,7 @@ static void say(const struct run *r, unsigned i, struct bytes held, const Hf__Ho
 }
 
 /* Print the first hold on `node` that blocks a requested lock.  Return: true if there is one. */
-static bool say_holder(struct run *r, const Hf__Node *node)
+static bool print_holder(struct run *r, const Hf__Node *node)
 {
     struct bytes held = pack_bytes(node->path);
     for (unsigned i = 0; i < r->n_words; i++) {
@@ -45,9 +45,9 @@ static bool say_holder(struct run *r, const Hf__Node *node)
         for (size_t k = 0; k < node->n_holds; k++) {
             if (r->cli->shared && node->holds[k]->mode == WIRE_MODE_SHARED)
                 continue;
-            if (node->holds[k]->token != r->told) /* One hold may block several locks. */
-                say(r, i, held, node->holds[k]);
-            r->told = node->holds[k]->token;
+            if (node->holds[k]->token != r->shown_token) /* One hold may block several locks. */
+                print_waiting(r, i, held, node->holds[k]);
+            r->shown_token = node->holds[k]->token;
             return true;
         }
     }
@@ -60,8 +60,8 @@ static void on_holder(void *arg, const struct client_reply *reply)
     const Hf__QueryReply *q = reply->status == 0 ? reply->query : NULL;
     if (!r->waits || q == NULL || q->n_nodes == 0)
         return;
-    if (!say_holder(r, q->nodes[0]) && q->blocked_by != NULL)
-        (void)say_holder(r, q->blocked_by);
+    if (!print_holder(r, q->nodes[0]) && q->blocked_by != NULL)
+        (void)print_holder(r, q->blocked_by);
 }
 
 void run_on_waiting(uv_timer_t *timer)

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 /* A parsed join request.  The strings point into the JSON object. */
-struct question {
+struct join_request {
     uint8_t secret[JOIN_SECRET_BYTES];
     const char *request; /* Certificate signing request, in PEM. */
     const char *host;
@@ -32,12 +32,12 @@ static char *refuse(const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    char *sentence = xvasprintf(format, args);
+    char *message = xvasprintf(format, args);
     va_end(args);
-    return sentence;
+    return message;
 }
 
-/* ---- Parsing ------------------------------------------------------------------------------- */
+/* ---- Parsing --------------------------------------------------------------------------------- */
 
 static bool read_secret(const char *text, uint8_t out[JOIN_SECRET_BYTES])
 {
@@ -51,11 +51,11 @@ static bool read_secret(const char *text, uint8_t out[JOIN_SECRET_BYTES])
 }
 
 /* Parse a join request.  Return: NULL, or an owned error message. */
-static char *read_question(json_t *o, struct question *ret)
+static char *parse_request(json_t *o, struct join_request *ret)
 {
     json_int_t format = 0;
     const char *secret = "";
-    *ret = (struct question){.host = "", .request = ""};
+    *ret = (struct join_request){.host = "", .request = ""};
     if (o == NULL || json_unpack(o, "{s:I}", "format", &format) < 0)
         return refuse("that was no question of a machine that wants to join");
     if (format != ADMISSION_FORMAT)
@@ -69,13 +69,15 @@ static char *read_question(json_t *o, struct question *ret)
     return NULL;
 }
 
-/* ---- Checks -------------------------------------------------------------------------------- */
+/* ---- Checks ---------------------------------------------------------------------------------- */
 
 /* Check that the join token is valid for this request.  Return: NULL, or an owned error message.
  *
  * @known: the host was admitted before, so a used-up token is accepted. */
-static char *
-judge_word(const struct admission *a, const struct question *q, bool known, struct invitation *ret)
+static char *check_token(const struct admission *a,
+                         const struct join_request *q,
+                         bool known,
+                         struct invitation *ret)
 {
     char *dir = admission_invitations(a->dir);
     int rv = invitation_find(dir, q->secret, ret);
@@ -97,7 +99,7 @@ judge_word(const struct admission *a, const struct question *q, bool known, stru
     return NULL;
 }
 
-static char *judge_clock(const struct admission *a, const struct question *q)
+static char *check_clock(const struct admission *a, const struct join_request *q)
 {
     int64_t ahead_s = q->clock_s - a->now_s;
     if (ahead_s >= -ADMISSION_CLOCK_S_MAX && ahead_s <= ADMISSION_CLOCK_S_MAX)
@@ -108,7 +110,7 @@ static char *judge_clock(const struct admission *a, const struct question *q)
                   ahead_s > 0 ? "ahead" : "behind");
 }
 
-static char *judge_address(const struct admission *a, const char *text)
+static char *check_address(const struct admission *a, const char *text)
 {
     struct address address;
     if (address_parse(text, &address) < 0 || address.is_unix || address.port == 0)
@@ -144,25 +146,25 @@ static uint64_t next_id(const struct admission *a, const json_t *members)
     return last + 1;
 }
 
-/* ---- Response ------------------------------------------------------------------------------ */
+/* ---- Response -------------------------------------------------------------------------------- */
 
 /* Add a certificate for `identity` to the response.  Return: NULL, or an owned error message. */
 static char *add_certificate(const struct admission *a,
-                             const struct question *q,
+                             const struct join_request *q,
                              const struct identity *identity,
-                             json_t *answer)
+                             json_t *response)
 {
     struct buf crt = BUF_INIT;
-    char *sentence = NULL;
+    char *message = NULL;
     int rv =
-        authority_sign(a->dir, identity, bytes_str(q->request), ADMISSION_DAYS, &crt, &sentence);
+        authority_sign(a->dir, identity, bytes_str(q->request), ADMISSION_DAYS, &crt, &message);
     if (rv == 0)
-        (void)json_object_set_new(answer, identity_kind_name(identity->kind),
+        (void)json_object_set_new(response, identity_kind_name(identity->kind),
                                   json_stringn((const char *)crt.data, crt.size));
     buf_deinit(&crt);
     if (rv != -EEXIST)
-        return sentence;
-    free(sentence);
+        return message;
+    free(message);
     return refuse(
         "another machine has joined as '%s'.  If it was this one, before it was installed "
         "anew, remove %s/%s-%s on the inviting machine; else give this one a name of its "
@@ -171,7 +173,7 @@ static char *add_certificate(const struct admission *a,
 }
 
 /* Derive the mount's identity from its host name, so that no host can impersonate another. */
-static char *host_identity(const struct question *q, struct identity *ret)
+static char *host_identity(const struct join_request *q, struct identity *ret)
 {
     char *uri = xasprintf("holdfast:mount/%s", q->host);
     int rv = identity_parse(bytes_str(uri), ret);
@@ -185,7 +187,7 @@ static char *host_identity(const struct question *q, struct identity *ret)
 }
 
 static void node_identity(const struct admission *a,
-                          const struct question *q,
+                          const struct join_request *q,
                           json_t *members,
                           struct identity *ret)
 {
@@ -196,7 +198,7 @@ static void node_identity(const struct admission *a,
 }
 
 /* Reject a Raft address that another member, possibly a dead one, already has. */
-static char *judge_place(const struct question *q, json_t *members, uint64_t own_id)
+static char *check_address_free(const struct join_request *q, json_t *members, uint64_t own_id)
 {
     size_t i;
     json_t *member;
@@ -217,25 +219,25 @@ static char *judge_place(const struct question *q, json_t *members, uint64_t own
  *
  * Return: NULL, or an owned error message. */
 static char *admit(const struct admission *a,
-                   const struct question *q,
+                   const struct join_request *q,
                    bool known,
                    json_t *members,
-                   json_t *answer)
+                   json_t *response)
 {
     struct invitation invitation;
     struct identity host, node;
-    char *why = judge_word(a, q, known, &invitation);
+    char *why = check_token(a, q, known, &invitation);
     if (why == NULL)
         why = host_identity(q, &host);
     if (why == NULL && q->raft != NULL) {
         node_identity(a, q, members, &node);
-        why = judge_place(q, members, node.node_id);
+        why = check_address_free(q, members, node.node_id);
     }
     if (why == NULL)
-        why = add_certificate(a, q, &host, answer);
+        why = add_certificate(a, q, &host, response);
     if (why == NULL && q->raft != NULL) {
-        (void)json_object_set_new(answer, "id", json_integer((json_int_t)node.node_id));
-        why = add_certificate(a, q, &node, answer);
+        (void)json_object_set_new(response, "id", json_integer((json_int_t)node.node_id));
+        why = add_certificate(a, q, &node, response);
     }
     if (why != NULL || known)
         return why;
@@ -246,25 +248,25 @@ static char *admit(const struct admission *a,
     return rv == 0 ? NULL : refuse("the inviting machine can't write: %s", strerror(-rv));
 }
 
-static char *judge(const struct admission *a, const struct question *q, bool known)
+static char *check_request(const struct admission *a, const struct join_request *q, bool known)
 {
     struct invitation invitation;
-    char *why = judge_word(a, q, known, &invitation);
+    char *why = check_token(a, q, known, &invitation);
     if (why == NULL)
-        why = judge_clock(a, q);
+        why = check_clock(a, q);
     if (why == NULL && q->raft != NULL)
-        why = judge_address(a, q->raft);
+        why = check_address(a, q->raft);
     if (why == NULL && q->raft != NULL)
-        why = judge_address(a, q->client);
+        why = check_address(a, q->client);
     return why;
 }
 
-static char *answer(const struct admission *a, const struct question *q, json_t *ret)
+static char *response(const struct admission *a, const struct join_request *q, json_t *ret)
 {
     struct identity identity;
     bool known = authority_find(a->dir, q->raft != NULL ? IDENTITY_NODE : IDENTITY_MOUNT,
                                 bytes_str(q->request), &identity) == 0;
-    char *why = judge(a, q, known);
+    char *why = check_request(a, q, known);
     if (why != NULL)
         return why;
     json_t *shared = q->raft != NULL ? a->shared(a->arg, &why) : json_object();
@@ -286,14 +288,14 @@ static char *answer(const struct admission *a, const struct question *q, json_t 
     return why;
 }
 
-json_t *admission_answer(const struct admission *a, struct bytes question, char **ret_log)
+json_t *admission_answer(const struct admission *a, struct bytes join_request, char **ret_log)
 {
-    struct question q;
-    json_t *o = json_loadb(question.data, question.size, 0, NULL);
+    struct join_request q;
+    json_t *o = json_loadb(join_request.data, join_request.size, 0, NULL);
     json_t *ret = json_pack("{s:i}", "format", ADMISSION_FORMAT);
-    char *why = read_question(o, &q);
+    char *why = parse_request(o, &q);
     if (why == NULL)
-        why = answer(a, &q, ret);
+        why = response(a, &q, ret);
     if (why == NULL) {
         *ret_log = xasprintf("host=%s node=%" PRId64, log_quote(bytes_str(q.host)),
                              (int64_t)json_integer_value(json_object_get(ret, "id")));

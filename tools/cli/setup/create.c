@@ -31,31 +31,31 @@ static bool is_empty(const char *dir)
  * of this command. */
 static int check_traces(void)
 {
-    static const char *const traces[] = {MACHINE_NODE_CONF, MACHINE_NODE_TLS "/tls.crt"};
-    if (access(MACHINE_AUTHORITY "/node-1/tls.crt", F_OK) == 0 &&
-        access(MACHINE_NODE_TLS "/tls.key", F_OK) < 0)
+    static const char *const traces[] = {HOST_NODE_CONF, HOST_NODE_TLS "/tls.crt"};
+    if (access(HOST_CA_DIR "/node-1/tls.crt", F_OK) == 0 &&
+        access(HOST_NODE_TLS "/tls.key", F_OK) < 0)
         return cli_fail(EXIT_REFUSED,
                         "the cluster that was made here has lost this machine's node.  For another "
-                        "cluster move its authority, " MACHINE_AUTHORITY ", away");
-    if (access(MACHINE_AUTHORITY "/ca.key", F_OK) == 0)
+                        "cluster move its authority, " HOST_CA_DIR ", away");
+    if (access(HOST_CA_DIR "/ca.key", F_OK) == 0)
         return EXIT_DONE;
     for (unsigned i = 0; i < sizeof traces / sizeof traces[0]; i++)
         if (access(traces[i], F_OK) == 0)
             return cli_fail(EXIT_REFUSED, "this machine belongs to a cluster already: it has %s",
                             traces[i]);
-    if (!is_empty(MACHINE_NODE_DATA))
-        return cli_fail(EXIT_REFUSED, "there is data of a node in " MACHINE_NODE_DATA
+    if (!is_empty(HOST_NODE_DATA))
+        return cli_fail(EXIT_REFUSED, "there is data of a node in " HOST_NODE_DATA
                                       ": move it away, if it is not needed any more");
     return EXIT_DONE;
 }
 
 static int make_authority(void)
 {
-    char *sentence = NULL;
-    int code = machine_make_dir(MACHINE_AUTHORITY, 0700);
-    if (code == EXIT_DONE && authority_create(MACHINE_AUTHORITY, DAYS_CA, &sentence) < 0)
-        code = cli_fail(EXIT_CANT_WRITE, "%s", sentence);
-    free(sentence);
+    char *message = NULL;
+    int code = host_make_dir(HOST_CA_DIR, 0700);
+    if (code == EXIT_DONE && authority_create(HOST_CA_DIR, DAYS_CA, &message) < 0)
+        code = cli_fail(EXIT_CANT_WRITE, "%s", message);
+    free(message);
     return code;
 }
 
@@ -64,7 +64,7 @@ static int make_certificate(const char *kind, const char *name, const char *dir)
 {
     struct buf request = BUF_INIT, crt = BUF_INIT, authority = BUF_INIT;
     struct identity identity;
-    char *uri = xasprintf("holdfast:%s/%s", kind, name), *sentence = NULL;
+    char *uri = xasprintf("holdfast:%s/%s", kind, name), *message = NULL;
     int code = EXIT_DONE;
     if (identity_parse(bytes_str(uri), &identity) < 0)
         code = cli_fail(EXIT_REFUSED,
@@ -72,20 +72,20 @@ static int make_certificate(const char *kind, const char *name, const char *dir)
                         "digits, '.' and '-' ('hostnamectl hostname NAME')",
                         name);
     if (code == EXIT_DONE)
-        code = machine_request(dir, &request);
+        code = host_make_csr(dir, &request);
     if (code == EXIT_DONE &&
-        authority_sign(MACHINE_AUTHORITY, &identity, bytes_of(request.data, request.size), DAYS,
-                       &crt, &sentence) < 0)
-        code = cli_fail(EXIT_REFUSED, "%s", sentence);
-    if (code == EXIT_DONE && authority_read(MACHINE_AUTHORITY, &authority, &sentence) < 0)
-        code = cli_fail(EXIT_REFUSED, "%s", sentence);
+        authority_sign(HOST_CA_DIR, &identity, bytes_of(request.data, request.size), DAYS, &crt,
+                       &message) < 0)
+        code = cli_fail(EXIT_REFUSED, "%s", message);
+    if (code == EXIT_DONE && authority_read(HOST_CA_DIR, &authority, &message) < 0)
+        code = cli_fail(EXIT_REFUSED, "%s", message);
     if (code == EXIT_DONE)
-        code = machine_write_tls(dir, bytes_of(crt.data, crt.size),
-                                 bytes_of(authority.data, authority.size));
+        code = host_write_tls(dir, bytes_of(crt.data, crt.size),
+                              bytes_of(authority.data, authority.size));
     buf_deinit(&request);
     buf_deinit(&crt);
     buf_deinit(&authority);
-    free(sentence);
+    free(message);
     free(uri);
     return code;
 }
@@ -95,11 +95,11 @@ static int make_certificates(void)
     char host[256] = "";
     (void)gethostname(host, sizeof host - 1);
     char *root = xasprintf("root@%s", host);
-    int code = make_certificate("node", "1", MACHINE_NODE_TLS);
+    int code = make_certificate("node", "1", HOST_NODE_TLS);
     if (code == EXIT_DONE)
-        code = make_certificate("mount", host, MACHINE_MOUNT_TLS);
+        code = make_certificate("mount", host, HOST_MOUNT_TLS);
     if (code == EXIT_DONE)
-        code = make_certificate("client", root, MACHINE_ROOT_TLS);
+        code = make_certificate("client", root, HOST_ROOT_TLS);
     free(root);
     return code;
 }
@@ -109,14 +109,14 @@ static int make_certificates(void)
 static int make_cluster(const struct cli *cli)
 {
     char *raft = NULL, *client = NULL, *member = NULL;
-    int code = machine_need_program("holdfastd");
+    int code = host_need_program("holdfastd");
     if (code == EXIT_DONE)
-        code = machine_need_user();
+        code = host_need_user();
     if (code == EXIT_DONE)
         code = check_traces();
     if (code == EXIT_DONE)
-        code = machine_addresses(cli->name, NULL, cli->port != 0 ? cli->port : MACHINE_PORT, &raft,
-                                 &client);
+        code =
+            host_addresses(cli->name, NULL, cli->port != 0 ? cli->port : HOST_PORT, &raft, &client);
     if (code == EXIT_DONE)
         code = make_authority();
     if (code == EXIT_DONE)
@@ -124,9 +124,9 @@ static int make_cluster(const struct cli *cli)
     if (code == EXIT_DONE) {
         member = xasprintf("1=%s,%s", raft, client);
         const char *const members[] = {member, NULL};
-        code = machine_found(1, member);
+        code = host_bootstrap(1, member);
         if (code == EXIT_DONE)
-            code = machine_write_node(1, members, false, false);
+            code = host_write_node(1, members, false, false);
     }
     free(member);
     free(client);
@@ -134,7 +134,7 @@ static int make_cluster(const struct cli *cli)
     return code;
 }
 
-static int invite(const struct cli *cli, const struct machine_node *node, json_t *ret_list)
+static int invite(const struct cli *cli, const struct host_node *node, json_t *ret_list)
 {
     static const enum identity_kind kinds[] = {IDENTITY_NODE, IDENTITY_MOUNT};
     int code = EXIT_DONE;
@@ -151,31 +151,31 @@ static int invite(const struct cli *cli, const struct machine_node *node, json_t
 
 int cli_cluster_create(struct cli *cli, int n, char **words)
 {
-    struct machine_node node = {0};
+    struct host_node node = {0};
     (void)words;
     if (n != 1)
         return cli_fail(EXIT_USAGE, "cluster create [--name HOST] [--port N] [--for DURATION]");
-    int code = machine_need_root("cluster create");
-    int rv = code == EXIT_DONE ? machine_read_node(&node) : 0;
+    int code = host_need_root("cluster create");
+    int rv = code == EXIT_DONE ? host_read_node(&node) : 0;
     if (code == EXIT_DONE && rv < 0) {
         code = make_cluster(cli);
-        rv = code == EXIT_DONE ? machine_read_node(&node) : 0;
+        rv = code == EXIT_DONE ? host_read_node(&node) : 0;
     }
-    if (code == EXIT_DONE && (rv < 0 || access(MACHINE_AUTHORITY "/ca.key", F_OK) < 0))
+    if (code == EXIT_DONE && (rv < 0 || access(HOST_CA_DIR "/ca.key", F_OK) < 0))
         code = cli_fail(EXIT_REFUSED,
-                        "this machine belongs to a cluster already: it has " MACHINE_NODE_CONF);
+                        "this machine belongs to a cluster already: it has " HOST_NODE_CONF);
     if (code != EXIT_DONE) {
-        machine_node_deinit(&node);
+        host_node_deinit(&node);
         return code;
     }
     json_t *invitations = json_array();
     int mounted = EXIT_DONE; /* Other hosts can join even if this mount fails. */
-    code = machine_start_node(&node);
+    code = host_start_node(&node);
     if (code == EXIT_DONE)
-        mounted = machine_mount(node.clients);
+        mounted = host_mount(node.clients);
     if (code == EXIT_DONE && !cli->json)
         (void)printf("The cluster runs, with this machine as node %" PRIu64 ".%s\n", node.id,
-                     mounted == EXIT_DONE ? "  Its locks are in " MACHINE_LOCKS "." : "");
+                     mounted == EXIT_DONE ? "  Its locks are in " HOST_MOUNT_POINT "." : "");
     if (code == EXIT_DONE)
         code = invite(cli, &node, invitations);
     if (code == EXIT_DONE && cli->json)
@@ -183,6 +183,6 @@ int cli_cluster_create(struct cli *cli, int n, char **words)
                                     "raft_address", node.raft, "client_address", node.client,
                                     "invitations", invitations));
     json_decref(invitations);
-    machine_node_deinit(&node);
+    host_node_deinit(&node);
     return code != EXIT_DONE ? code : mounted;
 }

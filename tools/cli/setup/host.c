@@ -18,7 +18,7 @@
 #define NODE_USER      "holdfastd"
 #define TLS_GROUP      "holdfast"
 
-int machine_need_root(const char *what)
+int host_need_root(const char *what)
 {
     if (geteuid() == 0)
         return EXIT_DONE;
@@ -26,7 +26,7 @@ int machine_need_root(const char *what)
                     what);
 }
 
-/* ---- Files -------------------------------------------------------------------------------------- */
+/* ---- Files ----------------------------------------------------------------------------------- */
 
 static int write_all(const char *path, const char *text, size_t size, mode_t mode)
 {
@@ -40,7 +40,7 @@ static int write_all(const char *path, const char *text, size_t size, mode_t mod
     return rv;
 }
 
-int machine_write(const char *path, const char *text, size_t size, mode_t mode)
+int host_write_file(const char *path, const char *text, size_t size, mode_t mode)
 {
     struct buf old = BUF_INIT;
     int rv = text_file_read(path, FILE_BYTES_MAX, &old);
@@ -61,7 +61,7 @@ int machine_write(const char *path, const char *text, size_t size, mode_t mode)
                    : cli_fail(EXIT_CANT_WRITE, "%s can't be written: %s", path, strerror(-rv));
 }
 
-int machine_make_dir(const char *path, mode_t mode)
+int host_make_dir(const char *path, mode_t mode)
 {
     char *copy = xstrdup(path);
     int rv = 0;
@@ -78,18 +78,18 @@ int machine_make_dir(const char *path, mode_t mode)
                    : cli_fail(EXIT_CANT_WRITE, "%s can't be made: %s", path, strerror(-rv));
 }
 
-int machine_request(const char *dir, struct buf *ret_request)
+int host_make_csr(const char *dir, struct buf *ret_request)
 {
-    char *key = xasprintf("%s/tls.key", dir), *sentence = NULL;
-    int code = machine_make_dir(dir, 0700);
-    if (code == EXIT_DONE && authority_request(key, ret_request, &sentence) < 0)
-        code = cli_fail(EXIT_CANT_WRITE, "%s", sentence);
-    free(sentence);
+    char *key = xasprintf("%s/tls.key", dir), *message = NULL;
+    int code = host_make_dir(dir, 0700);
+    if (code == EXIT_DONE && authority_request(key, ret_request, &message) < 0)
+        code = cli_fail(EXIT_CANT_WRITE, "%s", message);
+    free(message);
     free(key);
     return code;
 }
 
-int machine_need_user(void)
+int host_need_user(void)
 {
     if (getpwnam(NODE_USER) != NULL)
         return EXIT_DONE;
@@ -102,9 +102,9 @@ static int give_away(const char *dir, const char *key)
 {
     const struct passwd *user = getpwnam(NODE_USER);
     const struct group *group = getgrnam(TLS_GROUP);
-    bool is_node = strcmp(dir, MACHINE_NODE_TLS) == 0;
+    bool is_node = strcmp(dir, HOST_NODE_TLS) == 0;
     if (is_node && user == NULL)
-        return machine_need_user();
+        return host_need_user();
     gid_t gid = !is_node ? 0 : group != NULL ? group->gr_gid : user->pw_gid;
     if (chown(key, 0, gid) == 0 && chmod(key, is_node ? 0640 : 0600) == 0 &&
         chown(dir, 0, gid) == 0 && chmod(dir, is_node ? 0750 : 0700) == 0)
@@ -112,13 +112,13 @@ static int give_away(const char *dir, const char *key)
     return cli_fail(EXIT_CANT_WRITE, "%s: %s", dir, strerror(errno));
 }
 
-int machine_write_tls(const char *dir, struct bytes crt, struct bytes authority)
+int host_write_tls(const char *dir, struct bytes crt, struct bytes authority)
 {
     char *crt_path = xasprintf("%s/tls.crt", dir), *authority_path = xasprintf("%s/ca.crt", dir);
     char *key_path = xasprintf("%s/tls.key", dir);
-    int code = machine_write(authority_path, authority.data, authority.size, 0644);
+    int code = host_write_file(authority_path, authority.data, authority.size, 0644);
     if (code == EXIT_DONE)
-        code = machine_write(crt_path, crt.data, crt.size, 0644);
+        code = host_write_file(crt_path, crt.data, crt.size, 0644);
     if (code == EXIT_DONE)
         code = give_away(dir, key_path);
     free(key_path);
@@ -127,9 +127,9 @@ int machine_write_tls(const char *dir, struct bytes crt, struct bytes authority)
     return code;
 }
 
-/* ---- Programs ----------------------------------------------------------------------------------- */
+/* ---- Programs -------------------------------------------------------------------------------- */
 
-void machine_exec(const char *const *argv)
+void host_exec(const char *const *argv)
 {
     const char *path = getenv("PATH");
     char *longer = xasprintf("%s%s", path != NULL ? path : "/usr/bin:/bin", SBIN);
@@ -139,7 +139,7 @@ void machine_exec(const char *const *argv)
     _exit(127);
 }
 
-int machine_need_program(const char *name)
+int host_need_program(const char *name)
 {
     const char *path = getenv("PATH"), *dir;
     char *all = xasprintf("%s%s", path != NULL ? path : "/usr/bin:/bin", SBIN), *rest = all;
@@ -155,29 +155,29 @@ int machine_need_program(const char *name)
                             "%s is not installed here: install it, and type the same again", name);
 }
 
-int machine_run(const char *const *argv)
+int host_run(const char *const *argv)
 {
     int status = 0;
     (void)fflush(stdout);
     pid_t pid = fork();
     if (pid == 0) {
         (void)dup2(STDERR_FILENO, STDOUT_FILENO);
-        machine_exec(argv);
+        host_exec(argv);
     }
     while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
     }
     return pid > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 }
 
-bool machine_has_systemd(void)
+bool host_has_systemd(void)
 {
     return access("/run/systemd/system", F_OK) == 0; /* The same test as sd_booted(3). */
 }
 
-int machine_start_service(const char *name)
+int host_start_service(const char *name)
 {
     const char *const argv[] = {"systemctl", "--quiet", "enable", "--now", name, NULL};
-    if (machine_run(argv) == 0)
+    if (host_run(argv) == 0)
         return EXIT_DONE;
     return cli_fail(EXIT_OS,
                     "%s does not start: 'journalctl -u %s' says why.  Then type the same again",

@@ -10,57 +10,57 @@
 #include "tools/cli/core/paths.h"
 
 /* Default Raft port, and the offsets from it of the client port and the join port. */
-#define MACHINE_PORT         7000u
-#define MACHINE_PORT_CLIENTS 100u
-#define MACHINE_PORT_JOIN    101u
-#define MACHINE_PORT_MAX     (65535u - MACHINE_PORT_JOIN)
+#define HOST_PORT         7000u
+#define HOST_PORT_CLIENTS 100u
+#define HOST_PORT_JOIN    101u
+#define HOST_PORT_MAX     (65535u - HOST_PORT_JOIN)
 
-/* ---- host.c: files, users and services ------------------------------------------------------ */
+/* ---- host.c: files, users and services ------------------------------------------------------- */
 
 /* Fail unless the effective user is root.  @what: the subcommand, for the error message. */
-int machine_need_root(const char *what);
+int host_need_root(const char *what);
 
 /* Create a file atomically, unless it already exists with the same contents.
  *
  * Return: EXIT_REFUSED if it exists with other contents; EXIT_CANT_WRITE if the write fails. */
-int machine_write(const char *path, const char *text, size_t size, mode_t mode);
+int host_write_file(const char *path, const char *text, size_t size, mode_t mode);
 
 /* Create a directory and any missing parents. */
-int machine_make_dir(const char *path, mode_t mode);
+int host_make_dir(const char *path, mode_t mode);
 
 /* Create a certificate signing request for DIR/tls.key, creating the directory and key if needed.
  *
  * @ret_request: the PEM request is appended to this buffer. */
-int machine_request(const char *dir, struct buf *ret_request);
+int host_make_csr(const char *dir, struct buf *ret_request);
 
 /* Write a certificate and its CA certificate (both PEM) to `dir`, and restrict access: the node's
  * directory to root and the node's group, any other to root. */
-int machine_write_tls(const char *dir, struct bytes crt, struct bytes authority);
+int host_write_tls(const char *dir, struct bytes crt, struct bytes authority);
 
-bool machine_has_systemd(void);
+bool host_has_systemd(void);
 
 /* Enable and start a systemd service. */
-int machine_start_service(const char *name);
+int host_start_service(const char *name);
 
 /* Run a program with its stdout redirected to stderr, and wait for it.
  *
  * Return: its exit status; -1 if it could not be forked or was killed. */
-int machine_run(const char *const *argv);
+int host_run(const char *const *argv);
 
 /* Fail unless the program is installed in $PATH or an sbin directory. */
-int machine_need_program(const char *name);
+int host_need_program(const char *name);
 
 /* Fail unless the node's system user exists. */
-int machine_need_user(void);
+int host_need_user(void);
 
 /* In a child process, execute a program from $PATH or an sbin directory.  Exits with 127 on
  * failure. */
-void machine_exec(const char *const *argv) __attribute__((noreturn));
+void host_exec(const char *const *argv) __attribute__((noreturn));
 
-/* ---- host_node.c ---------------------------------------------------------------------------- */
+/* ---- host_node.c ----------------------------------------------------------------------------- */
 
 /* This host's node, as configured in node.conf. */
-struct machine_node {
+struct host_node {
     uint64_t id;
     char *raft, *client; /* Owned: the node's Raft and client addresses. */
     char *tls;           /* Owned: certificate directory. */
@@ -68,102 +68,102 @@ struct machine_node {
     char *clients;       /* Owned: comma-separated client addresses of all configured members. */
     char *others;        /* Owned: `clients` without this node; NULL if empty. */
     bool standby;        /* The node stays a standby until an operator promotes it. */
-    bool is_elsewhere;   /* The data directory is not MACHINE_NODE_DATA. */
+    bool is_elsewhere;   /* The data directory is not HOST_NODE_DATA. */
 };
 
 /* Read node.conf.  Return: 0, -ENOENT if it is missing, or -EINVAL if it is invalid or incomplete.
  */
-int machine_read_node(struct machine_node *ret);
-void machine_node_deinit(struct machine_node *node); /* Accepts a zeroed struct. */
+int host_read_node(struct host_node *ret);
+void host_node_deinit(struct host_node *node); /* Accepts a zeroed struct. */
 
 /* Choose the node's Raft and client addresses.
  *
  * @name: --name; NULL = the host name if it resolves to a routable address, else an IP address.
  * @near: the local address of a connection to another host; NULL = unknown.
  * @ret_raft, @ret_client: freed by the caller. */
-int machine_addresses(
+int host_addresses(
     const char *name, const char *near, unsigned port, char **ret_raft, char **ret_client);
 
 /* Write node.conf.  It includes `join`, so that a node that loses its disk does not bootstrap a
  * second cluster.
  *
  * @members: NULL-terminated list of ID=RAFT,CLIENT, including this node.
- * @has_policy: use the policy in MACHINE_POLICY.
+ * @has_policy: use the policy in HOST_POLICY.
  * @standby: never promote the node automatically. */
-int machine_write_node(uint64_t id, const char *const *members, bool has_policy, bool standby);
+int host_write_node(uint64_t id, const char *const *members, bool has_policy, bool standby);
 
-#define MACHINE_MEMBERS_MAX 16u /* Maximum number of --member options of a node. */
+#define HOST_MEMBERS_MAX 16u /* Maximum number of --member options of a node. */
 
 /* Replace the membership options in node.conf, even in a hand-written file.  Other lines are kept.
  */
-int machine_set_members(const char *const *members, bool standby);
+int host_set_members(const char *const *members, bool standby);
 
-/* Return true if MACHINE_NODE_OPTIONS, which overrides node.conf, sets `option` (such as
+/* Return true if HOST_NODE_OPTIONS, which overrides node.conf, sets `option` (such as
  * "--policy"). */
-bool machine_has_option(const char *option);
+bool host_has_option(const char *option);
 
 /* Fail unless the node has the standard setup: configured by node.conf, with the default data
  * directory. */
-int machine_need_plain(const struct machine_node *node);
+int host_need_standard_setup(const struct host_node *node);
 
 /* Create the node's data directory, owned by the node's user. */
-int machine_make_data(void);
+int host_make_data(void);
 
 /* Enable and start the node's service.  Without systemd, fail unless the node is already running.
  */
-int machine_start_node(const struct machine_node *node);
+int host_start_node(const struct host_node *node);
 
 /* Disable and stop the node's service.  Without systemd, fail unless the node is already stopped.
  */
-int machine_stop_node(const struct machine_node *node);
+int host_stop_node(const struct host_node *node);
 
 /* Run a program as the node's user and wait for it.
  *
  * Return: its exit status; -1 if it could not be forked or was killed. */
-int machine_run_as_node(const char *const *argv);
+int host_run_as_node(const char *const *argv);
 
 /* Bootstrap a single-node cluster: start the node, wait until it is ready, and stop it.
  *
  * @member: ID=RAFT,CLIENT. */
-int machine_found(uint64_t id, const char *member);
+int host_bootstrap(uint64_t id, const char *member);
 
-/* ---- host_data.c ---------------------------------------------------------------------------- */
+/* ---- host_data.c ----------------------------------------------------------------------------- */
 
 /* Move a stopped node's data to a subdirectory, so that the node starts empty.
  *
  * @ret_aside: receives the path of the subdirectory, which the caller frees. */
-int machine_data_leave(char **ret_aside);
+int host_data_move_aside(char **ret_aside);
 
 /* The three steps of a take-over, in order, starting with the node stopped: create the new
  * cluster's data from the current data, which includes waiting for old locks to expire; move it
  * into place; remove the old data.
  *
  * @wait: value for --restore-wait; NULL = wait as long as leases last. */
-int machine_data_make(const struct machine_node *node, const char *wait);
-int machine_data_change(void);
-int machine_data_forget(void);
+int host_data_make(const struct host_node *node, const char *wait);
+int host_data_swap(void);
+int host_data_remove_old(void);
 
 /* Abort a take-over by removing the new data. */
-int machine_data_give_up(void);
+int host_data_abort(void);
 
 /* These detect an interrupted take-over: the first is true once the new data is complete, the
  * second once it is also in place. */
-bool machine_data_is_changing(void);
-bool machine_data_is_changed(void);
+bool host_data_swap_begun(void);
+bool host_data_swap_done(void);
 
-/* ---- host_mount.c --------------------------------------------------------------------------- */
+/* ---- host_mount.c ---------------------------------------------------------------------------- */
 
 /* Mount Holdfast on /locks, now and, with systemd, at every boot.
  *
  * @source: comma-separated client addresses of the nodes. */
-int machine_mount(const char *source);
+int host_mount(const char *source);
 
 /* Add a new node's client address to the mount's configuration, unless that was edited by hand. */
-void machine_mount_learn(const char *client);
+void host_mount_add_node(const char *client);
 
 /* Replace the node addresses in the mount's configuration, unless that was edited by hand.
  *
  * @source: comma-separated client addresses of the new cluster. */
-void machine_mount_change(const char *source);
+void host_mount_set_nodes(const char *source);
 
 #endif

@@ -22,10 +22,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define NEW       MACHINE_NODE_DATA "/new-cluster"
-#define WHOLE     MACHINE_NODE_DATA "/new-cluster.whole"
-#define COMING    MACHINE_NODE_DATA "/new-cluster.coming"
-#define OLD       MACHINE_NODE_DATA "/old-cluster"
+#define NEW       HOST_NODE_DATA "/new-cluster"
+#define WHOLE     HOST_NODE_DATA "/new-cluster.whole"
+#define COMING    HOST_NODE_DATA "/new-cluster.coming"
+#define OLD       HOST_NODE_DATA "/old-cluster"
 #define NODE_USER "holdfastd"
 
 static int fail(const char *path)
@@ -35,8 +35,8 @@ static int fail(const char *path)
 
 static int sync_data(void)
 {
-    int fd = open(MACHINE_NODE_DATA, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int code = fd < 0 || fsync(fd) < 0 ? fail(MACHINE_NODE_DATA) : EXIT_DONE;
+    int fd = open(HOST_NODE_DATA, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int code = fd < 0 || fsync(fd) < 0 ? fail(HOST_NODE_DATA) : EXIT_DONE;
     if (fd >= 0)
         (void)close(fd); /* A read-only descriptor has no errors to report. */
     return code;
@@ -66,27 +66,26 @@ static int move_files(const char *from, const char *to)
 static int remove_all(const char *path)
 {
     const char *const argv[] = {"rm", "-rf", "--", path, NULL};
-    return machine_run(argv) == 0 ? EXIT_DONE
-                                  : cli_fail(EXIT_CANT_WRITE, "%s can't be removed", path);
+    return host_run(argv) == 0 ? EXIT_DONE : cli_fail(EXIT_CANT_WRITE, "%s can't be removed", path);
 }
 
-int machine_data_leave(char **ret_aside)
+int host_data_move_aside(char **ret_aside)
 {
-    char *aside = xasprintf(MACHINE_NODE_DATA "/left-%llu",
+    char *aside = xasprintf(HOST_NODE_DATA "/left-%llu",
                             (unsigned long long)(clock_wall_ns(clock_system()) / NS_PER_S));
-    int code = machine_make_dir(aside, 0700);
+    int code = host_make_dir(aside, 0700);
     if (code == EXIT_DONE)
-        code = move_files(MACHINE_NODE_DATA, aside);
+        code = move_files(HOST_NODE_DATA, aside);
     *ret_aside = aside;
     return code;
 }
 
-bool machine_data_is_changing(void)
+bool host_data_swap_begun(void)
 {
     return access(WHOLE, F_OK) == 0 || access(COMING, F_OK) == 0 || access(OLD, F_OK) == 0;
 }
 
-bool machine_data_is_changed(void)
+bool host_data_swap_done(void)
 {
     return access(OLD, F_OK) == 0 && access(WHOLE, F_OK) < 0 && access(COMING, F_OK) < 0;
 }
@@ -96,23 +95,23 @@ static int make_new(void)
 {
     const struct passwd *user = getpwnam(NODE_USER);
     if (user == NULL)
-        return machine_need_user();
+        return host_need_user();
     int code = remove_all(NEW);
     if (code == EXIT_DONE)
-        code = machine_make_dir(NEW, 0700);
+        code = host_make_dir(NEW, 0700);
     if (code == EXIT_DONE && chown(NEW, user->pw_uid, user->pw_gid) < 0)
         code = fail(NEW);
     return code;
 }
 
-int machine_data_make(const struct machine_node *node, const char *wait)
+int host_data_make(const struct host_node *node, const char *wait)
 {
     static const char target[] = NEW;
     char *id = xasprintf("%llu", (unsigned long long)node->id);
     char *member = xasprintf("%s=%s,%s", id, node->raft, node->client);
     const char *const argv[] = {"holdfastd",
                                 "--restore",
-                                MACHINE_NODE_DATA,
+                                HOST_NODE_DATA,
                                 "--take-over",
                                 "--data",
                                 target,
@@ -126,22 +125,22 @@ int machine_data_make(const struct machine_node *node, const char *wait)
                                 wait,
                                 NULL};
     int code = make_new();
-    if (code == EXIT_DONE && machine_run_as_node(argv) != 0)
+    if (code == EXIT_DONE && host_run_as_node(argv) != 0)
         code = cli_fail(EXIT_REFUSED, "no new cluster was made, and the old data is unchanged");
     free(member);
     free(id);
     return code;
 }
 
-int machine_data_change(void)
+int host_data_swap(void)
 {
     int code = EXIT_DONE;
     if (access(NEW, F_OK) == 0 && rename(NEW, WHOLE) < 0)
         return fail(NEW);
     if (access(WHOLE, F_OK) == 0) {
-        code = machine_make_dir(OLD, 0700);
+        code = host_make_dir(OLD, 0700);
         if (code == EXIT_DONE)
-            code = move_files(MACHINE_NODE_DATA, OLD);
+            code = move_files(HOST_NODE_DATA, OLD);
         if (code == EXIT_DONE && rename(WHOLE, COMING) < 0)
             code = fail(WHOLE);
         if (code == EXIT_DONE)
@@ -149,18 +148,18 @@ int machine_data_change(void)
     }
     if (code != EXIT_DONE || access(COMING, F_OK) < 0)
         return code;
-    code = move_files(COMING, MACHINE_NODE_DATA);
+    code = move_files(COMING, HOST_NODE_DATA);
     if (code == EXIT_DONE && rmdir(COMING) < 0)
         code = fail(COMING);
     return code;
 }
 
-int machine_data_give_up(void)
+int host_data_abort(void)
 {
     return remove_all(NEW);
 }
 
-int machine_data_forget(void)
+int host_data_remove_old(void)
 {
     return remove_all(OLD);
 }

@@ -9,35 +9,35 @@
 #include <unistd.h>
 
 #define FILE_BYTES_MAX 65536u
-#define HEAD           "# The locks on " MACHINE_LOCKS ": see holdfast.conf(5).\nsource "
-#define TAIL           "\ntls " MACHINE_MOUNT_TLS "\n"
+#define HEAD           "# The locks on " HOST_MOUNT_POINT ": see holdfast.conf(5).\nsource "
+#define TAIL           "\ntls " HOST_MOUNT_TLS "\n"
 
-int machine_mount(const char *source)
+int host_mount(const char *source)
 {
-    const char *const argv[] = {"mount.holdfast", "--config", MACHINE_MOUNT_CONF, MACHINE_LOCKS,
+    const char *const argv[] = {"mount.holdfast", "--config", HOST_MOUNT_CONF, HOST_MOUNT_POINT,
                                 NULL};
-    int code = machine_make_dir("/etc/holdfast/mounts", 0755);
-    if (code == EXIT_DONE && access(MACHINE_MOUNT_CONF, F_OK) < 0) {
+    int code = host_make_dir("/etc/holdfast/mounts", 0755);
+    if (code == EXIT_DONE && access(HOST_MOUNT_CONF, F_OK) < 0) {
         char *text = xasprintf(HEAD "%s" TAIL, source);
-        code = machine_write(MACHINE_MOUNT_CONF, text, strlen(text), 0644);
+        code = host_write_file(HOST_MOUNT_CONF, text, strlen(text), 0644);
         free(text);
     }
     if (code == EXIT_DONE)
-        code = machine_make_dir(MACHINE_LOCKS, 0755);
+        code = host_make_dir(HOST_MOUNT_POINT, 0755);
     if (code != EXIT_DONE)
         return code;
-    char *cluster = cli_cluster_of(MACHINE_LOCKS);
+    char *cluster = cli_cluster_of(HOST_MOUNT_POINT);
     bool mounted = cluster != NULL;
     free(cluster);
     if (mounted)
         return EXIT_DONE;
-    if (machine_has_systemd())
-        return machine_start_service("holdfast-mount@locks");
-    if (machine_run(argv) == 0)
+    if (host_has_systemd())
+        return host_start_service("holdfast-mount@locks");
+    if (host_run(argv) == 0)
         return EXIT_DONE;
     return cli_fail(EXIT_OS,
-                    MACHINE_LOCKS " can't be mounted, as is said above: mend that, and type "
-                                  "the same again");
+                    HOST_MOUNT_POINT " can't be mounted, as is said above: mend that, and type "
+                                     "the same again");
 }
 
 /* Read the node addresses from the mount's generated configuration.
@@ -49,7 +49,7 @@ static char *read_source(void)
     struct buf old = BUF_INIT;
     size_t head = strlen(HEAD);
     char *source = NULL;
-    if (text_file_read(MACHINE_MOUNT_CONF, FILE_BYTES_MAX, &old) == 0 && old.size > head &&
+    if (text_file_read(HOST_MOUNT_CONF, FILE_BYTES_MAX, &old) == 0 && old.size > head &&
         memcmp(old.data, HEAD, head) == 0) {
         buf_add(&old, "", 1);
         char *begin = (char *)old.data + head, *tail = strchr(begin, '\n');
@@ -65,13 +65,13 @@ static char *read_source(void)
 static void write_source(const char *source)
 {
     char *text = xasprintf(HEAD "%s" TAIL, source);
-    (void)unlink(MACHINE_MOUNT_CONF ".learned");
-    if (machine_write(MACHINE_MOUNT_CONF ".learned", text, strlen(text), 0644) == EXIT_DONE)
-        (void)rename(MACHINE_MOUNT_CONF ".learned", MACHINE_MOUNT_CONF);
+    (void)unlink(HOST_MOUNT_CONF ".learned");
+    if (host_write_file(HOST_MOUNT_CONF ".learned", text, strlen(text), 0644) == EXIT_DONE)
+        (void)rename(HOST_MOUNT_CONF ".learned", HOST_MOUNT_CONF);
     free(text);
 }
 
-void machine_mount_learn(const char *client)
+void host_mount_add_node(const char *client)
 {
     char *source = read_source();
     if (source == NULL)
@@ -87,7 +87,7 @@ void machine_mount_learn(const char *client)
     free(source);
 }
 
-void machine_mount_change(const char *source)
+void host_mount_set_nodes(const char *source)
 {
     char *old = read_source();
     if (old != NULL)

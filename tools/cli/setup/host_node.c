@@ -26,12 +26,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define FOUND_MS          30000
+#define BOOTSTRAP_MS      30000
 #define NODE_USER         "holdfastd"
 #define CONF_BYTES_MAX    65536u
 #define OPTIONS_BYTES_MAX (1024u * 1024u)
 
-/* ---- node.conf ---------------------------------------------------------------------------------- */
+/* ---- node.conf ------------------------------------------------------------------------------- */
 
 static void add_address(char **list, const char *address)
 {
@@ -41,7 +41,7 @@ static void add_address(char **list, const char *address)
 }
 
 /* Record the addresses from a `member` option of the form ID=RAFT,CLIENT. */
-static void take_member(struct machine_node *node, uint64_t own_id, const char *value)
+static void take_member(struct host_node *node, uint64_t own_id, const char *value)
 {
     char *copy = xstrdup(value), *raft = strchr(copy, '=');
     char *client = raft != NULL ? strchr(raft, ',') : NULL;
@@ -59,13 +59,13 @@ static void take_member(struct machine_node *node, uint64_t own_id, const char *
     free(copy);
 }
 
-int machine_read_node(struct machine_node *ret)
+int host_read_node(struct host_node *ret)
 {
     struct config_file file;
-    char *sentence = NULL;
-    *ret = (struct machine_node){0};
-    int rv = config_file_read(MACHINE_NODE_CONF, &file, &sentence);
-    free(sentence);
+    char *message = NULL;
+    *ret = (struct host_node){0};
+    int rv = config_file_read(HOST_NODE_CONF, &file, &message);
+    free(message);
     for (unsigned i = 0; i < file.n_lines; i++) {
         const struct config_line *line = &file.lines[i];
         if (strcmp(line->name, "id") == 0 && line->value != NULL)
@@ -73,7 +73,7 @@ int machine_read_node(struct machine_node *ret)
         if (strcmp(line->name, "tls") == 0 && line->value != NULL && ret->tls == NULL)
             ret->tls = xstrdup(line->value);
         if (strcmp(line->name, "data") == 0 && line->value != NULL)
-            ret->is_elsewhere = strcmp(line->value, MACHINE_NODE_DATA) != 0;
+            ret->is_elsewhere = strcmp(line->value, HOST_NODE_DATA) != 0;
         ret->standby |= strcmp(line->name, "standby") == 0;
         if (strcmp(line->name, "policy") == 0 && line->value != NULL && ret->policy == NULL)
             ret->policy = xstrdup(line->value);
@@ -85,11 +85,11 @@ int machine_read_node(struct machine_node *ret)
     if (rv == 0 && (ret->id == 0 || ret->raft == NULL || ret->tls == NULL))
         rv = -EINVAL;
     if (rv < 0)
-        machine_node_deinit(ret);
+        host_node_deinit(ret);
     return rv;
 }
 
-void machine_node_deinit(struct machine_node *node)
+void host_node_deinit(struct host_node *node)
 {
     free(node->raft);
     free(node->client);
@@ -97,24 +97,24 @@ void machine_node_deinit(struct machine_node *node)
     free(node->policy);
     free(node->clients);
     free(node->others);
-    *node = (struct machine_node){0};
+    *node = (struct host_node){0};
 }
 
-int machine_write_node(uint64_t id, const char *const *members, bool has_policy, bool standby)
+int host_write_node(uint64_t id, const char *const *members, bool has_policy, bool standby)
 {
     struct buf text = BUF_INIT;
     buf_printf(&text,
                "# A node of a Holdfast cluster: see holdfast.conf(5).\nid %" PRIu64 "\ntls %s\n",
-               id, MACHINE_NODE_TLS);
+               id, HOST_NODE_TLS);
     for (; *members != NULL; members++)
         buf_printf(&text, "member %s\n", *members);
     if (has_policy)
-        buf_printf(&text, "policy " MACHINE_POLICY "\n");
+        buf_printf(&text, "policy " HOST_POLICY "\n");
     if (standby)
         buf_printf(&text, "standby\n");
     buf_printf(&text,
                "# With an empty disk it waits to be added, and founds no second cluster.\njoin\n");
-    int code = machine_write(MACHINE_NODE_CONF, (const char *)text.data, text.size, 0644);
+    int code = host_write_file(HOST_NODE_CONF, (const char *)text.data, text.size, 0644);
     buf_deinit(&text);
     return code;
 }
@@ -134,13 +134,13 @@ static void add_members(struct buf *text, const char *const *members, bool stand
     buf_printf(text, "%sjoin\n", standby ? "standby\n" : "");
 }
 
-int machine_set_members(const char *const *members, bool standby)
+int host_set_members(const char *const *members, bool standby)
 {
     static const char *const own[] = {"member", "standby", "join", "found"};
     struct buf old = BUF_INIT, text = BUF_INIT;
     bool added = false;
-    if (text_file_read(MACHINE_NODE_CONF, CONF_BYTES_MAX, &old) < 0)
-        return cli_fail(EXIT_CANT_WRITE, MACHINE_NODE_CONF " can't be read");
+    if (text_file_read(HOST_NODE_CONF, CONF_BYTES_MAX, &old) < 0)
+        return cli_fail(EXIT_CANT_WRITE, HOST_NODE_CONF " can't be read");
     buf_add(&old, "", 1);
     char *rest = (char *)old.data, *line;
     while ((line = strsep(&rest, "\n")) != NULL) {
@@ -153,21 +153,20 @@ int machine_set_members(const char *const *members, bool standby)
             add_members(&text, members, standby);
         added |= ours;
     }
-    (void)unlink(MACHINE_NODE_CONF ".changed");
-    int code =
-        machine_write(MACHINE_NODE_CONF ".changed", (const char *)text.data, text.size, 0644);
-    if (code == EXIT_DONE && rename(MACHINE_NODE_CONF ".changed", MACHINE_NODE_CONF) < 0)
-        code = cli_fail(EXIT_CANT_WRITE, MACHINE_NODE_CONF ": %s", strerror(errno));
+    (void)unlink(HOST_NODE_CONF ".changed");
+    int code = host_write_file(HOST_NODE_CONF ".changed", (const char *)text.data, text.size, 0644);
+    if (code == EXIT_DONE && rename(HOST_NODE_CONF ".changed", HOST_NODE_CONF) < 0)
+        code = cli_fail(EXIT_CANT_WRITE, HOST_NODE_CONF ": %s", strerror(errno));
     buf_deinit(&text);
     buf_deinit(&old);
     return code;
 }
 
-bool machine_has_option(const char *option)
+bool host_has_option(const char *option)
 {
     struct buf text = BUF_INIT;
     bool found = false;
-    if (text_file_read(MACHINE_NODE_OPTIONS, OPTIONS_BYTES_MAX, &text) == 0) {
+    if (text_file_read(HOST_NODE_OPTIONS, OPTIONS_BYTES_MAX, &text) == 0) {
         buf_add(&text, "", 1);
         char *rest = (char *)text.data, *line;
         while ((line = strsep(&rest, "\n")) != NULL)
@@ -177,7 +176,7 @@ bool machine_has_option(const char *option)
     return found;
 }
 
-/* ---- Addresses ---------------------------------------------------------------------------------- */
+/* ---- Addresses ------------------------------------------------------------------------------- */
 
 static bool is_useful(const struct sockaddr *sa)
 {
@@ -244,7 +243,7 @@ static char *own_address(void)
     return NULL;
 }
 
-int machine_addresses(
+int host_addresses(
     const char *name, const char *near, unsigned port, char **ret_raft, char **ret_client)
 {
     char host[256] = "", text[300], *own = NULL;
@@ -269,64 +268,63 @@ int machine_addresses(
     (void)snprintf(address.host, sizeof address.host, "%s", name);
     address.port = (uint16_t)port;
     *ret_raft = xstrdup(address_format(&address, text, sizeof text));
-    address.port = (uint16_t)(port + MACHINE_PORT_CLIENTS);
+    address.port = (uint16_t)(port + HOST_PORT_CLIENTS);
     *ret_client = xstrdup(address_format(&address, text, sizeof text));
     free(own);
     return EXIT_DONE;
 }
 
-/* ---- Data and services --------------------------------------------------------------------------- */
+/* ---- Data and services ----------------------------------------------------------------------- */
 
-int machine_make_data(void)
+int host_make_data(void)
 {
     const struct passwd *user = getpwnam(NODE_USER);
     if (user == NULL)
-        return machine_need_user();
-    int code = machine_make_dir(MACHINE_NODE_DATA, 0700);
-    if (code == EXIT_DONE && chown(MACHINE_NODE_DATA, user->pw_uid, user->pw_gid) < 0)
-        code = cli_fail(EXIT_CANT_WRITE, MACHINE_NODE_DATA ": %s", strerror(errno));
+        return host_need_user();
+    int code = host_make_dir(HOST_NODE_DATA, 0700);
+    if (code == EXIT_DONE && chown(HOST_NODE_DATA, user->pw_uid, user->pw_gid) < 0)
+        code = cli_fail(EXIT_CANT_WRITE, HOST_NODE_DATA ": %s", strerror(errno));
     return code;
 }
 
-int machine_start_node(const struct machine_node *node)
+int host_start_node(const struct host_node *node)
 {
-    if (machine_has_systemd())
-        return machine_start_service("holdfastd");
+    if (host_has_systemd())
+        return host_start_service("holdfastd");
     if (probe_finish(probe_address(node->client), NULL, NULL) == PROBE_FINE)
         return EXIT_DONE;
     return cli_fail(EXIT_REFUSED,
                     "systemd does not run here.  Start the node with 'runuser -u " NODE_USER
-                    " -- holdfastd --config " MACHINE_NODE_CONF "', let it run, and type the same "
+                    " -- holdfastd --config " HOST_NODE_CONF "', let it run, and type the same "
                     "again");
 }
 
-int machine_need_plain(const struct machine_node *node)
+int host_need_standard_setup(const struct host_node *node)
 {
     static const char *const options[] = {"--member", "--data", "--id"};
     bool plain = !node->is_elsewhere;
     for (unsigned i = 0; i < sizeof options / sizeof options[0]; i++)
-        plain = plain && !machine_has_option(options[i]);
-    return plain
-               ? EXIT_DONE
-               : cli_fail(EXIT_REFUSED,
-                          "the options of this machine's node don't all stand in " MACHINE_NODE_CONF
-                          ", or its data is not in " MACHINE_NODE_DATA
-                          ".  How to do it by hand is in the manual, under Regions");
+        plain = plain && !host_has_option(options[i]);
+    return plain ? EXIT_DONE
+                 : cli_fail(EXIT_REFUSED,
+                            "the options of this machine's node don't all stand in " HOST_NODE_CONF
+                            ", or its data is not in " HOST_NODE_DATA
+                            ".  How to do it by hand is in the manual, under Regions");
 }
 
-int machine_stop_node(const struct machine_node *node)
+int host_stop_node(const struct host_node *node)
 {
     const char *const argv[] = {"systemctl", "--quiet", "disable", "--now", "holdfastd", NULL};
-    if (machine_has_systemd())
-        return machine_run(argv) == 0 ? EXIT_DONE
-                                      : cli_fail(EXIT_OS, "the service holdfastd does not stop");
+    if (host_has_systemd())
+        return host_run(argv) == 0 ? EXIT_DONE
+                                   : cli_fail(EXIT_OS, "the service holdfastd does not stop");
     if (probe_finish(probe_address(node->client), NULL, NULL) != PROBE_FINE)
         return EXIT_DONE;
     return cli_fail(EXIT_REFUSED,
                     "systemd does not run here.  Stop the node, and type the same again");
 }
 
-/* ---- Bootstrapping ------------------------------------------------------------------------- */
+/* ---- Bootstrapping --------------------------------------------------------------------------- */
 
 /* Create a socket for the node's sd_notify(3) messages.  Return: a descriptor, or -1. */
 static int notify_socket(char out[64])
@@ -352,14 +350,14 @@ become_node(const struct passwd *user, const char *socket_name, const char *cons
     if (initgroups(user->pw_name, user->pw_gid) < 0 || setgid(user->pw_gid) < 0 ||
         setuid(user->pw_uid) < 0)
         _exit(126);
-    machine_exec(argv);
+    host_exec(argv);
 }
 
-/* Wait for READY=1 from the node.  Return: false if it exits or FOUND_MS passes first. */
+/* Wait for READY=1 from the node.  Return: false if it exits or BOOTSTRAP_MS passes first. */
 static bool wait_until_ready(int fd, pid_t pid)
 {
     char text[256];
-    for (unsigned waited_ms = 0; waited_ms < FOUND_MS; waited_ms += 100) {
+    for (unsigned waited_ms = 0; waited_ms < BOOTSTRAP_MS; waited_ms += 100) {
         struct pollfd p = {.fd = fd, .events = POLLIN};
         siginfo_t info = {0};
         if (poll(&p, 1, 100) > 0) {
@@ -374,13 +372,13 @@ static bool wait_until_ready(int fd, pid_t pid)
     return false;
 }
 
-int machine_run_as_node(const char *const *argv)
+int host_run_as_node(const char *const *argv)
 {
     const struct passwd *user = getpwnam(NODE_USER);
     pid_t self = getpid();
     int status = 0;
     if (user == NULL)
-        return machine_need_user();
+        return host_need_user();
     (void)fflush(stdout);
     pid_t pid = fork();
     if (pid == 0) {
@@ -395,15 +393,15 @@ int machine_run_as_node(const char *const *argv)
     return pid > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 }
 
-int machine_found(uint64_t id, const char *member)
+int host_bootstrap(uint64_t id, const char *member)
 {
     char number[24], socket_name[64];
     const struct passwd *user = getpwnam(NODE_USER);
-    const char *const argv[] = {
-        "holdfastd",      "--id",     number, "--data",      MACHINE_NODE_DATA, "--tls",
-        MACHINE_NODE_TLS, "--member", member, "--log-level", "error",           NULL};
+    const char *const argv[] = {"holdfastd",    "--id",        number,        "--data",
+                                HOST_NODE_DATA, "--tls",       HOST_NODE_TLS, "--member",
+                                member,         "--log-level", "error",       NULL};
     (void)snprintf(number, sizeof number, "%" PRIu64, id);
-    int code = machine_make_data();
+    int code = host_make_data();
     if (code != EXIT_DONE)
         return code;
     int fd = notify_socket(socket_name), status = 0;

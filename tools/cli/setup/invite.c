@@ -19,7 +19,7 @@ static int64_t now_s(void)
     return (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
 }
 
-int invite_address(const struct machine_node *node, struct address *ret)
+int invite_address(const struct host_node *node, struct address *ret)
 {
     if (address_parse(node->client, ret) < 0 || ret->is_unix || ret->port == 0 ||
         ret->port == UINT16_MAX)
@@ -32,22 +32,22 @@ int invite_address(const struct machine_node *node, struct address *ret)
     return EXIT_DONE;
 }
 
-/* ---- Creating tokens ----------------------------------------------------------------------- */
+/* ---- Creating tokens ------------------------------------------------------------------------- */
 
-static int fill_word(const struct machine_node *node, struct join_word *word)
+static int fill_token(const struct host_node *node, struct join_word *token)
 {
-    char *path = xasprintf("%s/ca.crt", MACHINE_AUTHORITY), *sentence = NULL;
-    int code = invite_address(node, &word->address);
-    if (code == EXIT_DONE && exchange_fingerprint(path, word->fingerprint, &sentence) < 0)
+    char *path = xasprintf("%s/ca.crt", HOST_CA_DIR), *message = NULL;
+    int code = invite_address(node, &token->address);
+    if (code == EXIT_DONE && exchange_fingerprint(path, token->fingerprint, &message) < 0)
         code = cli_fail(EXIT_REFUSED,
                         "this machine has no authority to let others in (%s): go to the one where "
                         "the cluster was made",
-                        sentence);
+                        message);
     for (unsigned i = 0; i < JOIN_SECRET_BYTES; i += sizeof(uint64_t)) {
         uint64_t part = random_system();
-        memcpy(word->secret + i, &part, sizeof part);
+        memcpy(token->secret + i, &part, sizeof part);
     }
-    free(sentence);
+    free(message);
     free(path);
     return code;
 }
@@ -55,7 +55,7 @@ static int fill_word(const struct machine_node *node, struct join_word *word)
 static int save(const struct invitation *invitation)
 {
     struct invitation all[INVITATIONS_MAX];
-    char *dir = admission_invitations(MACHINE_AUTHORITY);
+    char *dir = admission_invitations(HOST_CA_DIR);
     int fd = invitation_lock(dir), rv = fd < 0 ? fd : 0;
     bool full = rv == 0 && invitation_list(dir, now_s(), all) == INVITATIONS_MAX;
     if (rv == 0 && !full)
@@ -82,24 +82,24 @@ static json_t *describe(const struct invitation *invitation)
 }
 
 int invite_make(const struct cli *cli,
-                const struct machine_node *node,
+                const struct host_node *node,
                 enum identity_kind kind,
                 json_t **ret)
 {
-    struct join_word word = {.kind = kind};
+    struct join_word token = {.kind = kind};
     unsigned uses = kind == IDENTITY_NODE ? USES_NODE : USES_MOUNT;
     uint64_t for_ms = cli->for_ms != 0 ? cli->for_ms : FOR_MS;
     struct invitation invitation = {.kind = kind,
                                     .ends_s = now_s() + (int64_t)(for_ms / 1000),
                                     .uses_left = cli->uses != 0 ? cli->uses : uses};
     char text[JOIN_WORD_BYTES];
-    int code = fill_word(node, &word);
-    invitation_set_name(&invitation, word.secret);
+    int code = fill_token(node, &token);
+    invitation_set_name(&invitation, token.secret);
     if (code == EXIT_DONE)
         code = save(&invitation);
     if (code == EXIT_DONE) {
         *ret = describe(&invitation);
-        (void)json_object_set_new(*ret, "word", json_string(join_word_format(&word, text)));
+        (void)json_object_set_new(*ret, "word", json_string(join_word_format(&token, text)));
     }
     return code;
 }
@@ -107,35 +107,35 @@ int invite_make(const struct cli *cli,
 void invite_print(const json_t *invitation)
 {
     const char *kind = json_string_value(json_object_get(invitation, "kind"));
-    const char *word = json_string_value(json_object_get(invitation, "word"));
+    const char *token = json_string_value(json_object_get(invitation, "word"));
     json_int_t uses = json_integer_value(json_object_get(invitation, "uses_left"));
-    const char *quote = word[0] == '[' ? "'" : ""; /* Shells treat IPv6 brackets as a glob. */
+    const char *quote = token[0] == '[' ? "'" : ""; /* Shells treat IPv6 brackets as a glob. */
     (void)printf("\nOn %s, type as root (on up to %lld, until %s):\n\n"
                  "    holdfast cluster join %s%s%s\n",
                  strcmp(kind, "node") == 0 ? "machines that are to be nodes and keep the locks"
                                            : "machines that only use the locks",
                  (long long)uses, json_string_value(json_object_get(invitation, "ends")), quote,
-                 word, quote);
+                 token, quote);
 }
 
 int invite_serve(void)
 {
     const char *const argv[] = {"systemctl", "start", "holdfast-invitations", NULL};
-    if (!machine_has_systemd()) {
+    if (!host_has_systemd()) {
         (void)fflush(stdout); /* The notice must follow the join commands. */
         (void)fprintf(stderr,
                       "\nsystemd does not run here.  So that others can join, type: holdfast "
                       "cluster serve\n");
         return EXIT_DONE;
     }
-    if (machine_run(argv) == 0)
+    if (host_run(argv) == 0)
         return EXIT_DONE;
     return cli_fail(EXIT_OS,
                     "the service that answers joins does not start.  To run it by hand, type: "
                     "holdfast cluster serve");
 }
 
-/* ---- Listing and revoking ------------------------------------------------------------------ */
+/* ---- Listing and revoking -------------------------------------------------------------------- */
 
 static int print_list(const struct cli *cli, const struct invitation *all, unsigned n)
 {
@@ -161,7 +161,7 @@ static int print_list(const struct cli *cli, const struct invitation *all, unsig
     return EXIT_DONE;
 }
 
-static int end_one(const char *dir, const struct invitation *all, unsigned n, const char *id)
+static int revoke_one(const char *dir, const struct invitation *all, unsigned n, const char *id)
 {
     for (unsigned i = 0; i < n; i++) {
         if (strlen(id) != INVITATION_ID_CHARS || strncmp(all[i].name, id, INVITATION_ID_CHARS) != 0)
@@ -176,13 +176,13 @@ static int end_one(const char *dir, const struct invitation *all, unsigned n, co
 }
 
 /* Handle --list and --end. */
-static int look_after(const struct cli *cli)
+static int list_or_revoke(const struct cli *cli)
 {
     struct invitation all[INVITATIONS_MAX];
-    char *dir = admission_invitations(MACHINE_AUTHORITY);
-    int fd = access(MACHINE_AUTHORITY, F_OK) == 0 ? invitation_lock(dir) : -ENOENT;
+    char *dir = admission_invitations(HOST_CA_DIR);
+    int fd = access(HOST_CA_DIR, F_OK) == 0 ? invitation_lock(dir) : -ENOENT;
     unsigned n = fd >= 0 ? invitation_list(dir, now_s(), all) : 0;
-    int code = cli->end != NULL ? end_one(dir, all, n, cli->end) : EXIT_DONE;
+    int code = cli->end != NULL ? revoke_one(dir, all, n, cli->end) : EXIT_DONE;
     if (code == EXIT_DONE && (cli->list || cli->json)) {
         n = fd >= 0 ? invitation_list(dir, now_s(), all) : 0;
         code = print_list(cli, all, n);
@@ -195,24 +195,24 @@ static int look_after(const struct cli *cli)
 
 int cli_cluster_invite(struct cli *cli, int n, char **words)
 {
-    struct machine_node node;
+    struct host_node node;
     json_t *invitation = NULL;
     enum identity_kind kind = IDENTITY_NODE;
     if (n == 2 && strcmp(words[1], "mount") == 0)
         kind = IDENTITY_MOUNT;
     else if (n > 2 || (n == 2 && strcmp(words[1], "node") != 0))
         return cli_fail(EXIT_USAGE, "cluster invite [node|mount]");
-    int code = machine_need_root("cluster invite");
+    int code = host_need_root("cluster invite");
     if (code != EXIT_DONE)
         return code;
     if (cli->list || cli->end != NULL)
-        return look_after(cli);
-    if (machine_read_node(&node) < 0)
+        return list_or_revoke(cli);
+    if (host_read_node(&node) < 0)
         return cli_fail(EXIT_REFUSED,
-                        "this machine has no node with certificates in " MACHINE_NODE_CONF
+                        "this machine has no node with certificates in " HOST_NODE_CONF
                         ": go to the one where the cluster was made");
     code = invite_make(cli, &node, kind, &invitation);
-    machine_node_deinit(&node);
+    host_node_deinit(&node);
     if (code == EXIT_DONE && !cli->json)
         invite_print(invitation);
     if (code == EXIT_DONE)

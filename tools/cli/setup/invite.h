@@ -12,7 +12,7 @@
  * @ret: receives its JSON description (holdfast-json(5)), which the caller owns.
  * Return: EXIT_DONE, or another exit code after printing an error. */
 int invite_make(const struct cli *cli,
-                const struct machine_node *node,
+                const struct host_node *node,
                 enum identity_kind kind,
                 json_t **ret);
 
@@ -23,6 +23,6 @@ void invite_print(const json_t *invitation);
 int invite_serve(void);
 
 /* Compute the address at which this host accepts joins: the node's client port plus one. */
-int invite_address(const struct machine_node *node, struct address *ret);
+int invite_address(const struct host_node *node, struct address *ret);
 
 #endif

@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #define CONNECT_MS    5000
-#define ANSWER_MS     40000 /* The join server may have to wait for its cluster. */
+#define RESPONSE_MS   40000 /* The join server may have to wait for its cluster. */
 #define CHANGE_MS     60000
 #define PART_MS       15000 /* Time allowed for a newly started node to apply a log entry. */
 #define PART_POLL_MS  100
@@ -29,11 +29,11 @@
 
 struct join {
     struct cli *cli;
-    struct join_word word;
+    struct join_word token;
     char *inviter; /* Owned: HOST:PORT of the join server. */
 };
 
-/* ---- Connecting ---------------------------------------------------------------------------- */
+/* ---- Connecting ------------------------------------------------------------------------------ */
 
 struct dial {
     bool done;
@@ -48,18 +48,18 @@ static void on_reached(void *arg, int status, int fd)
 
 static int fail_dial(const struct join *j, int status)
 {
-    const char *host = j->word.address.host;
+    const char *host = j->token.address.host;
     if (status == UV_ECONNREFUSED)
         return cli_fail(
-            EXIT_AWAY,
+            EXIT_UNAVAILABLE,
             "nobody answers joins at %s: the join word has ended, or 'holdfast cluster serve' "
             "does not run there.  'holdfast cluster invite' on %s makes another word",
             j->inviter, host);
     if (status == UV_ETIMEDOUT || status == UV_EHOSTUNREACH || status == UV_ENETUNREACH)
-        return cli_fail(EXIT_AWAY,
+        return cli_fail(EXIT_UNAVAILABLE,
                         "%s does not answer: does a firewall keep port %u closed, or is %s off?",
-                        j->inviter, j->word.address.port, host);
-    return cli_fail(EXIT_AWAY,
+                        j->inviter, j->token.address.port, host);
+    return cli_fail(EXIT_UNAVAILABLE,
                     "%s can't be reached: %s.  If its name is not known here, add it to /etc/hosts",
                     j->inviter, names_error_text(status));
 }
@@ -73,7 +73,7 @@ static int dial(const struct join *j, int *ret_fd, char **ret_near)
     struct sockaddr_storage own;
     socklen_t size = sizeof own;
     char near[INET6_ADDRSTRLEN + 1];
-    struct reach *r = reach_start(&j->cli->loop, &j->word.address, CONNECT_MS, on_reached, &d);
+    struct reach *r = reach_start(&j->cli->loop, &j->token.address, CONNECT_MS, on_reached, &d);
     (void)cli_run(j->cli, &d.done);
     reach_close(r);
     (void)uv_run(&j->cli->loop, UV_RUN_NOWAIT);
@@ -89,20 +89,22 @@ static int dial(const struct join *j, int *ret_fd, char **ret_near)
     return EXIT_DONE;
 }
 
-/* ---- Join request -------------------------------------------------------------------------- */
+/* ---- Join request ---------------------------------------------------------------------------- */
 
 static const char *tls_dir(const struct join *j)
 {
-    return j->word.kind == IDENTITY_NODE ? MACHINE_NODE_TLS : MACHINE_MOUNT_TLS;
+    return j->token.kind == IDENTITY_NODE ? HOST_NODE_TLS : HOST_MOUNT_TLS;
 }
 
-static json_t *
-make_question(const struct join *j, const struct buf *request, const char *raft, const char *client)
+static json_t *make_join_request(const struct join *j,
+                                 const struct buf *request,
+                                 const char *raft,
+                                 const char *client)
 {
     char secret[2 * JOIN_SECRET_BYTES + 1], host[256] = "";
     (void)gethostname(host, sizeof host - 1);
     for (unsigned i = 0; i < JOIN_SECRET_BYTES; i++)
-        (void)snprintf(secret + 2 * i, 3, "%02x", j->word.secret[i]);
+        (void)snprintf(secret + 2 * i, 3, "%02x", j->token.secret[i]);
     json_t *o = json_pack("{s:i, s:s, s:s%, s:s, s:I}", "format", ADMISSION_FORMAT, "secret",
                           secret, "request", (const char *)request->data, request->size, "host",
                           host, "clock_s", (json_int_t)(clock_wall_ns(clock_system()) / NS_PER_S));
@@ -113,12 +115,13 @@ make_question(const struct join *j, const struct buf *request, const char *raft,
     return o;
 }
 
-static int read_answer(const struct join *j, struct buf *answer, json_t **ret)
+static int parse_response(const struct join *j, struct buf *response, json_t **ret)
 {
     const char *error = NULL;
-    json_t *o = json_loadb((const char *)answer->data, answer->size, 0, NULL);
+    json_t *o = json_loadb((const char *)response->data, response->size, 0, NULL);
     if (o == NULL)
-        return cli_fail(EXIT_AWAY, "%s gave no answer that can be made out: " BEHIND, j->inviter);
+        return cli_fail(EXIT_UNAVAILABLE, "%s gave no answer that can be made out: " BEHIND,
+                        j->inviter);
     if (json_unpack(o, "{s:s}", "error", &error) == 0) {
         int code = cli_fail(EXIT_REFUSED, "%s: %s", j->inviter, error);
         json_decref(o);
@@ -136,13 +139,13 @@ static int share_key(const char *from, const char *to)
     struct buf key = BUF_INIT;
     char *source = xasprintf("%s/tls.key", from), *target = xasprintf("%s/tls.key", to);
     char *crt = xasprintf("%s/tls.crt", to);
-    int code = machine_make_dir(to, 0700);
+    int code = host_make_dir(to, 0700);
     if (access(crt, F_OK) < 0)
-        (void)unlink(target); /* On failure, machine_write() reports the error. */
+        (void)unlink(target); /* On failure, host_write_file() reports the error. */
     if (code == EXIT_DONE && text_file_read(source, KEY_BYTES_MAX, &key) < 0)
         code = cli_fail(EXIT_CANT_WRITE, "%s can't be read", source);
     if (code == EXIT_DONE)
-        code = machine_write(target, (const char *)key.data, key.size, 0600);
+        code = host_write_file(target, (const char *)key.data, key.size, 0600);
     if (key.size > 0)
         explicit_bzero(key.data, key.size);
     buf_deinit(&key);
@@ -156,33 +159,34 @@ static int share_key(const char *from, const char *to)
 static int make_request(const struct join *j, struct buf *ret_request)
 {
     int code = EXIT_DONE;
-    if (j->word.kind == IDENTITY_NODE && access(MACHINE_MOUNT_TLS "/tls.key", F_OK) == 0)
-        code = share_key(MACHINE_MOUNT_TLS, MACHINE_NODE_TLS);
-    return code == EXIT_DONE ? machine_request(tls_dir(j), ret_request) : code;
+    if (j->token.kind == IDENTITY_NODE && access(HOST_MOUNT_TLS "/tls.key", F_OK) == 0)
+        code = share_key(HOST_MOUNT_TLS, HOST_NODE_TLS);
+    return code == EXIT_DONE ? host_make_csr(tls_dir(j), ret_request) : code;
 }
 
 /* Send the join request.  The caller owns the response.  @ret_authority: the CA certificate, in
  * PEM. */
-static int ask(const struct join *j,
-               json_t **ret_answer,
-               struct buf *ret_authority,
-               char **ret_raft,
-               char **ret_client)
+static int request_join(const struct join *j,
+                        json_t **ret_response,
+                        struct buf *ret_authority,
+                        char **ret_raft,
+                        char **ret_client)
 {
-    struct buf request = BUF_INIT, answer = BUF_INIT;
-    char *near = NULL, *sentence = NULL;
+    struct buf request = BUF_INIT, response = BUF_INIT;
+    char *near = NULL, *message = NULL;
     int fd = -1, code = dial(j, &fd, &near);
-    unsigned port = j->cli->port != 0 ? j->cli->port : MACHINE_PORT;
-    if (code == EXIT_DONE && j->word.kind == IDENTITY_NODE)
-        code = machine_addresses(j->cli->name, near, port, ret_raft, ret_client);
+    unsigned port = j->cli->port != 0 ? j->cli->port : HOST_PORT;
+    if (code == EXIT_DONE && j->token.kind == IDENTITY_NODE)
+        code = host_addresses(j->cli->name, near, port, ret_raft, ret_client);
     if (code == EXIT_DONE)
         code = make_request(j, &request);
     if (code == EXIT_DONE) {
-        json_t *o = make_question(j, &request, *ret_raft, *ret_client);
+        json_t *o = make_join_request(j, &request, *ret_raft, *ret_client);
         char *text = json_dumps(o, JSON_COMPACT);
-        if (exchange_ask(fd, j->word.fingerprint, bytes_str(text), ANSWER_MS, &answer,
-                         ret_authority, &sentence) < 0)
-            code = cli_fail(EXIT_AWAY, "%s did not let this machine in: %s", j->inviter, sentence);
+        if (exchange_ask(fd, j->token.fingerprint, bytes_str(text), RESPONSE_MS, &response,
+                         ret_authority, &message) < 0)
+            code = cli_fail(EXIT_UNAVAILABLE, "%s did not let this machine in: %s", j->inviter,
+                            message);
         explicit_bzero(text, strlen(text));
         free(text);
         json_decref(o);
@@ -190,37 +194,37 @@ static int ask(const struct join *j,
     if (fd >= 0)
         (void)close(fd);
     if (code == EXIT_DONE)
-        code = read_answer(j, &answer, ret_answer);
-    free(sentence);
+        code = parse_response(j, &response, ret_response);
+    free(message);
     free(near);
     buf_deinit(&request);
-    buf_deinit(&answer);
+    buf_deinit(&response);
     return code;
 }
 
-/* ---- Applying the response ----------------------------------------------------------------- */
+/* ---- Applying the response ------------------------------------------------------------------- */
 
 /* Return true if the CA certificate in `dir` matches the join token's fingerprint. */
 static bool is_same_cluster(const struct join *j, const char *dir)
 {
     uint8_t fingerprint[FINGERPRINT_BYTES];
-    char *path = xasprintf("%s/ca.crt", dir), *sentence = NULL;
-    bool same = exchange_fingerprint(path, fingerprint, &sentence) == 0 &&
-                memcmp(fingerprint, j->word.fingerprint, sizeof fingerprint) == 0;
-    free(sentence);
+    char *path = xasprintf("%s/ca.crt", dir), *message = NULL;
+    bool same = exchange_fingerprint(path, fingerprint, &message) == 0 &&
+                memcmp(fingerprint, j->token.fingerprint, sizeof fingerprint) == 0;
+    free(message);
     free(path);
     return same;
 }
 
-static int write_certificate(const json_t *answer,
+static int write_certificate(const json_t *response,
                              const char *kind,
                              const char *dir,
                              const struct buf *authority)
 {
-    const char *crt = json_string_value(json_object_get(answer, kind));
+    const char *crt = json_string_value(json_object_get(response, kind));
     if (crt == NULL)
-        return cli_fail(EXIT_AWAY, "the answer has no certificate for a %s", kind);
-    return machine_write_tls(dir, bytes_str(crt), bytes_of(authority->data, authority->size));
+        return cli_fail(EXIT_UNAVAILABLE, "the answer has no certificate for a %s", kind);
+    return host_write_tls(dir, bytes_str(crt), bytes_of(authority->data, authority->size));
 }
 
 /* Return the response's members as a NULL-terminated list of ID=RAFT,CLIENT, for free_members().
@@ -228,9 +232,9 @@ static int write_certificate(const json_t *answer,
  * @own: this host's node in that form, replacing member `own_id`; NULL for a mount-only host.
  * @ret_clients: receives the other members' client addresses, comma-separated. */
 static char **
-members_of(const json_t *answer, const char *own, json_int_t own_id, char **ret_clients)
+members_of(const json_t *response, const char *own, json_int_t own_id, char **ret_clients)
 {
-    const json_t *list = json_object_get(answer, "members");
+    const json_t *list = json_object_get(response, "members");
     size_t n = 0, i;
     json_t *member;
     struct buf clients = BUF_INIT;
@@ -262,55 +266,56 @@ static void free_members(char **members, char *clients)
 }
 
 /* Write a file that all nodes share, if the response includes it. */
-static int write_shared(const json_t *answer, const char *name, const char *path)
+static int write_shared(const json_t *response, const char *name, const char *path)
 {
-    const char *text = json_string_value(json_object_get(answer, name));
-    return text != NULL ? machine_write(path, text, strlen(text), 0644) : EXIT_DONE;
+    const char *text = json_string_value(json_object_get(response, name));
+    return text != NULL ? host_write_file(path, text, strlen(text), 0644) : EXIT_DONE;
 }
 
 /* Write the node's certificates, shared files, data directory and node.conf. */
-static int write_node(const json_t *answer,
+static int write_node(const json_t *response,
                       const struct buf *authority,
                       const char *raft,
                       const char *client,
                       bool standby)
 {
-    json_int_t id = json_integer_value(json_object_get(answer, "id"));
+    json_int_t id = json_integer_value(json_object_get(response, "id"));
     char *own = xasprintf("%lld=%s,%s", (long long)id, raft, client), *clients;
-    char **members = members_of(answer, own, id, &clients);
-    int code = id > 0 ? EXIT_DONE : cli_fail(EXIT_AWAY, "the answer has no id for this node");
+    char **members = members_of(response, own, id, &clients);
+    int code =
+        id > 0 ? EXIT_DONE : cli_fail(EXIT_UNAVAILABLE, "the answer has no id for this node");
     if (code == EXIT_DONE)
-        code = write_certificate(answer, "node", MACHINE_NODE_TLS, authority);
+        code = write_certificate(response, "node", HOST_NODE_TLS, authority);
     if (code == EXIT_DONE)
-        code = share_key(MACHINE_NODE_TLS, MACHINE_MOUNT_TLS);
+        code = share_key(HOST_NODE_TLS, HOST_MOUNT_TLS);
     if (code == EXIT_DONE)
-        code = write_certificate(answer, "mount", MACHINE_MOUNT_TLS, authority);
-    if (code == EXIT_DONE && symlink("tls", MACHINE_ROOT_TLS) < 0 && errno != EEXIST)
-        code = cli_fail(EXIT_CANT_WRITE, MACHINE_ROOT_TLS ": %s", strerror(errno));
+        code = write_certificate(response, "mount", HOST_MOUNT_TLS, authority);
+    if (code == EXIT_DONE && symlink("tls", HOST_ROOT_TLS) < 0 && errno != EEXIST)
+        code = cli_fail(EXIT_CANT_WRITE, HOST_ROOT_TLS ": %s", strerror(errno));
     if (code == EXIT_DONE)
-        code = machine_make_data();
+        code = host_make_data();
     if (code == EXIT_DONE)
-        code = write_shared(answer, "revoked", MACHINE_NODE_TLS "/ca.crl");
+        code = write_shared(response, "revoked", HOST_NODE_TLS "/ca.crl");
     if (code == EXIT_DONE)
-        code = write_shared(answer, "policy", MACHINE_POLICY);
+        code = write_shared(response, "policy", HOST_POLICY);
     if (code == EXIT_DONE)
-        code = machine_write_node((uint64_t)id, (const char *const *)(uintptr_t)members,
-                                  json_object_get(answer, "policy") != NULL, standby);
+        code = host_write_node((uint64_t)id, (const char *const *)(uintptr_t)members,
+                               json_object_get(response, "policy") != NULL, standby);
     free_members(members, clients);
     free(own);
     return code;
 }
 
-/* ---- Membership ---------------------------------------------------------------------------- */
+/* ---- Membership ------------------------------------------------------------------------------ */
 
 /* Return true if the standby accepts automatic promotion.  Those in another region may opt out. */
 static bool wants_vote(struct cli *cli, const struct member *m)
 {
-    struct survey *s = survey_ask(cli, m->client);
+    struct nodes_report *s = query_nodes_at(cli, m->client);
     const Hf__Status *status = s->nodes[0].status;
     bool wants =
-        status != NULL && status->node_id == m->id && survey_metric(status, "stays_standby") == 0;
-    survey_free(s);
+        status != NULL && status->node_id == m->id && health_metric(status, "stays_standby") == 0;
+    query_nodes_free(s);
     return wants;
 }
 
@@ -325,7 +330,7 @@ static unsigned find_standbys(struct cli *cli,
     *ret_voters = 0;
     for (unsigned i = 0; i < all->n; i++) {
         *ret_voters += all->list[i].role == HF__MEMBER__ROLE__VOTER;
-        if (all->list[i].role == HF__MEMBER__ROLE__STANDBY && members_is_heard(&all->list[i]) &&
+        if (all->list[i].role == HF__MEMBER__ROLE__STANDBY && members_is_reachable(&all->list[i]) &&
             wants_vote(cli, &all->list[i]))
             ret[n++] = all->list[i].id;
     }
@@ -335,7 +340,7 @@ static unsigned find_standbys(struct cli *cli,
 /* Promote standbys so that the number of voters is odd: two at a time, or one after an interrupted
  * attempt.  If this node was promoted, make it the leader.  Running mounts do not know it yet, and
  * so they fetch the full member list. */
-static int vote(struct cli *cli, uint64_t own_id)
+static int promote_standbys(struct cli *cli, uint64_t own_id)
 {
     struct members all;
     uint64_t standbys[MEMBERS_MAX];
@@ -349,7 +354,7 @@ static int vote(struct cli *cli, uint64_t own_id)
     for (unsigned i = 0; i < n_more && code == EXIT_DONE; i++)
         code = members_promote(cli, standbys[n - 1 - i]);
     for (unsigned i = 0; i < n_more && code == EXIT_DONE; i++)
-        if (standbys[n - 1 - i] == own_id && members_lead(cli, own_id) != EXIT_DONE)
+        if (standbys[n - 1 - i] == own_id && members_transfer_leader(cli, own_id) != EXIT_DONE)
             (void)cli_fail(EXIT_DONE,
                            "mounts that run now learn of the new nodes when one of these leads: "
                            "'holdfast leader transfer' does that");
@@ -367,7 +372,7 @@ static int fail_policy(const struct member *own)
 }
 
 /* Look up this host's node in the member list.  ret_own->role is -1 if it is not a member. */
-static int find_own(struct cli *cli, const struct machine_node *node, struct member *ret_own)
+static int find_own(struct cli *cli, const struct host_node *node, struct member *ret_own)
 {
     struct members all;
     int status = members_get(cli, &all);
@@ -383,15 +388,15 @@ static int find_own(struct cli *cli, const struct machine_node *node, struct mem
 /* Wait until an existing member has applied a log entry.  A node that lost its data is rejected by
  * its peers and exits soon after starting, but until then it responds, and the leader's last
  * contact with it may be recent. */
-static int need_part(struct cli *cli, const struct machine_node *node)
+static int wait_until_applied(struct cli *cli, const struct host_node *node)
 {
     uint64_t end_ns = clock_mono_ns(clock_system()) + PART_MS * NS_PER_MS;
     while (!cli->interrupted && clock_mono_ns(clock_system()) < end_ns) {
-        struct survey *s = survey_ask(cli, node->client);
+        struct nodes_report *s = query_nodes_at(cli, node->client);
         const Hf__Status *status = s->nodes[0].status;
         bool takes_part =
             status != NULL && status->node_id == node->id && status->applied_index > 0;
-        survey_free(s);
+        query_nodes_free(s);
         if (takes_part)
             return EXIT_DONE;
         cli_sleep(cli, PART_POLL_MS);
@@ -406,7 +411,7 @@ static int need_part(struct cli *cli, const struct machine_node *node)
                     node->id);
 }
 
-static int become_member(struct cli *cli, const struct machine_node *node, bool *ret_votes)
+static int become_member(struct cli *cli, const struct host_node *node, bool *ret_votes)
 {
     struct member own;
     free(cli->cluster);
@@ -416,12 +421,12 @@ static int become_member(struct cli *cli, const struct machine_node *node, bool 
         cli->timeout_ms = CHANGE_MS;
     int code = cli_connect(cli, false);
     if (code == EXIT_DONE)
-        code = cli_need_majority(cli, "cluster join");
+        code = cli_need_quorum(cli, "cluster join");
     if (code == EXIT_DONE)
         code = find_own(cli, node, &own);
     if (code == EXIT_DONE)
         code = own.role == -1 ? cli_need_node(cli, "cluster join", node->id, node->client)
-                              : need_part(cli, node);
+                              : wait_until_applied(cli, node);
     if (code == EXIT_DONE && own.role == -1) {
         code = members_add(cli, &own);
         if (code == EXIT_NOT_ALLOWED)
@@ -430,7 +435,7 @@ static int become_member(struct cli *cli, const struct machine_node *node, bool 
     if (code == EXIT_DONE)
         code = members_wait(cli, node->id);
     if (code == EXIT_DONE && !node->standby)
-        code = vote(cli, node->id);
+        code = promote_standbys(cli, node->id);
     if (code == EXIT_NOT_ALLOWED)
         code = EXIT_DONE; /* The denial was reported, and the node works as a standby. */
     if (code == EXIT_DONE)
@@ -439,21 +444,21 @@ static int become_member(struct cli *cli, const struct machine_node *node, bool 
     return code;
 }
 
-static void print_node(const struct machine_node *node, bool votes)
+static void print_node(const struct host_node *node, bool votes)
 {
     const char *what = votes           ? ""
                        : node->standby ? ", a standby, which gets no vote by itself"
                                        : ", a standby: with one more node both get a vote";
-    (void)printf("This machine is node %" PRIu64 "%s.  Its locks are in " MACHINE_LOCKS ".\n",
+    (void)printf("This machine is node %" PRIu64 "%s.  Its locks are in " HOST_MOUNT_POINT ".\n",
                  node->id, what);
 }
 
 int join_start_node(struct cli *cli)
 {
-    struct machine_node node;
+    struct host_node node;
     bool votes = false;
-    if (machine_read_node(&node) < 0)
-        return cli_fail(EXIT_REFUSED, MACHINE_NODE_CONF " is not as it was made");
+    if (host_read_node(&node) < 0)
+        return cli_fail(EXIT_REFUSED, HOST_NODE_CONF " is not as it was made");
     int code = EXIT_DONE;
     if (cli->standby && !node.standby)
         code = cli_fail(EXIT_REFUSED,
@@ -461,35 +466,35 @@ int join_start_node(struct cli *cli)
                         "member demote %" PRIu64 "' takes that away",
                         node.id);
     if (code == EXIT_DONE)
-        code = machine_start_node(&node);
+        code = host_start_node(&node);
     if (code == EXIT_DONE)
         code = become_member(cli, &node, &votes);
     if (code == EXIT_DONE)
-        code = machine_mount(node.clients);
+        code = host_mount(node.clients);
     if (code == EXIT_DONE && !cli->json)
         print_node(&node, votes);
     if (code == EXIT_DONE && cli->json)
         code = print_json(json_pack("{s:I, s:b, s:s}", "id", (json_int_t)node.id, "voter",
-                                    (int)votes, "mount", MACHINE_LOCKS));
+                                    (int)votes, "mount", HOST_MOUNT_POINT));
     cli->tls_dir = NULL; /* Borrowed from `node`, which is freed next. */
-    machine_node_deinit(&node);
+    host_node_deinit(&node);
     return code;
 }
 
-/* ---- Joining as a node or a mount ---------------------------------------------------------- */
+/* ---- Joining as a node or a mount ------------------------------------------------------------ */
 
 /* Join as a node.  @is_there: the host is already admitted, so only the remaining steps are run. */
 static int join_as_node(struct join *j, bool is_there)
 {
     struct buf authority = BUF_INIT;
-    json_t *answer = NULL;
+    json_t *response = NULL;
     char *raft = NULL, *client = NULL;
-    int code = is_there ? EXIT_DONE : ask(j, &answer, &authority, &raft, &client);
+    int code = is_there ? EXIT_DONE : request_join(j, &response, &authority, &raft, &client);
     if (code == EXIT_DONE && !is_there)
-        code = write_node(answer, &authority, raft, client, j->cli->standby);
+        code = write_node(response, &authority, raft, client, j->cli->standby);
     if (code == EXIT_DONE)
         code = join_start_node(j->cli);
-    json_decref(answer);
+    json_decref(response);
     buf_deinit(&authority);
     free(raft);
     free(client);
@@ -499,34 +504,34 @@ static int join_as_node(struct join *j, bool is_there)
 static int join_as_mount(struct join *j, bool is_there)
 {
     struct buf authority = BUF_INIT;
-    json_t *answer = NULL;
+    json_t *response = NULL;
     char *clients = NULL, *raft = NULL, *client = NULL, **members = NULL;
-    int code = is_there ? EXIT_DONE : ask(j, &answer, &authority, &raft, &client);
+    int code = is_there ? EXIT_DONE : request_join(j, &response, &authority, &raft, &client);
     if (code == EXIT_DONE && !is_there)
-        code = write_certificate(answer, "mount", MACHINE_MOUNT_TLS, &authority);
+        code = write_certificate(response, "mount", HOST_MOUNT_TLS, &authority);
     if (code == EXIT_DONE && !is_there)
-        members = members_of(answer, NULL, 0, &clients);
+        members = members_of(response, NULL, 0, &clients);
     if (code == EXIT_DONE)
-        code = machine_mount(clients);
+        code = host_mount(clients);
     if (members != NULL)
         free_members(members, clients);
     if (code == EXIT_DONE && j->cli->json)
-        code = print_json(json_pack("{s:s}", "mount", MACHINE_LOCKS));
+        code = print_json(json_pack("{s:s}", "mount", HOST_MOUNT_POINT));
     else if (code == EXIT_DONE)
-        (void)printf("The locks are in " MACHINE_LOCKS ".\n");
-    json_decref(answer);
+        (void)printf("The locks are in " HOST_MOUNT_POINT ".\n");
+    json_decref(response);
     buf_deinit(&authority);
     return code;
 }
 
 static int check_machine(bool is_node)
 {
-    int code = machine_need_root("cluster join");
+    int code = host_need_root("cluster join");
     if (code == EXIT_DONE)
-        code = machine_need_program("mount.holdfast");
+        code = host_need_program("mount.holdfast");
     if (code == EXIT_DONE && is_node)
-        code = machine_need_program("holdfastd");
-    return code == EXIT_DONE && is_node ? machine_need_user() : code;
+        code = host_need_program("holdfastd");
+    return code == EXIT_DONE && is_node ? host_need_user() : code;
 }
 
 int cli_cluster_join(struct cli *cli, int n, char **words)
@@ -537,18 +542,18 @@ int cli_cluster_join(struct cli *cli, int n, char **words)
         return cli_fail(EXIT_USAGE,
                         "cluster join WORD: 'holdfast cluster invite' on a node makes such a word");
     if (strchr(words[1], '/') == NULL && strrchr(words[1], ':') != NULL)
-        return join_change(cli, words[1]);
-    const char *wrong = join_word_parse(words[1], &j.word);
+        return rejoin_cluster(cli, words[1]);
+    const char *wrong = join_word_parse(words[1], &j.token);
     if (wrong != NULL)
         return cli_fail(EXIT_USAGE, "the join word can't be right: %s", wrong);
-    bool is_node = j.word.kind == IDENTITY_NODE;
+    bool is_node = j.token.kind == IDENTITY_NODE;
     if (!is_node && cli->standby)
         return cli_fail(EXIT_USAGE, "--standby is for nodes, and this join word makes a mount");
     int code = check_machine(is_node);
     if (code != EXIT_DONE)
         return code;
-    j.inviter = xstrdup(address_format(&j.word.address, text, sizeof text));
-    const char *conf = is_node ? MACHINE_NODE_CONF : MACHINE_MOUNT_CONF;
+    j.inviter = xstrdup(address_format(&j.token.address, text, sizeof text));
+    const char *conf = is_node ? HOST_NODE_CONF : HOST_MOUNT_CONF;
     bool is_there = access(conf, F_OK) == 0;
     if (is_there && !is_same_cluster(&j, tls_dir(&j)))
         code = cli_fail(EXIT_REFUSED, "this machine belongs to another cluster: it has %s", conf);

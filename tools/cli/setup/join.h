@@ -15,19 +15,19 @@ int join_start_node(struct cli *cli);
 /* Move this host's node to another cluster.
  *
  * @address: client address (HOST:PORT) of a node in that cluster. */
-int join_change(struct cli *cli, const char *address);
+int rejoin_cluster(struct cli *cli, const char *address);
 
 /* Return true if the node's client port accepts connections.  For a stopped node this fails
  * immediately, whereas a query would wait for its timeout. */
-bool join_node_runs(const struct machine_node *node);
+bool join_node_runs(const struct host_node *node);
 
 /* Query the status of every member that this host's node knows of.
  *
  * @ret: receives an owned result, or NULL if the node does not respond or has no members.
  * Return: EXIT_DONE, or another exit code after printing an error. */
-int join_survey(struct cli *cli, const struct machine_node *node, struct survey **ret);
+int join_query_members(struct cli *cli, const struct host_node *node, struct nodes_report **ret);
 
 /* Return the entry of node `id`, or NULL if that node did not respond. */
-const struct survey_node *survey_find(const struct survey *s, uint64_t id);
+const struct survey_node *query_nodes_find(const struct nodes_report *s, uint64_t id);
 
 #endif

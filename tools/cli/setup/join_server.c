@@ -24,9 +24,9 @@
 
 #define CHILDREN_MAX 16u
 #define BACKLOG      64
-#define LOOK_MS      1000
-#define QUESTION_MS  10000
-#define ANSWER_MS    5000
+#define POLL_MS      1000
+#define REQUEST_MS   10000
+#define RESPONSE_MS  5000
 #define V4_IN_V6     "::ffff:"
 #define MEMBERS_MS   10000
 #define ALL_S        60 /* Hard time limit for a child process. */
@@ -34,7 +34,7 @@
 
 #define SHARED_BYTES_MAX (1024u * 1024u)
 
-/* ---- Handling one connection --------------------------------------------------------------- */
+/* ---- Handling one connection ----------------------------------------------------------------- */
 
 /* Read the policy and the certificate revocation list.  Each node authorizes clients independently,
  * so all nodes need the same copies.
@@ -42,7 +42,7 @@
  * Return: NULL with *ret_message set on failure. */
 static json_t *read_shared(void *arg, char **ret_message)
 {
-    const struct machine_node *node = arg;
+    const struct host_node *node = arg;
     char *list = xasprintf("%s/ca.crl", node->tls);
     const char *const files[][2] = {{"revoked", access(list, F_OK) == 0 ? list : NULL},
                                     {"policy", node->policy}};
@@ -61,25 +61,25 @@ static json_t *read_shared(void *arg, char **ret_message)
         buf_deinit(&text);
     }
     free(list);
-    if (shared == NULL || !machine_has_option("--policy"))
+    if (shared == NULL || !host_has_option("--policy"))
         return shared;
-    *ret_message = xstrdup("the inviting node has its policy in " MACHINE_NODE_OPTIONS
-                           ": name it in " MACHINE_NODE_CONF
+    *ret_message = xstrdup("the inviting node has its policy in " HOST_NODE_OPTIONS
+                           ": name it in " HOST_NODE_CONF
                            " there, so that new nodes get it.  Then type the same again");
     json_decref(shared);
     return NULL;
 }
 
-static json_t *ask_members(void *arg, char **ret_message)
+static json_t *query_members(void *arg, char **ret_message)
 {
-    const struct machine_node *node = arg;
+    const struct host_node *node = arg;
     struct cli cli = {
         .timeout_ms = MEMBERS_MS, .cluster = xstrdup(node->clients), .tls_dir = node->tls};
     struct members all = {0};
     json_t *list = NULL;
     int status = uv_loop_init(&cli.loop);
     free(cli_fail_quietly(true));
-    int code = status == 0 ? cli_connect(&cli, false) : EXIT_AWAY;
+    int code = status == 0 ? cli_connect(&cli, false) : EXIT_UNAVAILABLE;
     status = code == EXIT_DONE ? members_get(&cli, &all) : -ETIMEDOUT;
     if (status == 0)
         list = json_array();
@@ -109,47 +109,46 @@ static void learn(const json_t *o)
 {
     const char *client = json_string_value(json_object_get(o, "client"));
     if (client != NULL)
-        machine_mount_learn(client);
+        host_mount_add_node(client);
 }
 
-static void answer(int fd, const char *from)
+static void handle_join(int fd, const char *from)
 {
-    struct machine_node node; /* Reread for each join, because a policy may have been added. */
-    if (machine_read_node(&node) < 0)
+    struct host_node node; /* Reread for each join, because a policy may have been added. */
+    if (host_read_node(&node) < 0)
         return;
-    struct admission admission = {.dir = MACHINE_AUTHORITY,
+    struct admission admission = {.dir = HOST_CA_DIR,
                                   .now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S),
-                                  .members = ask_members,
+                                  .members = query_members,
                                   .shared = read_shared,
                                   .resolves = resolves,
                                   .arg = &node};
-    struct buf question = BUF_INIT;
+    struct buf request = BUF_INIT;
     struct exchange *x;
-    char *sentence = NULL, *told = NULL;
-    if (exchange_accept(fd, node.tls, MACHINE_AUTHORITY "/ca.crt", QUESTION_MS, &x, &question,
-                        &sentence) < 0) {
+    char *message = NULL, *log_fields = NULL;
+    if (exchange_accept(fd, node.tls, HOST_CA_DIR "/ca.crt", REQUEST_MS, &x, &request, &message) <
+        0) {
         (void)sleep(REFUSED_S);
         LOG_WARN("a machine did not ask to join as one does", "from=%s why=%s", from,
-                 log_quote(bytes_str(sentence)));
+                 log_quote(bytes_str(message)));
         return;
     }
-    json_t *reply = admission_answer(&admission, bytes_of(question.data, question.size), &told);
+    json_t *reply = admission_answer(&admission, bytes_of(request.data, request.size), &log_fields);
     bool refused = json_object_get(reply, "error") != NULL;
     if (refused)
         (void)sleep(REFUSED_S);
     char *text = json_dumps(reply, JSON_COMPACT);
-    int rv = exchange_answer(x, bytes_str(text), ANSWER_MS);
+    int rv = exchange_answer(x, bytes_str(text), RESPONSE_MS);
     if (refused)
-        LOG_WARN("a machine was refused", "from=%s %s", from, told);
+        LOG_WARN("a machine was refused", "from=%s %s", from, log_fields);
     else
-        LOG_INFO("a machine has joined", "from=%s %s answered=%s", from, told,
+        LOG_INFO("a machine has joined", "from=%s %s answered=%s", from, log_fields,
                  rv == 0 ? "yes" : "no");
-    json_t *asked =
-        refused ? NULL : json_loadb((const char *)question.data, question.size, 0, NULL);
-    learn(asked);
+    json_t *parsed = refused ? NULL : json_loadb((const char *)request.data, request.size, 0, NULL);
+    learn(parsed);
 }
 
-/* ---- Accepting connections ----------------------------------------------------------------- */
+/* ---- Accepting connections ------------------------------------------------------------------- */
 
 /* Listen on all addresses, because the server cannot know which one the joining hosts use. */
 static int listen_at(uint16_t port)
@@ -193,7 +192,7 @@ static void accept_one(int listener, unsigned *n_children)
     if (pid == 0) {
         (void)close(listener);
         (void)alarm(ALL_S);
-        answer(fd, from + (is_v4 ? strlen(V4_IN_V6) : 0));
+        handle_join(fd, from + (is_v4 ? strlen(V4_IN_V6) : 0));
         _exit(0);
     }
     if (pid > 0)
@@ -206,7 +205,7 @@ static void accept_one(int listener, unsigned *n_children)
 static bool is_wanted(void)
 {
     struct invitation all[INVITATIONS_MAX];
-    char *dir = admission_invitations(MACHINE_AUTHORITY);
+    char *dir = admission_invitations(HOST_CA_DIR);
     unsigned n = invitation_list(dir, (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S), all);
     free(dir);
     return n > 0;
@@ -225,7 +224,7 @@ static void serve(int listener)
     unsigned n_children = 0;
     while (stopped == 0 && (n_children > 0 || is_wanted())) {
         struct pollfd p = {.fd = listener, .events = POLLIN};
-        if (n_children < CHILDREN_MAX && poll(&p, 1, LOOK_MS) > 0)
+        if (n_children < CHILDREN_MAX && poll(&p, 1, POLL_MS) > 0)
             accept_one(listener, &n_children);
         else if (n_children == CHILDREN_MAX)
             (void)usleep(100000);
@@ -237,18 +236,18 @@ static void serve(int listener)
 int cli_cluster_serve(struct cli *cli, int n, char **words)
 {
     struct sigaction action = {.sa_handler = on_signal};
-    struct machine_node node;
+    struct host_node node;
     struct address address;
     (void)cli;
     (void)words;
     if (n != 1)
         return cli_fail(EXIT_USAGE, "cluster serve takes no further words");
-    int code = machine_need_root("cluster serve");
+    int code = host_need_root("cluster serve");
     if (code != EXIT_DONE)
         return code;
-    if (machine_read_node(&node) < 0)
+    if (host_read_node(&node) < 0)
         return cli_fail(EXIT_REFUSED,
-                        "this machine has no node with certificates in " MACHINE_NODE_CONF);
+                        "this machine has no node with certificates in " HOST_NODE_CONF);
     code = invite_address(&node, &address);
     int listener = code == EXIT_DONE ? listen_at(address.port) : -1;
     if (code == EXIT_DONE && listener < 0)
@@ -264,6 +263,6 @@ int cli_cluster_serve(struct cli *cli, int n, char **words)
                  stopped != 0 ? "stopped" : "no-word-is-good");
         (void)close(listener);
     }
-    machine_node_deinit(&node);
+    host_node_deinit(&node);
     return code;
 }

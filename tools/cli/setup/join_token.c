@@ -10,7 +10,7 @@
 #define GROUP       8u
 #define KIND_NODE   1u /* Other values are reserved for later versions. */
 #define KIND_MOUNT  2u
-#define NOT_A_WORD  "it is no join word: HOST:PORT/ and 56 letters and digits"
+#define BAD_FORMAT  "it is no join word: HOST:PORT/ and 56 letters and digits"
 #define IS_MISTYPED "there is a typing error in it: copy the whole word again"
 
 /* CRC-16/CCITT. */
@@ -25,14 +25,14 @@ static unsigned crc(const uint8_t *at, size_t size)
     return sum;
 }
 
-char *join_word_format(const struct join_word *word, char out[JOIN_WORD_BYTES])
+char *join_word_format(const struct join_word *token, char out[JOIN_WORD_BYTES])
 {
     uint8_t bytes[BYTES];
     char address[300], text[N_SYMBOLS + N_SYMBOLS / GROUP + 1];
     unsigned bits = 0, n_bits = 0, n = 0;
-    bytes[0] = word->kind == IDENTITY_NODE ? KIND_NODE : KIND_MOUNT;
-    memcpy(bytes + 1, word->fingerprint, FINGERPRINT_BYTES);
-    memcpy(bytes + 1 + FINGERPRINT_BYTES, word->secret, JOIN_SECRET_BYTES);
+    bytes[0] = token->kind == IDENTITY_NODE ? KIND_NODE : KIND_MOUNT;
+    memcpy(bytes + 1, token->fingerprint, FINGERPRINT_BYTES);
+    memcpy(bytes + 1 + FINGERPRINT_BYTES, token->secret, JOIN_SECRET_BYTES);
     unsigned sum = crc(bytes, BODY_BYTES);
     bytes[BODY_BYTES] = (uint8_t)(sum >> 8);
     bytes[BODY_BYTES + 1] = (uint8_t)sum;
@@ -47,7 +47,7 @@ char *join_word_format(const struct join_word *word, char out[JOIN_WORD_BYTES])
     }
     text[n] = '\0';
     (void)snprintf(out, JOIN_WORD_BYTES, "%s/%s",
-                   address_format(&word->address, address, sizeof address), text);
+                   address_format(&token->address, address, sizeof address), text);
     return out;
 }
 
@@ -92,11 +92,11 @@ const char *join_word_parse(const char *text, struct join_word *ret)
     const char *slash = strrchr(text, '/');
     *ret = (struct join_word){0};
     if (slash == NULL || (size_t)(slash - text) >= sizeof address)
-        return NOT_A_WORD;
+        return BAD_FORMAT;
     memcpy(address, text, (size_t)(slash - text));
     address[slash - text] = '\0';
     if (address_parse(address, &ret->address) < 0 || ret->address.is_unix || ret->address.port == 0)
-        return NOT_A_WORD;
+        return BAD_FORMAT;
     const char *wrong = read_bytes(slash, bytes);
     if (wrong != NULL)
         return wrong;

@@ -22,7 +22,7 @@ struct join_word {
     uint8_t secret[JOIN_SECRET_BYTES];
 };
 
-char *join_word_format(const struct join_word *word, char out[JOIN_WORD_BYTES]);
+char *join_word_format(const struct join_word *token, char out[JOIN_WORD_BYTES]);
 
 /* Parse a join token.  Return: NULL on success, or a static error message. */
 const char *join_word_parse(const char *text, struct join_word *ret);

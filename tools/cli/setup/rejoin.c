@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-const struct survey_node *survey_find(const struct survey *s, uint64_t id)
+const struct survey_node *query_nodes_find(const struct nodes_report *s, uint64_t id)
 {
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].id == id && s->nodes[i].status != NULL)
@@ -17,18 +17,18 @@ const struct survey_node *survey_find(const struct survey *s, uint64_t id)
     return NULL;
 }
 
-bool join_node_runs(const struct machine_node *node)
+bool join_node_runs(const struct host_node *node)
 {
     return probe_finish(probe_address(node->client), NULL, NULL) == PROBE_FINE;
 }
 
-int join_survey(struct cli *cli, const struct machine_node *node, struct survey **ret)
+int join_query_members(struct cli *cli, const struct host_node *node, struct nodes_report **ret)
 {
     if (!join_node_runs(node)) {
         *ret = NULL;
         return EXIT_DONE;
     }
-    struct survey *own = survey_ask(cli, node->client);
+    struct nodes_report *own = query_nodes_at(cli, node->client);
     struct buf addresses = BUF_INIT;
     const Hf__QueryReply *reply = own->nodes[0].reply;
     *ret = NULL;
@@ -36,10 +36,10 @@ int join_survey(struct cli *cli, const struct machine_node *node, struct survey 
         buf_printf(&addresses, "%s%s", i > 0 ? "," : "", reply->members[i]->client_address);
     bool is_member = addresses.size > 0;
     buf_add(&addresses, "", 1);
-    survey_free(own);
+    query_nodes_free(own);
     free(cli->cluster);
     cli->cluster = (char *)addresses.data;
-    return is_member ? survey_make(cli, "cluster", ret) : EXIT_DONE;
+    return is_member ? query_nodes_all(cli, "cluster", ret) : EXIT_DONE;
 }
 
 /* Set *ret_is_there if the node already belongs to the target cluster or is waiting to be added.
@@ -47,17 +47,17 @@ int join_survey(struct cli *cli, const struct machine_node *node, struct survey 
  *
  * Return: EXIT_REFUSED, after printing an error, if another member has the node's ID. */
 static int find_place(struct cli *cli,
-                      const struct machine_node *node,
+                      const struct host_node *node,
                       const struct survey_node *there,
                       bool *ret_is_there)
 {
-    struct survey *s = survey_ask(cli, join_node_runs(node) ? node->client : "");
+    struct nodes_report *s = query_nodes_at(cli, join_node_runs(node) ? node->client : "");
     const Hf__Status *own = s->nodes[0].status;
     const Hf__QueryReply *reply = there->reply;
-    uint64_t cluster = own != NULL ? survey_metric(own, "cluster_id") : 0;
-    *ret_is_there = own != NULL && (cluster == survey_metric(there->status, "cluster_id") ||
+    uint64_t cluster = own != NULL ? health_metric(own, "cluster_id") : 0;
+    *ret_is_there = own != NULL && (cluster == health_metric(there->status, "cluster_id") ||
                                     s->nodes[0].reply->n_members == 0);
-    survey_free(s);
+    query_nodes_free(s);
     for (size_t i = 0; i < reply->n_members; i++) {
         const Hf__Member *m = reply->members[i];
         if (m->node_id != node->id || node->raft == NULL)
@@ -75,10 +75,10 @@ static int find_place(struct cli *cli,
 
 /* Refuse to leave a cluster that still has a quorum, because it would keep counting on this node.
  */
-static int need_end(struct cli *cli, const struct machine_node *node)
+static int need_no_quorum(struct cli *cli, const struct host_node *node)
 {
-    struct survey *s;
-    int code = join_survey(cli, node, &s);
+    struct nodes_report *s;
+    int code = join_query_members(cli, node, &s);
     if (code != EXIT_DONE || s == NULL)
         return code;
     if (s->majority)
@@ -88,7 +88,7 @@ static int need_end(struct cli *cli, const struct machine_node *node)
                      "('systemctl stop holdfastd' on each); if not, take this one out ('holdfast "
                      "member remove %" PRIu64 "').  Then type the same again",
                      node->id);
-    survey_free(s);
+    query_nodes_free(s);
     cli_disconnect(cli);
     return code;
 }
@@ -97,7 +97,7 @@ static int need_end(struct cli *cli, const struct machine_node *node)
  *
  * @ret_clients: receives their client addresses, which the caller frees. */
 static int change_options(const struct cli *cli,
-                          const struct machine_node *node,
+                          const struct host_node *node,
                           const Hf__QueryReply *there,
                           char **ret_clients)
 {
@@ -106,7 +106,7 @@ static int change_options(const struct cli *cli,
     size_t n = 0;
     for (size_t i = 0; i < there->n_members; i++) {
         const Hf__Member *m = there->members[i];
-        if (m->node_id == node->id || n == MACHINE_MEMBERS_MAX - 1)
+        if (m->node_id == node->id || n == HOST_MEMBERS_MAX - 1)
             continue;
         members[n++] =
             xasprintf("%" PRIu64 "=%s,%s", m->node_id, m->raft_address, m->client_address);
@@ -115,7 +115,7 @@ static int change_options(const struct cli *cli,
     members[n] = xasprintf("%" PRIu64 "=%s,%s", node->id, node->raft, node->client);
     buf_printf(&clients, "%s", node->client);
     buf_add(&clients, "", 1);
-    int code = machine_set_members((const char *const *)(uintptr_t)members, cli->standby);
+    int code = host_set_members((const char *const *)(uintptr_t)members, cli->standby);
     for (size_t i = 0; i <= n; i++)
         free(members[i]);
     free(members);
@@ -123,18 +123,18 @@ static int change_options(const struct cli *cli,
     return code;
 }
 
-static int change(struct cli *cli, const struct machine_node *node, const struct survey_node *there)
+static int change(struct cli *cli, const struct host_node *node, const struct survey_node *there)
 {
     char *aside = NULL, *clients = NULL;
-    int code = need_end(cli, node);
+    int code = need_no_quorum(cli, node);
     if (code == EXIT_DONE)
-        code = machine_stop_node(node);
+        code = host_stop_node(node);
     if (code == EXIT_DONE) /* Change the options first, so that an empty node cannot bootstrap. */
         code = change_options(cli, node, there->reply, &clients);
     if (code == EXIT_DONE)
-        code = machine_data_leave(&aside);
+        code = host_data_move_aside(&aside);
     if (code == EXIT_DONE)
-        machine_mount_change(clients);
+        host_mount_set_nodes(clients);
     if (code == EXIT_DONE && !cli->json)
         (void)printf("What the old cluster knew is in %s: remove it when nobody needs it.\n",
                      aside);
@@ -143,25 +143,25 @@ static int change(struct cli *cli, const struct machine_node *node, const struct
     return code;
 }
 
-static int check_machine(const struct cli *cli, struct machine_node *ret_node)
+static int check_machine(const struct cli *cli, struct host_node *ret_node)
 {
     if (cli->name != NULL || cli->port != 0)
         return cli_fail(
             EXIT_USAGE,
             "--name and --port belong to a join word: this machine keeps its addresses");
-    int code = machine_need_root("cluster join");
-    if (code == EXIT_DONE && machine_read_node(ret_node) < 0)
+    int code = host_need_root("cluster join");
+    if (code == EXIT_DONE && host_read_node(ret_node) < 0)
         code = cli_fail(EXIT_REFUSED,
-                        "this machine has no node with certificates in " MACHINE_NODE_CONF
+                        "this machine has no node with certificates in " HOST_NODE_CONF
                         ".  A new one needs a join word: 'holdfast cluster invite' there makes it");
     if (code == EXIT_DONE)
-        code = machine_need_plain(ret_node);
+        code = host_need_standard_setup(ret_node);
     return code;
 }
 
-int join_change(struct cli *cli, const char *address)
+int rejoin_cluster(struct cli *cli, const char *address)
 {
-    struct machine_node node = {0};
+    struct host_node node = {0};
     int code = check_machine(cli, &node);
     if (code == EXIT_DONE) {
         cli->tls_dir = node.tls;
@@ -169,23 +169,23 @@ int join_change(struct cli *cli, const char *address)
     }
     if (code != EXIT_DONE) {
         cli->tls_dir = NULL;
-        machine_node_deinit(&node);
+        host_node_deinit(&node);
         return code;
     }
-    struct survey *s = survey_ask(cli, address);
+    struct nodes_report *s = query_nodes_at(cli, address);
     const struct survey_node *there = &s->nodes[0];
     bool is_there = false;
     if (there->status == NULL)
-        code = cli_fail(EXIT_AWAY, "no node answers at %s: %s", address, there->error);
+        code = cli_fail(EXIT_UNAVAILABLE, "no node answers at %s: %s", address, there->error);
     else if (there->status->leader_id == 0)
-        code =
-            cli_fail(EXIT_AWAY, "the node at %s has no leader: %s", address, there->status->reason);
+        code = cli_fail(EXIT_UNAVAILABLE, "the node at %s has no leader: %s", address,
+                        there->status->reason);
     if (code == EXIT_DONE)
         code = find_place(cli, &node, there, &is_there);
     if (code == EXIT_DONE && !is_there)
         code = change(cli, &node, there);
-    survey_free(s);
+    query_nodes_free(s);
     cli->tls_dir = NULL; /* Borrowed from `node`, which is freed next. */
-    machine_node_deinit(&node);
+    host_node_deinit(&node);
     return code == EXIT_DONE ? join_start_node(cli) : code;
 }

@@ -19,18 +19,18 @@
 
 struct take_over {
     struct cli *cli;
-    struct machine_node node;
-    struct survey *survey; /* Owned. */
+    struct host_node node;
+    struct nodes_report *report; /* Owned. */
     char *others; /* Owned: comma-separated client addresses of the other members; NULL = none. */
 };
 
-/* ---- Safety checks ------------------------------------------------------------------------- */
+/* ---- Safety checks --------------------------------------------------------------------------- */
 
 /* Compare two nodes' logs by Raft's election rule.  Return: positive if a's log is more up to date.
  */
 static int compare(const Hf__Status *a, const Hf__Status *b)
 {
-    uint64_t term_a = survey_metric(a, "last_term"), term_b = survey_metric(b, "last_term");
+    uint64_t term_a = health_metric(a, "last_term"), term_b = health_metric(b, "last_term");
     if (term_a != term_b && term_a != 0 && term_b != 0)
         return term_a > term_b ? 1 : -1;
     return a->last_index > b->last_index ? 1 : a->last_index < b->last_index ? -1 : 0;
@@ -58,17 +58,17 @@ static bool is_member(const Hf__QueryReply *reply, uint64_t id)
     return found;
 }
 
-static int judge(const struct take_over *t)
+static int check_safe(const struct take_over *t)
 {
-    const struct survey *s = t->survey;
-    const struct survey_node *own = survey_find(s, t->node.id);
+    const struct nodes_report *s = t->report;
+    const struct survey_node *own = query_nodes_find(s, t->node.id);
     if (s->majority)
         return cli_fail(EXIT_REFUSED,
                         "the cluster works: a majority of its voters answers, so nothing needs to "
                         "be lost.  To move it here, give nodes of this region votes ('holdfast "
                         "member promote ID'), and then the lead ('holdfast leader transfer ID')");
     if (own == NULL)
-        return cli_fail(EXIT_AWAY, "this machine's node does not answer any more");
+        return cli_fail(EXIT_UNAVAILABLE, "this machine's node does not answer any more");
     if (!is_member(own->reply, t->node.id))
         return cli_fail(EXIT_REFUSED,
                         "this machine's node was taken out of its cluster, and does not "
@@ -85,17 +85,17 @@ static int judge(const struct take_over *t)
     return EXIT_DONE;
 }
 
-/* ---- Confirmation -------------------------------------------------------------------------- */
+/* ---- Confirmation ---------------------------------------------------------------------------- */
 
 /* Print the unreachable members with the given role.  Return: their number. */
 static unsigned print_silent(const struct take_over *t, Hf__Member__Role role, const char *heading)
 {
-    const Hf__QueryReply *own = survey_find(t->survey, t->node.id)->reply;
+    const Hf__QueryReply *own = query_nodes_find(t->report, t->node.id)->reply;
     unsigned n = 0;
     for (size_t i = 0; i < own->n_members; i++) {
         const Hf__Member *m = own->members[i];
         if (m->role == role && m->node_id != t->node.id &&
-            survey_find(t->survey, m->node_id) == NULL)
+            query_nodes_find(t->report, m->node_id) == NULL)
             (void)printf("%snode %" PRIu64 " (%s)", n++ == 0 ? heading : ", ", m->node_id,
                          m->client_address);
     }
@@ -105,7 +105,7 @@ static unsigned print_silent(const struct take_over *t, Hf__Member__Role role, c
 
 static void print_age(const struct take_over *t)
 {
-    uint64_t ms = survey_metric(survey_find(t->survey, t->node.id)->status, "leader_heard_ms");
+    uint64_t ms = health_metric(query_nodes_find(t->report, t->node.id)->status, "leader_heard_ms");
     char age[32];
     if (ms != 0) /* 0 means no contact with a leader since startup. */
         (void)printf("It has heard nothing of a leader for %s.\n",
@@ -142,16 +142,16 @@ static int confirm(const struct take_over *t)
                     "all that uses the locks");
 }
 
-/* ---- Take-over ----------------------------------------------------------------------------- */
+/* ---- Take-over ------------------------------------------------------------------------------- */
 
 /* Return the comma-separated addresses that accept connections, or NULL.  The caller frees them. */
 static char *find_listeners(const char *addresses)
 {
-    struct probe *probes[SURVEY_NODES_MAX];
-    char *list = xstrdup(addresses), *rest = list, *words[SURVEY_NODES_MAX];
+    struct probe *probes[QUERY_NODES_MAX];
+    char *list = xstrdup(addresses), *rest = list, *words[QUERY_NODES_MAX];
     struct buf found = BUF_INIT;
     unsigned n = 0;
-    while (n < SURVEY_NODES_MAX && (words[n] = strsep(&rest, ",")) != NULL) {
+    while (n < QUERY_NODES_MAX && (words[n] = strsep(&rest, ",")) != NULL) {
         probes[n] = probe_address(words[n]);
         n++;
     }
@@ -166,12 +166,12 @@ static char *find_listeners(const char *addresses)
 
 /* Fail if a standby has stopped since the first query.  Only one standby may take over, and
  * stopping its node is how each one starts. */
-static int need_standbys(const struct take_over *t, const struct survey *now)
+static int need_standbys(const struct take_over *t, const struct nodes_report *now)
 {
-    for (unsigned i = 0; t->survey != NULL && i < t->survey->n; i++) {
-        const struct survey_node *before = &t->survey->nodes[i];
+    for (unsigned i = 0; t->report != NULL && i < t->report->n; i++) {
+        const struct survey_node *before = &t->report->nodes[i];
         if (before->status != NULL && before->id != t->node.id &&
-            (now == NULL || survey_find(now, before->id) == NULL))
+            (now == NULL || query_nodes_find(now, before->id) == NULL))
             return cli_fail(EXIT_REFUSED,
                             "node %" PRIu64 " at %s has stopped since it was asked: does somebody "
                             "take over there?",
@@ -181,10 +181,10 @@ static int need_standbys(const struct take_over *t, const struct survey *now)
 }
 
 /* Fail if a voter responds: either an old voter is back, or another standby has taken over. */
-static int need_silence(const struct take_over *t)
+static int need_no_voters(const struct take_over *t)
 {
     char *listeners = t->others != NULL ? find_listeners(t->others) : NULL;
-    struct survey *s = listeners != NULL ? survey_ask(t->cli, listeners) : NULL;
+    struct nodes_report *s = listeners != NULL ? query_nodes_at(t->cli, listeners) : NULL;
     int code = EXIT_DONE;
     for (unsigned i = 0; s != NULL && i < s->n && code == EXIT_DONE; i++)
         if (s->nodes[i].status != NULL && s->nodes[i].votes && s->nodes[i].id != t->node.id)
@@ -193,20 +193,20 @@ static int need_silence(const struct take_over *t)
     if (code == EXIT_DONE)
         code = need_standbys(t, s);
     if (s != NULL)
-        survey_free(s);
+        query_nodes_free(s);
     free(listeners);
     return code;
 }
 
-/* Append the other voters, or the other non-voters, up to MACHINE_MEMBERS_MAX.
+/* Append the other voters, or the other non-voters, up to HOST_MEMBERS_MAX.
  *
  * @members: receives owned ID=RAFT,CLIENT strings.
  * @others: receives the comma-separated client addresses. */
 static void
 add_others(const struct take_over *t, bool votes, char **members, unsigned *n, struct buf *others)
 {
-    const Hf__QueryReply *own = survey_find(t->survey, t->node.id)->reply;
-    for (size_t i = 0; i < own->n_members && *n < MACHINE_MEMBERS_MAX; i++) {
+    const Hf__QueryReply *own = query_nodes_find(t->report, t->node.id)->reply;
+    for (size_t i = 0; i < own->n_members && *n < HOST_MEMBERS_MAX; i++) {
         const Hf__Member *m = own->members[i];
         if (m->node_id == t->node.id || (m->role == HF__MEMBER__ROLE__VOTER) != votes)
             continue;
@@ -220,7 +220,7 @@ add_others(const struct take_over *t, bool votes, char **members, unsigned *n, s
  */
 static int note_members(struct take_over *t)
 {
-    char *members[MACHINE_MEMBERS_MAX + 1] = {NULL};
+    char *members[HOST_MEMBERS_MAX + 1] = {NULL};
     struct buf others = BUF_INIT;
     unsigned n = 0;
     members[n++] = xasprintf("%" PRIu64 "=%s,%s", t->node.id, t->node.raft, t->node.client);
@@ -229,7 +229,7 @@ static int note_members(struct take_over *t)
     if (others.size > 0)
         buf_add(&others, "", 1);
     t->others = (char *)others.data;
-    int code = machine_set_members((const char *const *)members, t->node.standby);
+    int code = host_set_members((const char *const *)members, t->node.standby);
     while (n > 0)
         free(members[--n]);
     return code;
@@ -239,12 +239,12 @@ static int note_members(struct take_over *t)
 static int prepare(struct take_over *t)
 {
     char wait[32];
-    int code = join_node_runs(&t->node) ? EXIT_DONE : machine_start_node(&t->node);
+    int code = join_node_runs(&t->node) ? EXIT_DONE : host_start_node(&t->node);
     if (code == EXIT_DONE)
-        code = join_survey(t->cli, &t->node, &t->survey);
+        code = join_query_members(t->cli, &t->node, &t->report);
     if (code == EXIT_DONE)
-        code = t->survey != NULL
-                   ? judge(t)
+        code = t->report != NULL
+                   ? check_safe(t)
                    : cli_fail(EXIT_REFUSED, "this machine's node belongs to no cluster yet");
     if (code == EXIT_DONE)
         code = confirm(t);
@@ -255,15 +255,15 @@ static int prepare(struct take_over *t)
     if (code != EXIT_DONE)
         return code;
     (void)snprintf(wait, sizeof wait, "%" PRIu64 "ms", t->cli->wait_ms);
-    code = machine_stop_node(&t->node);
+    code = host_stop_node(&t->node);
     if (code == EXIT_DONE)
-        code = machine_data_make(&t->node, t->cli->wait_given ? wait : NULL);
+        code = host_data_make(&t->node, t->cli->wait_given ? wait : NULL);
     if (code == EXIT_DONE)
-        code = need_silence(t);
+        code = need_no_voters(t);
     if (code == EXIT_DONE)
         return code;
-    (void)machine_data_give_up();
-    if (machine_start_node(&t->node) == EXIT_DONE)
+    (void)host_data_abort();
+    if (host_start_node(&t->node) == EXIT_DONE)
         (void)fprintf(stderr, "holdfast: nothing was changed, and the node runs as before\n");
     return code;
 }
@@ -272,21 +272,21 @@ static int prepare(struct take_over *t)
  * with it, it may have granted locks.  Otherwise, check that the old cluster has not come back. */
 static int resume(struct take_over *t)
 {
-    if (machine_data_is_changed() && join_node_runs(&t->node))
+    if (host_data_swap_done() && join_node_runs(&t->node))
         return EXIT_DONE;
     t->others = t->node.others != NULL ? xstrdup(t->node.others) : NULL;
-    int code = need_silence(t);
+    int code = need_no_voters(t);
     if (code == EXIT_DONE)
-        return machine_stop_node(&t->node);
+        return host_stop_node(&t->node);
     return cli_fail(code,
                     "an earlier try has changed this machine's data already.  To go on here, "
                     "stop the old nodes, and type the same again.  To stay with the old "
                     "cluster, take this node out there ('holdfast member remove %" PRIu64
-                    "'), remove /etc/holdfast and " MACHINE_NODE_DATA " here, and join anew",
+                    "'), remove /etc/holdfast and " HOST_NODE_DATA " here, and join anew",
                     t->node.id);
 }
 
-static void print_next(const struct machine_node *node)
+static void print_next(const struct host_node *node)
 {
     (void)printf("The cluster goes on: this machine is its node %" PRIu64 ", and locks can be "
                  "taken.\n"
@@ -301,37 +301,37 @@ static int finish(struct take_over *t)
 {
     char *member = xasprintf("%" PRIu64 "=%s,%s", t->node.id, t->node.raft, t->node.client);
     const char *const members[] = {member, NULL};
-    int code = machine_data_change();
+    int code = host_data_swap();
     if (code == EXIT_DONE)
-        code = machine_start_node(&t->node);
+        code = host_start_node(&t->node);
     if (code == EXIT_DONE) /* Do this only now: resume() needs the old member list. */
-        code = machine_set_members(members, false);
+        code = host_set_members(members, false);
     if (code == EXIT_DONE)
-        machine_mount_change(t->node.client);
+        host_mount_set_nodes(t->node.client);
     free(member);
     free(t->cli->cluster);
     t->cli->cluster = xstrdup(t->node.client);
     if (code == EXIT_DONE)
         code = cli_connect(t->cli, false);
     if (code == EXIT_DONE)
-        code = cli_need_majority(t->cli, "cluster take-over");
+        code = cli_need_quorum(t->cli, "cluster take-over");
     if (code == EXIT_DONE) {
         print_next(&t->node);
-        code = machine_data_forget();
+        code = host_data_remove_old();
     }
     return code;
 }
 
-static int check_machine(struct machine_node *ret_node)
+static int check_machine(struct host_node *ret_node)
 {
-    int code = machine_need_root("cluster take-over");
+    int code = host_need_root("cluster take-over");
     if (code == EXIT_DONE)
-        code = machine_need_program("holdfastd");
-    if (code == EXIT_DONE && machine_read_node(ret_node) < 0)
+        code = host_need_program("holdfastd");
+    if (code == EXIT_DONE && host_read_node(ret_node) < 0)
         code = cli_fail(EXIT_REFUSED,
-                        "this machine has no node with certificates in " MACHINE_NODE_CONF
+                        "this machine has no node with certificates in " HOST_NODE_CONF
                         ".  For one that was set up otherwise, see Regions in the manual");
-    return code == EXIT_DONE ? machine_need_plain(ret_node) : code;
+    return code == EXIT_DONE ? host_need_standard_setup(ret_node) : code;
 }
 
 int cli_cluster_take_over(struct cli *cli, int n, char **words)
@@ -346,13 +346,13 @@ int cli_cluster_take_over(struct cli *cli, int n, char **words)
         code = cli_load_tls(cli);
     }
     if (code == EXIT_DONE)
-        code = machine_data_is_changing() ? resume(&t) : prepare(&t);
+        code = host_data_swap_begun() ? resume(&t) : prepare(&t);
     if (code == EXIT_DONE)
         code = finish(&t);
-    if (t.survey != NULL)
-        survey_free(t.survey);
+    if (t.report != NULL)
+        query_nodes_free(t.report);
     cli->tls_dir = NULL; /* Borrowed from t.node, which is freed next. */
     free(t.others);
-    machine_node_deinit(&t.node);
+    host_node_deinit(&t.node);
     return code;
 }

@@ -11,7 +11,7 @@ static bool knows_levels(const struct survey_node *node)
     return node->status->level_newest > 0;
 }
 
-static json_t *level_json(const struct survey *s)
+static json_t *level_json(const struct nodes_report *s)
 {
     json_t *nodes = json_array();
     for (unsigned i = 0; i < s->n; i++) {
@@ -25,13 +25,13 @@ static json_t *level_json(const struct survey *s)
         }
         (void)json_array_append_new(nodes, o);
     }
-    return json_pack("{s:I, s:I, s:I, s:o, s:o}", "level", (json_int_t)survey_level(s),
+    return json_pack("{s:I, s:I, s:I, s:o, s:o}", "level", (json_int_t)health_level(s),
                      "level_newest", (json_int_t)survey_level_newest(s), "level_rises_ms",
-                     (json_int_t)survey_best(s)->status->level_rises_ms, "level_kept_by",
+                     (json_int_t)health_best_node(s)->status->level_rises_ms, "level_kept_by",
                      survey_level_kept_by(s), "nodes", nodes);
 }
 
-static void print_level(const struct survey *s)
+static void print_level(const struct nodes_report *s)
 {
     static const char *const heading[] = {"NODE", "VERSION", "KNOWS", "HOLDS"};
     struct table t;
@@ -48,7 +48,7 @@ static void print_level(const struct survey *s)
     }
     table_print(&t);
     table_deinit(&t);
-    survey_print_level(s);
+    health_print_level(s);
 }
 
 /* Print each node's response to --hold or --release.
@@ -56,7 +56,7 @@ static void print_level(const struct survey *s)
  * @ret_n_done: receives the number of nodes that applied the request.
  * Return: the first node that failed, or NULL. */
 static const struct survey_node *
-print_told(const struct cli *cli, const struct survey *s, unsigned *ret_n_done)
+print_responses(const struct cli *cli, const struct nodes_report *s, unsigned *ret_n_done)
 {
     const struct survey_node *failed = NULL;
     FILE *out = cli->json ? stderr : stdout;
@@ -69,9 +69,9 @@ print_told(const struct cli *cli, const struct survey *s, unsigned *ret_n_done)
             (void)fprintf(out, "node %" PRIu64 ": runs %s, which knows no levels\n", node->id,
                           node->status->version);
             continue;
-        } else if (node->told != 0) {
+        } else if (node->admin_status != 0) {
             (void)fprintf(out, "node %" PRIu64 ": %s\n", node->id,
-                          node->error[0] != '\0' ? node->error : strerror(-node->told));
+                          node->error[0] != '\0' ? node->error : strerror(-node->admin_status));
         } else {
             if (!cli->json)
                 (void)printf("node %" PRIu64 ": %s\n", node->id,
@@ -87,39 +87,40 @@ print_told(const struct cli *cli, const struct survey *s, unsigned *ret_n_done)
 }
 
 /* Send --hold or --release to all nodes.  A hold needs one node to succeed; a release needs all. */
-static int tell(struct cli *cli, struct survey *s)
+static int set_hold(struct cli *cli, struct nodes_report *s)
 {
     const char *what = cli->hold ? "cluster level --hold" : "cluster level --release";
     unsigned n_done;
-    survey_tell(cli, s, cli->hold ? HF__ADMIN__WHAT__LEVEL_HOLD : HF__ADMIN__WHAT__LEVEL_RELEASE,
-                knows_levels);
-    const struct survey_node *failed = print_told(cli, s, &n_done);
+    query_nodes_admin(cli, s,
+                      cli->hold ? HF__ADMIN__WHAT__LEVEL_HOLD : HF__ADMIN__WHAT__LEVEL_RELEASE,
+                      knows_levels);
+    const struct survey_node *failed = print_responses(cli, s, &n_done);
     if (failed == NULL && n_done == 0)
         return cli_fail(EXIT_REFUSED, "%s: no node knows of levels yet: upgrade one first", what);
     if (failed == NULL || (cli->hold && n_done > 0))
         return EXIT_DONE;
-    if (failed->status == NULL || failed->told == -ETIMEDOUT)
-        return cli_fail(EXIT_AWAY, "%s: node %" PRIu64 " does not answer%s", what, failed->id,
-                        cli->hold ? "" : ", and may hold it");
-    return cli_fail_status(cli, failed->told, what, failed->error);
+    if (failed->status == NULL || failed->admin_status == -ETIMEDOUT)
+        return cli_fail(EXIT_UNAVAILABLE, "%s: node %" PRIu64 " does not answer%s", what,
+                        failed->id, cli->hold ? "" : ", and may hold it");
+    return cli_fail_status(cli, failed->admin_status, what, failed->error);
 }
 
 int cli_cluster(struct cli *cli, int n, char **words)
 {
-    struct survey *s;
+    struct nodes_report *s;
     if (n != 1 || strcmp(words[0], "level") != 0)
         return cli_fail(EXIT_USAGE, "cluster level [--hold | --release]");
     if (cli->hold && cli->release)
         return cli_fail(EXIT_USAGE, "--hold and --release exclude each other");
-    int code = survey_make(cli, "cluster level", &s);
+    int code = query_nodes_all(cli, "cluster level", &s);
     if (code != EXIT_DONE)
         return code;
     if (cli->hold || cli->release)
-        code = tell(cli, s);
+        code = set_hold(cli, s);
     else if (!cli->json)
         print_level(s);
     if (cli->json)
         (void)print_json(level_json(s));
-    survey_free(s);
+    query_nodes_free(s);
     return code;
 }

@@ -13,7 +13,7 @@
 #define LAG_ENTRIES       4096
 #define SILENT_MS         3000
 
-const struct survey_node *survey_best(const struct survey *s)
+const struct survey_node *health_best_node(const struct nodes_report *s)
 {
     const struct survey_node *found = NULL;
     for (unsigned i = 0; i < s->n; i++) {
@@ -28,7 +28,7 @@ const struct survey_node *survey_best(const struct survey *s)
     return found;
 }
 
-bool survey_tables_differ(const struct survey *s)
+bool survey_tables_differ(const struct nodes_report *s)
 {
     for (unsigned i = 0; i < s->n; i++) {
         const Hf__Status *a = s->nodes[i].status;
@@ -44,7 +44,7 @@ bool survey_tables_differ(const struct survey *s)
     return false;
 }
 
-/* ---- Message helpers ----------------------------------------------------------------------- */
+/* ---- Message helpers ------------------------------------------------------------------------- */
 
 static void add_text(struct buf *out, const char *text)
 {
@@ -66,17 +66,17 @@ static json_t *take_text(struct buf *text)
     return value;
 }
 
-/* ---- Feature level ------------------------------------------------------------------------- */
+/* ---- Feature level --------------------------------------------------------------------------- */
 
-uint32_t survey_level(const struct survey *s)
+uint32_t health_level(const struct nodes_report *s)
 {
-    const struct survey_node *top = survey_best(s);
+    const struct survey_node *top = health_best_node(s);
     return top != NULL ? top->status->level : 0;
 }
 
-uint32_t survey_level_newest(const struct survey *s)
+uint32_t survey_level_newest(const struct nodes_report *s)
 {
-    uint32_t newest = survey_level(s);
+    uint32_t newest = health_level(s);
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].status != NULL && s->nodes[i].status->level_newest > newest)
             newest = s->nodes[i].status->level_newest;
@@ -84,7 +84,7 @@ uint32_t survey_level_newest(const struct survey *s)
 }
 
 /* Append why `node` keeps the feature level below `newest`.  Return: false if it does not. */
-static bool add_keeper(struct buf *out, const struct survey_node *node, uint32_t newest)
+static bool add_level_blocker(struct buf *out, const struct survey_node *node, uint32_t newest)
 {
     const Hf__Status *status = node->status;
     if (status != NULL && status->level_newest >= newest && !status->level_held && !node->cut_off)
@@ -103,29 +103,29 @@ static bool add_keeper(struct buf *out, const struct survey_node *node, uint32_t
     return true;
 }
 
-json_t *survey_level_kept_by(const struct survey *s)
+json_t *survey_level_kept_by(const struct nodes_report *s)
 {
     json_t *list = json_array();
     uint32_t newest = survey_level_newest(s);
-    for (unsigned i = 0; newest > survey_level(s) && i < s->n; i++) {
+    for (unsigned i = 0; newest > health_level(s) && i < s->n; i++) {
         struct buf text = BUF_INIT;
-        if (add_keeper(&text, &s->nodes[i], newest))
+        if (add_level_blocker(&text, &s->nodes[i], newest))
             (void)json_array_append_new(list, take_text(&text));
     }
     return list;
 }
 
-void survey_print_level(const struct survey *s)
+void health_print_level(const struct nodes_report *s)
 {
-    json_t *keepers = survey_level_kept_by(s);
-    const struct survey_node *top = survey_best(s);
-    uint32_t level = survey_level(s), newest = survey_level_newest(s);
+    json_t *blockers = survey_level_kept_by(s);
+    const struct survey_node *top = health_best_node(s);
+    uint32_t level = health_level(s), newest = survey_level_newest(s);
     char left[32];
     (void)printf("level: %" PRIu32, level);
-    if (json_array_size(keepers) > 0) {
+    if (json_array_size(blockers) > 0) {
         (void)printf(", not %" PRIu32 " yet: ", newest);
-        for (size_t i = 0; i < json_array_size(keepers); i++)
-            (void)printf("%s%s", i > 0 ? ", " : "", json_string_value(json_array_get(keepers, i)));
+        for (size_t i = 0; i < json_array_size(blockers); i++)
+            (void)printf("%s%s", i > 0 ? ", " : "", json_string_value(json_array_get(blockers, i)));
     } else if (newest > level && top->status->level_rises_ms > 0) {
         (void)printf(", rises to %" PRIu32 " in %s", newest,
                      text_of_duration((top->status->level_rises_ms + 999) / 1000 * 1000, left));
@@ -133,10 +133,10 @@ void survey_print_level(const struct survey *s)
         (void)printf(", not %" PRIu32 " yet: the leader has to hear of all nodes first", newest);
     }
     (void)printf("\n");
-    json_decref(keepers);
+    json_decref(blockers);
 }
 
-/* ---- Problems --------------------------------------------------------------------------- */
+/* ---- Problems -------------------------------------------------------------------------------- */
 
 /* Add a problem to `list`.  The message starts with the node's name; NULL means the whole cluster.
  */
@@ -159,9 +159,9 @@ add(json_t *list, const char *word, const struct survey_node *node, const char *
     (void)json_array_append_new(list, o);
 }
 
-static void check_leader(const struct survey *s, json_t *list)
+static void check_leader(const struct nodes_report *s, json_t *list)
 {
-    const struct survey_node *top = survey_best(s);
+    const struct survey_node *top = health_best_node(s);
     unsigned there = 0;
     if (s->majority && top->status->leader_id != 0)
         return;
@@ -174,9 +174,10 @@ static void check_leader(const struct survey *s, json_t *list)
         add(list, "leader", NULL, "no node leads: do the nodes reach one another?");
 }
 
-static void check_presence(const struct survey *s, const struct survey_node *node, json_t *list)
+static void
+check_presence(const struct nodes_report *s, const struct survey_node *node, json_t *list)
 {
-    const struct survey_node *top = survey_best(s);
+    const struct survey_node *top = health_best_node(s);
     char silent[32];
     if (node->status == NULL)
         add(list, "away", node, " does not answer: %s", node->error);
@@ -193,7 +194,7 @@ static void check_presence(const struct survey *s, const struct survey_node *nod
             top->status->commit_index - node->status->applied_index);
 }
 
-uint64_t survey_metric(const Hf__Status *status, const char *name)
+uint64_t health_metric(const Hf__Status *status, const char *name)
 {
     for (size_t i = 0; i < status->n_metrics; i++)
         if (strcmp(status->metrics[i]->name, name) == 0)
@@ -206,7 +207,7 @@ check_certificate(json_t *list, const struct survey_node *node, int64_t now_s, i
 {
     const char *whose = node != NULL ? ": its" : "your own";
     char left[32];
-    if (expires_s == 0 || expires_s - now_s >= SURVEY_CERTIFICATE_S)
+    if (expires_s == 0 || expires_s - now_s >= HEALTH_CERT_WARNING_S)
         return;
     if (expires_s <= now_s)
         add(list, "certificate", node, "%s certificate has ended", whose);
@@ -215,27 +216,27 @@ check_certificate(json_t *list, const struct survey_node *node, int64_t now_s, i
             text_of_duration((uint64_t)(expires_s - now_s) * 1000, left));
 }
 
-bool survey_disk_is_low(uint64_t free_bytes, uint64_t size_bytes)
+bool health_disk_is_low(uint64_t free_bytes, uint64_t size_bytes)
 {
     return free_bytes < DISK_FREE_BYTES || free_bytes < size_bytes / 100 * DISK_FREE_PERCENT;
 }
 
 static void check_disk(const struct survey_node *node, json_t *list)
 {
-    uint64_t free_bytes = survey_metric(node->status, "store_free_bytes");
+    uint64_t free_bytes = health_metric(node->status, "store_free_bytes");
     uint64_t size =
         /* Version 0.1.0 does not report the size. */
-        survey_metric(node->status, "store_size_bytes");
+        health_metric(node->status, "store_size_bytes");
     if (free_bytes == 0 && size == 0)
         return; /* Not reported; a node with a full disk would have stopped. */
-    if (survey_disk_is_low(free_bytes, size))
+    if (health_disk_is_low(free_bytes, size))
         add(list, "disk", node, ": little room is left for its data: %" PRIu64 " MB",
             free_bytes / 1000000);
 }
 
 /* Report nodes that have run different versions for over a day.  The shorter of two nodes' uptimes
  * is a lower bound for that period. */
-static void check_versions(const struct survey *s, json_t *list)
+static void check_versions(const struct nodes_report *s, json_t *list)
 {
     const struct survey_node *one = NULL, *other = NULL;
     uint64_t longest_ms = VERSIONS_MS;
@@ -260,7 +261,7 @@ static void check_versions(const struct survey *s, json_t *list)
             other->status->version);
 }
 
-json_t *survey_problems(const struct survey *s, int64_t now_s, int64_t own_expires_s)
+json_t *survey_problems(const struct nodes_report *s, int64_t now_s, int64_t own_expires_s)
 {
     json_t *list = json_array();
     check_leader(s, list);
@@ -272,7 +273,7 @@ json_t *survey_problems(const struct survey *s, int64_t now_s, int64_t own_expir
         if (node->status == NULL)
             continue;
         check_certificate(list, node, now_s,
-                          (int64_t)survey_metric(node->status, "certificate_expires_s"));
+                          (int64_t)health_metric(node->status, "certificate_expires_s"));
         check_disk(node, list);
     }
     check_certificate(list, NULL, now_s, own_expires_s);

@@ -14,13 +14,14 @@ static bool is_fit(const struct survey_node *node, uint64_t committed)
            node->status->leader_id != 0 && node->status->applied_index + LAG_ENTRIES >= committed;
 }
 
-static int judge(const struct survey *s, uint64_t id)
+static int check_quorum(const struct nodes_report *s, uint64_t id)
 {
-    const struct survey_node *top = survey_best(s);
+    const struct survey_node *top = health_best_node(s);
     unsigned n_fit = 0;
     bool votes = false;
     if (!s->majority || top->status->leader_id == 0)
-        return cli_fail(EXIT_AWAY, "there is no majority now, with or without node %" PRIu64, id);
+        return cli_fail(EXIT_UNAVAILABLE, "there is no majority now, with or without node %" PRIu64,
+                        id);
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].id == id)
             votes = s->nodes[i].role == HF__MEMBER__ROLE__VOTER;
@@ -36,16 +37,16 @@ static int judge(const struct survey *s, uint64_t id)
 
 int cli_member_check(struct cli *cli, int n, char **words)
 {
-    struct survey *s;
+    struct nodes_report *s;
     uint64_t id;
     if (n != 2)
         return cli_fail(EXIT_USAGE, "member check takes a node's id");
     if (text_number(words[1], &id) < 0 || id == 0)
         return cli_fail(EXIT_USAGE, "'%s' is no node id: a number above 0", words[1]);
-    int code = survey_make(cli, "member check", &s);
+    int code = query_nodes_all(cli, "member check", &s);
     if (code != EXIT_DONE)
         return code;
-    code = judge(s, id);
-    survey_free(s);
+    code = check_quorum(s, id);
+    query_nodes_free(s);
     return code;
 }

@@ -6,9 +6,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define NODE_ASK_MS 2000
+#define NODE_TIMEOUT_MS 2000
 
-static struct survey_node *find(struct survey *s, uint64_t id)
+static struct survey_node *find(struct nodes_report *s, uint64_t id)
 {
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].id == id)
@@ -18,10 +18,10 @@ static struct survey_node *find(struct survey *s, uint64_t id)
 
 static void on_members(void *arg, const struct client_reply *reply)
 {
-    struct survey *s = arg;
+    struct nodes_report *s = arg;
     for (size_t i = 0; reply->query != NULL && i < reply->query->n_members; i++) {
         const Hf__Member *m = reply->query->members[i];
-        if (s->n == SURVEY_NODES_MAX)
+        if (s->n == QUERY_NODES_MAX)
             break;
         struct survey_node *node = &s->nodes[s->n++];
         node->id = m->node_id;
@@ -31,10 +31,10 @@ static void on_members(void *arg, const struct client_reply *reply)
     s->majority = s->n > 0;
 }
 
-static void nodes_of_client(struct survey *s, const struct cli *cli)
+static void nodes_of_client(struct nodes_report *s, const struct cli *cli)
 {
-    struct client_node known[SURVEY_NODES_MAX];
-    unsigned n = client_nodes(cli->client, known, SURVEY_NODES_MAX);
+    struct client_node known[QUERY_NODES_MAX];
+    unsigned n = client_nodes(cli->client, known, QUERY_NODES_MAX);
     for (unsigned i = 0; i < n; i++) {
         if (strncmp(known[i].address, "unix:", 5) == 0 &&
             strcmp(known[i].address + 5, cli->socket) == 0)
@@ -46,10 +46,10 @@ static void nodes_of_client(struct survey *s, const struct cli *cli)
 }
 
 /* Add a node for each address.  Used when the member list is unavailable for lack of a quorum. */
-static void nodes_of_addresses(struct survey *s, const char *cluster)
+static void nodes_of_addresses(struct nodes_report *s, const char *cluster)
 {
     char *list = xstrdup(cluster), *rest = list, *word;
-    while ((word = strsep(&rest, ",")) != NULL && s->n < SURVEY_NODES_MAX) {
+    while ((word = strsep(&rest, ",")) != NULL && s->n < QUERY_NODES_MAX) {
         struct survey_node *node = &s->nodes[s->n++];
         node->role = -1;
         (void)snprintf(node->address, sizeof node->address, "%s", word);
@@ -70,7 +70,7 @@ static Hf__QueryReply *reply_copy(const Hf__QueryReply *reply)
 /* Find the node for a member, by ID or else by address, and fill in a missing ID and role.  Without
  * a quorum, nodes are known only by address until one responds.  Return: NULL if there is no match.
  */
-static struct survey_node *name(struct survey *s, const Hf__Member *m)
+static struct survey_node *name(struct nodes_report *s, const Hf__Member *m)
 {
     struct survey_node *node = find(s, m->node_id);
     for (unsigned i = 0; i < s->n && node == NULL; i++)
@@ -86,7 +86,7 @@ static struct survey_node *name(struct survey *s, const Hf__Member *m)
 /* Record one node's view of the members.  Only the leader's view of connectivity is used. */
 static void learn_members(struct survey_node *from, const Hf__QueryReply *reply)
 {
-    struct survey *s = from->survey;
+    struct nodes_report *s = from->report;
     bool leads = strcmp(from->status->state, "leader") == 0;
     unsigned n_voters = 0;
     for (size_t i = 0; i < reply->n_members; i++) {
@@ -126,25 +126,25 @@ static void on_status(void *arg, const struct client_reply *reply)
                        reply->text[0] != '\0' ? skip_address(reply->text, node->address)
                                               : "no answer");
     }
-    node->survey->done = --node->survey->n_open == 0;
+    node->report->done = --node->report->n_open == 0;
 }
 
-static void on_told(void *arg, const struct client_reply *reply)
+static void on_admin_reply(void *arg, const struct client_reply *reply)
 {
     struct survey_node *node = arg;
-    node->told = reply->status;
+    node->admin_status = reply->status;
     (void)snprintf(node->error, sizeof node->error, "%s", reply->text);
-    node->survey->done = --node->survey->n_open == 0;
+    node->report->done = --node->report->n_open == 0;
 }
 
 static void on_closed(void *arg)
 {
-    struct survey *s = arg;
+    struct nodes_report *s = arg;
     s->closed = --s->n_clients == 0;
 }
 
 /* Send a request to one node.  @admin: the request; NULL = query its status. */
-static void ask(struct cli *cli, struct survey_node *node, const Hf__Admin *admin)
+static void send_request(struct cli *cli, struct survey_node *node, const Hf__Admin *admin)
 {
     Hf__Query query = HF__QUERY__INIT;
     char agent[VERSION_AGENT_BYTES];
@@ -157,17 +157,17 @@ static void ask(struct cli *cli, struct survey_node *node, const Hf__Admin *admi
         (void)snprintf(node->error, sizeof node->error, "no address that can be used");
         return;
     }
-    node->survey->n_clients++;
+    node->report->n_clients++;
     query.what = HF__QUERY__WHAT__STATUS;
-    uint64_t ms = cli_left_ms(cli) < NODE_ASK_MS ? cli_left_ms(cli) : NODE_ASK_MS;
-    int rv = admin != NULL ? client_admin(node->client, admin, ms, on_told, node)
+    uint64_t ms = cli_left_ms(cli) < NODE_TIMEOUT_MS ? cli_left_ms(cli) : NODE_TIMEOUT_MS;
+    int rv = admin != NULL ? client_admin(node->client, admin, ms, on_admin_reply, node)
                            : client_query(node->client, &query, ms, false, on_status, node);
     if (rv == 0)
-        node->survey->n_open++;
+        node->report->n_open++;
 }
 
 /* Wait for all responses, then close the per-node clients. */
-static void finish(struct cli *cli, struct survey *s)
+static void finish(struct cli *cli, struct nodes_report *s)
 {
     s->done = s->n_open == 0;
     (void)cli_run(cli, &s->done);
@@ -181,53 +181,53 @@ static void finish(struct cli *cli, struct survey *s)
         s->nodes[i].client = NULL;
 }
 
-static void ask_all(struct cli *cli, struct survey *s)
+static void query_all(struct cli *cli, struct nodes_report *s)
 {
-    if (cli_left_ms(cli) < NODE_ASK_MS)
-        cli->end_mono_ns = clock_mono_ns(clock_system()) + NODE_ASK_MS * NS_PER_MS;
+    if (cli_left_ms(cli) < NODE_TIMEOUT_MS)
+        cli->end_mono_ns = clock_mono_ns(clock_system()) + NODE_TIMEOUT_MS * NS_PER_MS;
     for (unsigned i = 0; i < s->n; i++) {
-        s->nodes[i].survey = s;
-        ask(cli, &s->nodes[i], NULL);
+        s->nodes[i].report = s;
+        send_request(cli, &s->nodes[i], NULL);
     }
     finish(cli, s);
 }
 
 /* Without a quorum, also query the members that were discovered from other nodes' responses. */
-static void ask_others(struct cli *cli, struct survey *s)
+static void query_discovered(struct cli *cli, struct nodes_report *s)
 {
     unsigned n_known = s->n;
     for (unsigned i = 0; i < n_known; i++) {
         const Hf__QueryReply *reply = s->nodes[i].reply;
         for (size_t k = 0; reply != NULL && k < reply->n_members; k++) {
             const Hf__Member *m = reply->members[k];
-            if (s->n == SURVEY_NODES_MAX || name(s, m) != NULL)
+            if (s->n == QUERY_NODES_MAX || name(s, m) != NULL)
                 continue;
             struct survey_node *node = &s->nodes[s->n++];
-            node->survey = s;
+            node->report = s;
             node->id = m->node_id;
             node->role = (int)m->role;
             (void)snprintf(node->address, sizeof node->address, "%s", m->client_address);
-            ask(cli, node, NULL);
+            send_request(cli, node, NULL);
         }
     }
     finish(cli, s);
 }
 
-struct survey *survey_ask(struct cli *cli, const char *addresses)
+struct nodes_report *query_nodes_at(struct cli *cli, const char *addresses)
 {
-    struct survey *s = xcalloc(1, sizeof *s);
+    struct nodes_report *s = xcalloc(1, sizeof *s);
     nodes_of_addresses(s, addresses);
-    ask_all(cli, s);
+    query_all(cli, s);
     return s;
 }
 
-int survey_make(struct cli *cli, const char *what, struct survey **ret_survey)
+int query_nodes_all(struct cli *cli, const char *what, struct nodes_report **ret_survey)
 {
     Hf__Query query = HF__QUERY__INIT;
     int code = cli_connect(cli, false);
     if (code != EXIT_DONE)
         return code;
-    struct survey *s = xcalloc(1, sizeof *s);
+    struct nodes_report *s = xcalloc(1, sizeof *s);
     query.what = HF__QUERY__WHAT__MEMBERS;
     uint64_t end = cli->end_mono_ns;
     if (!cli->timeout_given) /* Report a leaderless cluster quickly. */
@@ -235,28 +235,28 @@ int survey_make(struct cli *cli, const char *what, struct survey **ret_survey)
     int status = cli_query(cli, &query, on_members, s);
     cli->end_mono_ns = end;
     if (cli_is_refused(cli)) {
-        survey_free(s);
+        query_nodes_free(s);
         return cli_fail_status(cli, -ETIMEDOUT, what, NULL);
     }
     if ((status != 0 || s->n == 0) && cli->socket != NULL)
         nodes_of_client(s, cli);
     else if (status != 0 || s->n == 0)
         nodes_of_addresses(s, cli->cluster);
-    ask_all(cli, s);
+    query_all(cli, s);
     if (!s->majority)
-        ask_others(cli, s);
-    if (survey_best(s) == NULL) {
-        survey_free(s);
+        query_discovered(cli, s);
+    if (health_best_node(s) == NULL) {
+        query_nodes_free(s);
         return cli_fail_status(cli, -ETIMEDOUT, what, NULL);
     }
     *ret_survey = s;
     return EXIT_DONE;
 }
 
-void survey_tell(struct cli *cli,
-                 struct survey *s,
-                 Hf__Admin__What what,
-                 bool (*fit)(const struct survey_node *node))
+void query_nodes_admin(struct cli *cli,
+                       struct nodes_report *s,
+                       Hf__Admin__What what,
+                       bool (*fit)(const struct survey_node *node))
 {
     Hf__Admin admin = HF__ADMIN__INIT;
     admin.what = what;
@@ -264,13 +264,13 @@ void survey_tell(struct cli *cli,
         struct survey_node *node = &s->nodes[i];
         if (node->status == NULL || !fit(node))
             continue;
-        node->told = -ETIMEDOUT; /* The response overwrites this. */
-        ask(cli, node, &admin);
+        node->admin_status = -ETIMEDOUT; /* The response overwrites this. */
+        send_request(cli, node, &admin);
     }
     finish(cli, s);
 }
 
-void survey_free(struct survey *s)
+void query_nodes_free(struct nodes_report *s)
 {
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].reply != NULL)

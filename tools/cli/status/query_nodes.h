@@ -7,10 +7,10 @@
 
 #include "tools/cli/core/cli.h"
 
-#define SURVEY_NODES_MAX 32
+#define QUERY_NODES_MAX 32
 
 struct survey_node {
-    struct survey *survey;
+    struct nodes_report *report;
     uint64_t id; /* 0 if only the address is known. */
     int role;    /* Hf__Member__Role; -1 = unknown. */
     char address[300];
@@ -21,11 +21,11 @@ struct survey_node {
     bool votes;            /* The node reports that it is a voter. */
     bool cut_off;          /* The leader reports no connection to this node. */
     uint64_t silent_ms;    /* Time since the leader last heard from this node. */
-    int told;              /* client_reply.status of the survey_tell() request. */
+    int admin_status;      /* client_reply.status of the query_nodes_admin() request. */
 };
 
-struct survey {
-    struct survey_node nodes[SURVEY_NODES_MAX];
+struct nodes_report {
+    struct survey_node nodes[QUERY_NODES_MAX];
     unsigned n;
     unsigned n_open; /* Requests in flight. */
     unsigned n_clients;
@@ -35,60 +35,60 @@ struct survey {
     unsigned n_voters; /* Number of voters that the nodes report; 0 = unknown. */
 };
 
-/* ---- query_nodes.c ----------------------------------------------------------------------------- */
+/* ---- query_nodes.c --------------------------------------------------------------------------- */
 
 /* Query the status of all members or, without a quorum, of all known addresses.
  *
  * @ret_survey: set only on success, when at least one node has responded; free it with
- * survey_free().
+ * query_nodes_free().
  * Return: EXIT_DONE, or another exit code after printing an error about the operation `what`. */
-int survey_make(struct cli *cli, const char *what, struct survey **ret_survey);
-void survey_free(struct survey *s);
+int query_nodes_all(struct cli *cli, const char *what, struct nodes_report **ret_survey);
+void query_nodes_free(struct nodes_report *s);
 
 /* Query the status of exactly the nodes at the comma-separated `addresses`.
  *
- * Return: a result for survey_free(), even if no node responded. */
-struct survey *survey_ask(struct cli *cli, const char *addresses);
+ * Return: a result for query_nodes_free(), even if no node responded. */
+struct nodes_report *query_nodes_at(struct cli *cli, const char *addresses);
 
 /* Send an admin request to each node that has responded and satisfies `fit`.  The outcome is stored
  * in the node's `admin_status` and `error`. */
-void survey_tell(struct cli *cli,
-                 struct survey *s,
-                 Hf__Admin__What what,
-                 bool (*fit)(const struct survey_node *node));
+void query_nodes_admin(struct cli *cli,
+                       struct nodes_report *s,
+                       Hf__Admin__What what,
+                       bool (*fit)(const struct survey_node *node));
 
-/* ---- health.c ----------------------------------------------------------------------------- */
+/* ---- health.c -------------------------------------------------------------------------------- */
 
 /* Return the leader, or else the node with the highest applied index; NULL if none responded. */
-const struct survey_node *survey_best(const struct survey *s);
+const struct survey_node *health_best_node(const struct nodes_report *s);
 
 /* Warn when a certificate expires within this many seconds. */
-#define SURVEY_CERTIFICATE_S (INT64_C(14) * 86400)
+#define HEALTH_CERT_WARNING_S (INT64_C(14) * 86400)
 
 /* Return the named metric from a status response, or 0 if the node does not report it. */
-uint64_t survey_metric(const Hf__Status *status, const char *name);
+uint64_t health_metric(const Hf__Status *status, const char *name);
 
 /* Return true if a disk has less than 1 GB or 10% free. */
-bool survey_disk_is_low(uint64_t free_bytes, uint64_t size_bytes);
+bool health_disk_is_low(uint64_t free_bytes, uint64_t size_bytes);
 
 /* Return true if two nodes have different lock tables at the same log index, which must never
  * happen. */
-bool survey_tables_differ(const struct survey *s);
+bool survey_tables_differ(const struct nodes_report *s);
 
 /* These return the cluster's feature level, the highest level that any node supports, and a JSON
  * array of reasons why the cluster is below that level. */
-uint32_t survey_level(const struct survey *s);
-uint32_t survey_level_newest(const struct survey *s);
-json_t *survey_level_kept_by(const struct survey *s);
+uint32_t health_level(const struct nodes_report *s);
+uint32_t survey_level_newest(const struct nodes_report *s);
+json_t *survey_level_kept_by(const struct nodes_report *s);
 
 /* Print the feature level, and what keeps it from rising, on one line. */
-void survey_print_level(const struct survey *s);
+void health_print_level(const struct nodes_report *s);
 
 /* Return the cluster's problems as an array of {"problem": TYPE, "node": ID, "text": MESSAGE}.
  * Cluster-wide problems have no "node".
  *
  * @now_s: Unix time.
  * @own_expires_s: expiry of the client's certificate; 0 = none. */
-json_t *survey_problems(const struct survey *s, int64_t now_s, int64_t own_expires_s);
+json_t *survey_problems(const struct nodes_report *s, int64_t now_s, int64_t own_expires_s);
 
 #endif

@@ -82,7 +82,7 @@ static json_t *node_json(const struct survey_node *node)
     return o;
 }
 
-/* ---- The mount that supplied the node addresses -------------------------------------------- */
+/* ---- The mount that supplied the node addresses ---------------------------------------------- */
 
 struct mount_status {
     char version[96];
@@ -132,20 +132,20 @@ static void print_mount(const struct cli *cli)
                      m.version, m.restarts);
 }
 
-/* ---- The cluster --------------------------------------------------------------------------- */
+/* ---- The cluster ----------------------------------------------------------------------------- */
 
 /* Return the status as JSON.  The caller keeps its reference to `problems`. */
-static json_t *status_json(const struct cli *cli, const struct survey *s, json_t *problems)
+static json_t *status_json(const struct cli *cli, const struct nodes_report *s, json_t *problems)
 {
     json_t *o = json_object(), *nodes = json_array();
-    const struct survey_node *top = survey_best(s);
+    const struct survey_node *top = health_best_node(s);
     for (unsigned i = 0; i < s->n; i++)
         (void)json_array_append_new(nodes, node_json(&s->nodes[i]));
     number(o, "leader", top->status->leader_id);
     number(o, "term", top->status->term);
     (void)json_object_set_new(o, "majority", json_boolean(s->majority));
     (void)json_object_set_new(o, "digests_differ", json_boolean(survey_tables_differ(s)));
-    number(o, "level", survey_level(s));
+    number(o, "level", health_level(s));
     number(o, "level_newest", survey_level_newest(s));
     number(o, "level_rises_ms", top->status->level_rises_ms);
     (void)json_object_set_new(o, "level_kept_by", survey_level_kept_by(s));
@@ -230,12 +230,12 @@ static void print_counts(const Hf__Counts *c)
     status_quotas_print(c);
 }
 
-static void print_status_text(const struct cli *cli, const struct survey *s)
+static void print_status_text(const struct cli *cli, const struct nodes_report *s)
 {
     static const char *const heading[] = {"NODE",   "ROLE",   "ADDRESS",     "STATE", "TERM",
                                           "INDEX",  "DIGEST", "CONNECTIONS", "STALL", "(SNAPSHOT)",
                                           "MEMORY", "UP",     "VERSION"};
-    const struct survey_node *top = survey_best(s);
+    const struct survey_node *top = health_best_node(s);
     struct table t;
     table_init(&t, 13, heading);
     for (unsigned i = 0; i < s->n; i++)
@@ -254,7 +254,7 @@ static void print_status_text(const struct cli *cli, const struct survey *s)
         (void)printf("leader: none; a majority of the voting nodes is needed\n");
     if (strcmp(top->status->state, "leader") == 0 && s->majority)
         print_standbys(top);
-    survey_print_level(s);
+    health_print_level(s);
     if (top->status->counts != NULL)
         print_counts(top->status->counts);
     print_mount(cli);
@@ -272,12 +272,12 @@ static void print_problems(const json_t *problems)
 
 int cli_status(struct cli *cli, int n, char **words)
 {
-    struct survey *s;
+    struct nodes_report *s;
     (void)words;
     if (n != 0)
         return cli_fail(EXIT_USAGE, "status takes no words");
     cli->by_mount = true;
-    int code = survey_make(cli, "status", &s);
+    int code = query_nodes_all(cli, "status", &s);
     if (code != EXIT_DONE)
         return code;
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
@@ -290,13 +290,13 @@ int cli_status(struct cli *cli, int n, char **words)
         print_problems(problems);
     else
         print_status_text(cli, s);
-    if (!s->majority || survey_best(s)->status->leader_id == 0)
-        code = EXIT_AWAY;
+    if (!s->majority || health_best_node(s)->status->leader_id == 0)
+        code = EXIT_UNAVAILABLE;
     else if (survey_tables_differ(s))
         code = EXIT_DIFFER;
     else if (cli->check && wrong)
         code = EXIT_REFUSED;
     json_decref(problems);
-    survey_free(s);
+    query_nodes_free(s);
     return code;
 }

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 /* Poll stdout for writability only while output is buffered.  Hangups are always reported. */
-static void watch(struct outflow *o)
+static void watch(struct async_stdout *o)
 {
     bool waits = o->waiting.size > 0;
     struct epoll_event event = {.events = waits ? EPOLLOUT : 0};
@@ -23,7 +23,7 @@ static bool has_room(void)
     return poll(&p, 1, 0) == 1;
 }
 
-static void push(struct outflow *o)
+static void push(struct async_stdout *o)
 {
     size_t done = 0;
     while (!o->ended && done < o->waiting.size && has_room()) {
@@ -36,7 +36,7 @@ static void push(struct outflow *o)
         done += n > 0 ? (size_t)n : 0;
     }
     buf_consume(&o->waiting, done);
-    if (o->dropped_bytes > 0 && o->waiting.size < OUTFLOW_BYTES_MAX / 2) {
+    if (o->dropped_bytes > 0 && o->waiting.size < ASYNC_STDOUT_BYTES_MAX / 2) {
         uint64_t bytes = o->dropped_bytes;
         o->dropped_bytes = 0;
         o->add_gap(o->arg, bytes, &o->waiting);
@@ -46,7 +46,7 @@ static void push(struct outflow *o)
 
 static void on_ready(uv_poll_t *poll_handle, int status, int events)
 {
-    struct outflow *o = poll_handle->data;
+    struct async_stdout *o = poll_handle->data;
     struct epoll_event event = {0};
     (void)status;
     (void)events;
@@ -57,7 +57,7 @@ static void on_ready(uv_poll_t *poll_handle, int status, int events)
         (void)uv_poll_stop(poll_handle);
 }
 
-void outflow_open(struct outflow *o, uv_loop_t *loop)
+void async_stdout_open(struct async_stdout *o, uv_loop_t *loop)
 {
     struct epoll_event event = {0};
     o->waiting = BUF_INIT;
@@ -73,16 +73,16 @@ void outflow_open(struct outflow *o, uv_loop_t *loop)
     (void)uv_poll_start(&o->poll, UV_READABLE, on_ready);
 }
 
-void outflow_add(struct outflow *o, struct bytes lines)
+void async_stdout_add(struct async_stdout *o, struct bytes lines)
 {
-    if (o->dropped_bytes > 0 || o->waiting.size + lines.size > OUTFLOW_BYTES_MAX)
+    if (o->dropped_bytes > 0 || o->waiting.size + lines.size > ASYNC_STDOUT_BYTES_MAX)
         o->dropped_bytes += lines.size;
     else
         buf_add(&o->waiting, lines.data, lines.size);
     push(o);
 }
 
-void outflow_close(struct outflow *o)
+void async_stdout_close(struct async_stdout *o)
 {
     push(o);
     if (o->watcher >= 0) {

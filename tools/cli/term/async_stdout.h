@@ -11,9 +11,9 @@
 #include <stdbool.h>
 #include <uv.h>
 
-#define OUTFLOW_BYTES_MAX (1u << 20)
+#define ASYNC_STDOUT_BYTES_MAX (1u << 20)
 
-struct outflow {
+struct async_stdout {
     struct buf waiting;
     uint64_t dropped_bytes; /* Bytes dropped and not yet reported. */
     int watcher;            /* epoll descriptor that watches stdout; -1 if stdout never blocks. */
@@ -27,12 +27,12 @@ struct outflow {
 };
 
 /* Start the writer.  The caller sets add_gap and arg first. */
-void outflow_open(struct outflow *o, uv_loop_t *loop);
+void async_stdout_open(struct async_stdout *o, uv_loop_t *loop);
 
 /* Queue complete lines for output. */
-void outflow_add(struct outflow *o, struct bytes lines);
+void async_stdout_add(struct async_stdout *o, struct bytes lines);
 
 /* Write as much buffered output as possible without blocking, and close the writer. */
-void outflow_close(struct outflow *o);
+void async_stdout_close(struct async_stdout *o);
 
 #endif

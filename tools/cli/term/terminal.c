@@ -13,18 +13,18 @@
 #define BEGIN "\x1b[?1049h\x1b[?25l\x1b[?7l\x1b[H\x1b[2J"
 #define END   "\x1b[m\x1b[?7h\x1b[?25h\x1b[?1049l"
 
-#define LAST_WORD_MS 1000 /* Timeout for flushing to a terminal that accepts no output. */
+#define FLUSH_TIMEOUT_MS 1000 /* Timeout for flushing to a terminal that accepts no output. */
 
 static void on_ready(uv_poll_t *poll_handle, int status, int events);
 
-bool terminal_is_there(void)
+bool terminal_is_available(void)
 {
     const char *type = getenv("TERM");
     return isatty(STDOUT_FILENO) == 1 && type != NULL && type[0] != '\0' &&
            strcmp(type, "dumb") != 0;
 }
 
-/* ---- Writing --------------------------------------------------------------------------- */
+/* ---- Writing --------------------------------------------------------------------------------- */
 
 static void flush(struct terminal *t)
 {
@@ -41,12 +41,12 @@ static void flush(struct terminal *t)
                         on_ready); /* Cannot fail on an initialized handle. */
 }
 
-/* Flush all output, blocking for up to LAST_WORD_MS at a time. */
+/* Flush all output, blocking for up to FLUSH_TIMEOUT_MS at a time. */
 static void flush_whole(struct terminal *t)
 {
     struct pollfd p = {.fd = t->fd, .events = POLLOUT};
     flush(t);
-    while (!t->ended && t->out.size > 0 && poll(&p, 1, LAST_WORD_MS) == 1)
+    while (!t->ended && t->out.size > 0 && poll(&p, 1, FLUSH_TIMEOUT_MS) == 1)
         flush(t);
 }
 
@@ -55,7 +55,7 @@ bool terminal_is_ready(const struct terminal *t)
     return t->out.size == 0 && !t->ended;
 }
 
-void terminal_forget(struct terminal *t)
+void terminal_invalidate(struct terminal *t)
 {
     for (unsigned i = 0; i < t->n_shown; i++)
         free(t->shown[i]);
@@ -67,7 +67,7 @@ void terminal_forget(struct terminal *t)
 void terminal_draw(struct terminal *t, const struct buf *lines)
 {
     if (t->n_shown != t->height) {
-        terminal_forget(t);
+        terminal_invalidate(t);
         t->shown = xcalloc(t->height, sizeof(char *));
         t->n_shown = t->height;
         buf_printf(&t->out, "\x1b[2J");
@@ -86,7 +86,7 @@ void terminal_draw(struct terminal *t, const struct buf *lines)
     flush(t);
 }
 
-/* ---- Reading --------------------------------------------------------------------------- */
+/* ---- Reading --------------------------------------------------------------------------------- */
 
 static void read_keys(struct terminal *t)
 {
@@ -124,7 +124,7 @@ static void on_ready(uv_poll_t *poll_handle, int status, int events)
     }
 }
 
-/* ---- Terminal modes and signals ------------------------------------------------------------ */
+/* ---- Terminal modes and signals -------------------------------------------------------------- */
 
 static void measure(struct terminal *t)
 {
@@ -144,16 +144,16 @@ static void set_raw(const struct terminal *t)
     (void)tcsetattr(t->fd, TCSANOW, &raw); /* On failure, input stays line-buffered. */
 }
 
-static void take(struct terminal *t)
+static void enter_full_screen(struct terminal *t)
 {
     set_raw(t);
     buf_printf(&t->out, BEGIN);
-    terminal_forget(t);
+    terminal_invalidate(t);
     measure(t);
     flush(t);
 }
 
-static void give_back(struct terminal *t)
+static void restore(struct terminal *t)
 {
     /* Resume output that Ctrl-S has stopped.  TCOON only undoes TCOOFF, so both are needed. */
     (void)tcflow(t->fd, TCOOFF);
@@ -168,7 +168,7 @@ static void on_resized(uv_signal_t *handle, int number)
     struct terminal *t = handle->data;
     (void)number;
     measure(t);
-    terminal_forget(t);
+    terminal_invalidate(t);
     t->on_change(t->arg);
 }
 
@@ -177,9 +177,9 @@ static void on_stopped(uv_signal_t *handle, int number)
 {
     struct terminal *t = handle->data;
     (void)number;
-    give_back(t);
+    restore(t);
     (void)raise(SIGSTOP);
-    take(t);
+    enter_full_screen(t);
     t->on_change(t->arg);
 }
 
@@ -189,12 +189,12 @@ static void on_continued(uv_signal_t *handle, int number)
     struct terminal *t = handle->data;
     (void)number;
     set_raw(t);
-    terminal_forget(t);
+    terminal_invalidate(t);
     t->on_change(t->arg);
 }
 
 /* Handle SIGHUP and SIGQUIT (Ctrl-\), so that the terminal is restored before the program exits. */
-static void on_told_to_end(uv_signal_t *handle, int number)
+static void on_exit_signal(uv_signal_t *handle, int number)
 {
     const struct terminal *t = handle->data;
     (void)number;
@@ -224,15 +224,15 @@ int terminal_open(struct terminal *t, uv_loop_t *loop)
     watch_signal(&t->resized, t, on_resized, SIGWINCH);
     watch_signal(&t->stopped, t, on_stopped, SIGTSTP);
     watch_signal(&t->continued, t, on_continued, SIGCONT);
-    watch_signal(&t->closed, t, on_told_to_end, SIGHUP);
-    watch_signal(&t->quit, t, on_told_to_end, SIGQUIT);
-    take(t);
+    watch_signal(&t->closed, t, on_exit_signal, SIGHUP);
+    watch_signal(&t->quit, t, on_exit_signal, SIGQUIT);
+    enter_full_screen(t);
     return 0;
 }
 
 void terminal_close(struct terminal *t)
 {
-    give_back(t);
+    restore(t);
     uv_close((uv_handle_t *)&t->poll, NULL);
     uv_close((uv_handle_t *)&t->resized, NULL);
     uv_close((uv_handle_t *)&t->stopped, NULL);
@@ -240,6 +240,6 @@ void terminal_close(struct terminal *t)
     uv_close((uv_handle_t *)&t->closed, NULL);
     uv_close((uv_handle_t *)&t->quit, NULL);
     (void)close(t->fd);
-    terminal_forget(t);
+    terminal_invalidate(t);
     buf_deinit(&t->out);
 }

@@ -36,7 +36,7 @@ struct terminal {
 };
 
 /* Return true if stdout is a terminal that supports full-screen output. */
-bool terminal_is_there(void);
+bool terminal_is_available(void);
 
 /* Enter full-screen mode.  The caller sets the callbacks first.  Return: 0 or a negative errno. */
 int terminal_open(struct terminal *t, uv_loop_t *loop);
@@ -48,7 +48,7 @@ bool terminal_is_ready(const struct terminal *t);
 void terminal_draw(struct terminal *t, const struct buf *lines);
 
 /* Discard the cached screen contents, so that the next frame is drawn in full. */
-void terminal_forget(struct terminal *t);
+void terminal_invalidate(struct terminal *t);
 
 /* Restore the terminal to its original state and close it. */
 void terminal_close(struct terminal *t);

@@ -8,9 +8,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* ---- Holders and waiters ------------------------------------------------------------------- */
+/* ---- Holders and waiters --------------------------------------------------------------------- */
 
-static struct board_party *party_find(struct board_parties *list, uint64_t a, uint64_t b)
+static struct board_party *party_find(struct top_parties *list, uint64_t a, uint64_t b)
 {
     struct board_party *p;
     TAILQ_FOREACH(p, list, link)
@@ -21,7 +21,7 @@ static struct board_party *party_find(struct board_parties *list, uint64_t a, ui
     return NULL;
 }
 
-static void party_drop(struct board_parties *list, unsigned *n, struct board_party *p)
+static void party_drop(struct top_parties *list, unsigned *n, struct board_party *p)
 {
     if (p == NULL)
         return;
@@ -32,8 +32,8 @@ static void party_drop(struct board_parties *list, unsigned *n, struct board_par
 }
 
 /* Insert a holder or waiter.  It replaces the entry with the same key, or is appended. */
-static struct board_party *party_set(struct board *b,
-                                     struct board_parties *list,
+static struct board_party *party_set(struct top_model *b,
+                                     struct top_parties *list,
                                      unsigned *n,
                                      const uint64_t key[2],
                                      struct bytes owner,
@@ -44,7 +44,7 @@ static struct board_party *party_set(struct board *b,
     p->key[0] = key[0];
     p->key[1] = key[1];
     p->round = b->round;
-    p->told_ms = now_ms;
+    p->updated_ms = now_ms;
     p->size = owner.size;
     if (owner.size > 0)
         memcpy(p->owner, owner.data, owner.size);
@@ -57,14 +57,14 @@ static struct board_party *party_set(struct board *b,
     return p;
 }
 
-static void parties_clear(struct board_parties *list, unsigned *n)
+static void parties_clear(struct top_parties *list, unsigned *n)
 {
     while (!TAILQ_EMPTY(list))
         party_drop(list, n, TAILQ_FIRST(list));
 }
 
 /* Remove the entries that were not updated in listing `round`. */
-static void parties_sweep(struct board_parties *list, unsigned *n, unsigned round)
+static void parties_sweep(struct top_parties *list, unsigned *n, unsigned round)
 {
     struct board_party *p = TAILQ_FIRST(list), *next;
     for (; p != NULL; p = next) {
@@ -74,15 +74,15 @@ static void parties_sweep(struct board_parties *list, unsigned *n, unsigned roun
     }
 }
 
-/* ---- Locks ----------------------------------------------------------------------------- */
+/* ---- Locks ----------------------------------------------------------------------------------- */
 
-void board_init(struct board *b, struct bytes prefix)
+void board_init(struct top_model *b, struct bytes prefix)
 {
-    *b = (struct board){.prefix = prefix};
-    TAILQ_INIT(&b->unsure);
+    *b = (struct top_model){.prefix = prefix};
+    TAILQ_INIT(&b->stale);
 }
 
-static struct board_lock *lock_find(struct board *b, struct bytes path)
+static struct board_lock *lock_find(struct top_model *b, struct bytes path)
 {
     struct board_lock *l = NULL;
     if (b->locks != NULL)
@@ -90,7 +90,7 @@ static struct board_lock *lock_find(struct board *b, struct bytes path)
     return l;
 }
 
-static struct board_lock *lock_at(struct board *b, struct bytes path)
+static struct board_lock *lock_at(struct top_model *b, struct bytes path)
 {
     struct board_lock *l = lock_find(b, path);
     if (l != NULL)
@@ -109,18 +109,18 @@ static struct board_lock *lock_at(struct board *b, struct bytes path)
     return l;
 }
 
-static void set_unsure(struct board *b, struct board_lock *l, bool unsure)
+static void set_stale(struct top_model *b, struct board_lock *l, bool stale)
 {
-    if (unsure && !l->is_unsure)
-        TAILQ_INSERT_TAIL(&b->unsure, l, unsure);
-    if (!unsure && l->is_unsure)
-        TAILQ_REMOVE(&b->unsure, l, unsure);
-    l->is_unsure = unsure;
+    if (stale && !l->is_stale)
+        TAILQ_INSERT_TAIL(&b->stale, l, stale);
+    if (!stale && l->is_stale)
+        TAILQ_REMOVE(&b->stale, l, stale);
+    l->is_stale = stale;
 }
 
-static void lock_free(struct board *b, struct board_lock *l)
+static void lock_free(struct top_model *b, struct board_lock *l)
 {
-    set_unsure(b, l, false);
+    set_stale(b, l, false);
     parties_clear(&l->holds, &l->n_holds);
     parties_clear(&l->waiters, &l->n_waiters);
     assert(b->locks != NULL); /* The table contains `l`. */
@@ -128,7 +128,7 @@ static void lock_free(struct board *b, struct board_lock *l)
     free(l);
 }
 
-void board_deinit(struct board *b)
+void board_deinit(struct top_model *b)
 {
     for (size_t i = 0; i < b->n_by_name + b->n_fresh; i++)
         lock_free(b, b->by_name[i]);
@@ -138,17 +138,17 @@ void board_deinit(struct board *b)
 /* Advance the lock's grant counters, clearing those older than a minute. */
 static void turn(struct board_lock *l, uint64_t now_ms)
 {
-    uint64_t slot = now_ms / BOARD_SLOT_MS;
-    for (unsigned i = 0; i < BOARD_SLOTS && l->slot < slot; i++)
-        l->taken[++l->slot % BOARD_SLOTS] = 0;
+    uint64_t slot = now_ms / TOP_MODEL_SLOT_MS;
+    for (unsigned i = 0; i < TOP_MODEL_SLOTS && l->slot < slot; i++)
+        l->taken[++l->slot % TOP_MODEL_SLOTS] = 0;
     if (l->slot < slot)
         l->slot = slot;
 }
 
-/* ---- Events ---------------------------------------------------------------------------- */
+/* ---- Events ---------------------------------------------------------------------------------- */
 
 static struct board_party *
-on_granted(struct board *b, struct board_lock *l, const Hf__Event *e, uint64_t now_ms)
+on_granted(struct top_model *b, struct board_lock *l, const Hf__Event *e, uint64_t now_ms)
 {
     const uint64_t key[2] = {e->token, e->start};
     struct board_party *p = party_set(b, &l->holds, &l->n_holds, key, pack_bytes(e->owner), now_ms);
@@ -162,7 +162,8 @@ on_granted(struct board *b, struct board_lock *l, const Hf__Event *e, uint64_t n
     return p;
 }
 
-static void on_queued(struct board *b, struct board_lock *l, const Hf__Event *e, uint64_t now_ms)
+static void
+on_queued(struct top_model *b, struct board_lock *l, const Hf__Event *e, uint64_t now_ms)
 {
     const uint64_t key[2] = {e->session_id, e->seq};
     struct board_party *p =
@@ -179,7 +180,7 @@ static void on_renewed(struct board_lock *l, const Hf__Event *e, uint64_t now_ms
         p->ends_ms = now_ms + (e->deadline_ns - e->stamp_ns) / 1000000;
 }
 
-static bool is_shown(const struct board *b, struct bytes path)
+static bool is_shown(const struct top_model *b, struct bytes path)
 {
     return path.size > 0 && !event_path_is_removed(path) && path.size >= b->prefix.size &&
            memcmp(path.data, b->prefix.data, b->prefix.size) == 0;
@@ -187,7 +188,7 @@ static bool is_shown(const struct board *b, struct bytes path)
 
 /* A hold has moved to another name.  Waiters may have followed it without an event of their own, so
  * both locks are queried again if there were any. */
-static void on_renamed(struct board *b, const Hf__Event *e, uint64_t now_ms)
+static void on_renamed(struct top_model *b, const Hf__Event *e, uint64_t now_ms)
 {
     struct board_lock *from = lock_find(b, pack_bytes(e->path));
     struct board_party *old = from != NULL ? party_find(&from->holds, e->token, e->start) : NULL;
@@ -196,17 +197,17 @@ static void on_renamed(struct board *b, const Hf__Event *e, uint64_t now_ms)
         party_drop(&from->holds, &from->n_holds, old);
     bool had_waiters = from != NULL && from->n_waiters + from->more_waiters > 0;
     if (had_waiters)
-        set_unsure(b, from, true);
+        set_stale(b, from, true);
     if (!is_shown(b, pack_bytes(e->path2)))
         return;
     struct board_lock *to = lock_at(b, pack_bytes(e->path2));
     on_granted(b, to, e, now_ms)->since_wall_ms = since_wall_ms;
     if (had_waiters || from == NULL) /* The waiters of a lock outside the prefix are unknown. */
-        set_unsure(b, to, true);
+        set_stale(b, to, true);
 }
 
 /* Invalidate a lock's cached notes after a write to a note or to the file that supplies one. */
-static void on_noted(struct board *b, const Hf__Event *e)
+static void on_noted(struct top_model *b, const Hf__Event *e)
 {
     struct board_lock *l = lock_find(b, pack_bytes(e->path));
     struct board_party *p;
@@ -216,20 +217,20 @@ static void on_noted(struct board *b, const Hf__Event *e)
     p->is_noted = false;
 }
 
-bool board_want_notes(struct board *b, struct board_lock *l, uint64_t now_ms)
+bool board_want_notes(struct top_model *b, struct board_lock *l, uint64_t now_ms)
 {
     const struct board_party *p;
     TAILQ_FOREACH(p, &l->holds, link)
     {
-        if (!p->is_noted && now_ms - p->told_ms >= BOARD_NOTE_MS && !l->is_unsure) {
-            set_unsure(b, l, true);
+        if (!p->is_noted && now_ms - p->updated_ms >= BOARD_NOTE_MS && !l->is_stale) {
+            set_stale(b, l, true);
             return true;
         }
     }
     return false;
 }
 
-void board_event(struct board *b, const Hf__Event *e, uint64_t now_ms, bool again)
+void board_event(struct top_model *b, const Hf__Event *e, uint64_t now_ms, bool replay)
 {
     if (e->type == WIRE_EFFECT_RENAMED)
         on_renamed(b, e, now_ms);
@@ -243,7 +244,7 @@ void board_event(struct board *b, const Hf__Event *e, uint64_t now_ms, bool agai
     case WIRE_EFFECT_GRANTED:
         (void)on_granted(b, l, e, now_ms);
         turn(l, now_ms);
-        l->taken[l->slot % BOARD_SLOTS] += again ? 0 : 1;
+        l->taken[l->slot % TOP_MODEL_SLOTS] += replay ? 0 : 1;
         break;
     case WIRE_EFFECT_QUEUED:
         on_queued(b, l, e, now_ms);
@@ -262,12 +263,12 @@ void board_event(struct board *b, const Hf__Event *e, uint64_t now_ms, bool agai
     }
     bool is_part = e->start != 0 || e->end_inverted != 0;
     if (is_part || e->type == WIRE_EFFECT_CONVERTED || l->more_holds + l->more_waiters > 0)
-        set_unsure(b, l, true);
+        set_stale(b, l, true);
 }
 
-/* ---- Listings ------------------------------------------------------------------------------ */
+/* ---- Listings -------------------------------------------------------------------------------- */
 
-static void add_hold(struct board *b, struct board_lock *l, const Hf__Hold *h, uint64_t now_ms)
+static void add_hold(struct top_model *b, struct board_lock *l, const Hf__Hold *h, uint64_t now_ms)
 {
     const uint64_t key[2] = {h->token, h->start};
     struct board_party *p = party_set(b, &l->holds, &l->n_holds, key, pack_bytes(h->owner), now_ms);
@@ -283,7 +284,8 @@ static void add_hold(struct board *b, struct board_lock *l, const Hf__Hold *h, u
     }
 }
 
-static void add_waiter(struct board *b, struct board_lock *l, const Hf__Waiter *w, uint64_t now_ms)
+static void
+add_waiter(struct top_model *b, struct board_lock *l, const Hf__Waiter *w, uint64_t now_ms)
 {
     const uint64_t key[2] = {w->session_id, w->seq};
     struct board_party *p =
@@ -293,13 +295,13 @@ static void add_waiter(struct board *b, struct board_lock *l, const Hf__Waiter *
     p->limit = w->limit;
 }
 
-void board_node(struct board *b, const Hf__Node *node, uint64_t now_ms)
+void board_node(struct top_model *b, const Hf__Node *node, uint64_t now_ms)
 {
     struct board_lock *l = lock_find(b, pack_bytes(node->path));
     if (node->path.len == 0 || (l == NULL && node->n_holds == 0 && node->waiters_total == 0))
         return; /* Ignore the root, and directories and files that are not locked. */
     l = lock_at(b, pack_bytes(node->path));
-    set_unsure(b, l, false);
+    set_stale(b, l, false);
     parties_clear(&l->holds, &l->n_holds);
     parties_clear(&l->waiters, &l->n_waiters);
     for (size_t i = 0; i < node->n_holds; i++)
@@ -309,15 +311,15 @@ void board_node(struct board *b, const Hf__Node *node, uint64_t now_ms)
     l->more_holds = node->holds_total > l->n_holds ? node->holds_total - l->n_holds : 0;
     l->more_waiters = node->waiters_total > l->n_waiters ? node->waiters_total - l->n_waiters : 0;
     if (node->waiters_total > 0 && node->n_waiters == 0)
-        set_unsure(b, l, true); /* The response omitted the waiters. */
+        set_stale(b, l, true); /* The response omitted the waiters. */
 }
 
-void board_list_begin(struct board *b)
+void board_list_begin(struct top_model *b)
 {
     b->round++;
 }
 
-void board_list_end(struct board *b)
+void board_list_end(struct top_model *b)
 {
     for (size_t i = 0; i < b->n_by_name + b->n_fresh; i++) {
         struct board_lock *l = b->by_name[i];
@@ -328,7 +330,7 @@ void board_list_end(struct board *b)
     }
 }
 
-/* ---- Sorting ------------------------------------------------------------------------------- */
+/* ---- Sorting --------------------------------------------------------------------------------- */
 
 static int compare_names(const void *a, const void *b)
 {
@@ -338,7 +340,7 @@ static int compare_names(const void *a, const void *b)
 }
 
 /* Binary-search the sorted part of by_name, starting at `from`, for the position of `lock`. */
-static size_t place_of(const struct board *b, size_t from, struct board_lock *const *lock)
+static size_t place_of(const struct top_model *b, size_t from, struct board_lock *const *lock)
 {
     size_t to = b->n_by_name;
     while (from < to) {
@@ -352,7 +354,7 @@ static size_t place_of(const struct board *b, size_t from, struct board_lock *co
 }
 
 /* Merge the new locks into the sorted array.  They are few, so each is placed by binary search. */
-static void merge(struct board *b)
+static void merge(struct top_model *b)
 {
     struct board_lock **fresh = b->by_name + b->n_by_name;
     if (b->n_fresh == 0)
@@ -374,18 +376,18 @@ static void merge(struct board *b)
     b->n_fresh = 0;
 }
 
-static void count(struct board *b, struct board_lock *l, uint64_t now_ms)
+static void count(struct top_model *b, struct board_lock *l, uint64_t now_ms)
 {
     turn(l, now_ms);
     l->n_taken = 0;
-    for (unsigned i = 0; i < BOARD_SLOTS; i++)
+    for (unsigned i = 0; i < TOP_MODEL_SLOTS; i++)
         l->n_taken += l->taken[i];
     b->n_held += l->n_holds > 0;
     b->n_waiting += l->n_waiters + l->more_waiters;
     b->n_taken += l->n_taken;
 }
 
-void board_refresh(struct board *b, uint64_t now_ms)
+void board_refresh(struct top_model *b, uint64_t now_ms)
 {
     size_t n = 0;
     merge(b);
@@ -393,7 +395,7 @@ void board_refresh(struct board *b, uint64_t now_ms)
     for (size_t i = 0; i < b->n_by_name; i++) {
         struct board_lock *l = b->by_name[i];
         count(b, l, now_ms);
-        if (l->n_holds + l->n_waiters + l->n_taken == 0 && !l->is_unsure) {
+        if (l->n_holds + l->n_waiters + l->n_taken == 0 && !l->is_stale) {
             lock_free(b, l);
             continue;
         }

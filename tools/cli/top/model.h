@@ -26,8 +26,8 @@
 #include <sys/queue.h>
 #include <uthash.h>
 
-#define BOARD_SLOTS   12u /* Number of grant counters that cover one minute. */
-#define BOARD_SLOT_MS 5000u
+#define TOP_MODEL_SLOTS   12u /* Number of grant counters that cover one minute. */
+#define TOP_MODEL_SLOT_MS 5000u
 
 /* Minimum age of a hold before its note is fetched.  This spares the cluster queries about locks
  * that change hands faster than a user can read. */
@@ -38,9 +38,9 @@ struct board_party {
     TAILQ_ENTRY(board_party) link;
     uint64_t key[2]; /* Hold: token and first byte.  Waiter: session ID and sequence number. */
     uint64_t since_wall_ms;
-    uint64_t ends_ms; /* Expiry in CLOCK_BOOTTIME; 0 for a session-bound hold or a waiter. */
-    uint64_t told_ms; /* CLOCK_BOOTTIME of the last update. */
-    char *note;       /* Owned, NUL-terminated, untrusted note of a hold; NULL = none. */
+    uint64_t ends_ms;    /* Expiry in CLOCK_BOOTTIME; 0 for a session-bound hold or a waiter. */
+    uint64_t updated_ms; /* CLOCK_BOOTTIME of the last update. */
+    char *note;          /* Owned, NUL-terminated, untrusted note of a hold; NULL = none. */
     size_t note_size;
     bool is_noted; /* `note` is up to date. */
     uint32_t mode;
@@ -49,32 +49,32 @@ struct board_party {
     size_t size;    /* Length of `owner`. */
     char owner[];   /* NUL-terminated and untrusted. */
 };
-TAILQ_HEAD(board_parties, board_party);
+TAILQ_HEAD(top_parties, board_party);
 
 struct board_lock {
-    struct board_parties holds;
-    struct board_parties waiters; /* In queue order. */
+    struct top_parties holds;
+    struct top_parties waiters; /* In queue order. */
     unsigned n_holds;
     unsigned n_waiters;
     uint64_t more_holds; /* Holds not listed; the cluster returns at most 1000. */
     uint64_t more_waiters;
-    uint32_t taken[BOARD_SLOTS]; /* Grants in each slot of the last minute. */
-    uint32_t n_taken;            /* Sum of `taken` at the last board_refresh(). */
-    uint64_t slot;               /* Number of the latest slot. */
-    bool is_unsure;
-    TAILQ_ENTRY(board_lock) unsure; /* Link in the list of stale locks. */
+    uint32_t taken[TOP_MODEL_SLOTS]; /* Grants in each slot of the last minute. */
+    uint32_t n_taken;                /* Sum of `taken` at the last board_refresh(). */
+    uint64_t slot;                   /* Number of the latest slot. */
+    bool is_stale;
+    TAILQ_ENTRY(board_lock) stale; /* Link in the list of stale locks. */
     UT_hash_handle hh;
     size_t size; /* Length of `path`. */
     char path[]; /* NUL-terminated. */
 };
 
-struct board {
-    struct bytes prefix;             /* Borrowed: only locks with this prefix are tracked. */
-    struct board_lock *locks;        /* Hash table keyed by path. */
-    TAILQ_HEAD(, board_lock) unsure; /* Locks that must be queried again. */
-    struct board_lock **by_name;     /* Owned. */
-    size_t n_by_name;                /* Number of sorted entries at the start of by_name. */
-    size_t n_fresh;                  /* Number of unsorted entries after the sorted ones. */
+struct top_model {
+    struct bytes prefix;            /* Borrowed: only locks with this prefix are tracked. */
+    struct board_lock *locks;       /* Hash table keyed by path. */
+    TAILQ_HEAD(, board_lock) stale; /* Locks that must be queried again. */
+    struct board_lock **by_name;    /* Owned. */
+    size_t n_by_name;               /* Number of sorted entries at the start of by_name. */
+    size_t n_fresh;                 /* Number of unsorted entries after the sorted ones. */
     size_t n_alloc;
     unsigned round; /* Number of full listings started. */
     /* Totals at the last board_refresh(). */
@@ -84,29 +84,29 @@ struct board {
 };
 
 /* Initialize an empty model.  `prefix` must outlive it. */
-void board_init(struct board *b, struct bytes prefix);
-void board_deinit(struct board *b);
+void board_init(struct top_model *b, struct bytes prefix);
+void board_deinit(struct top_model *b);
 
 /* Apply an event to the model.
  *
- * @again: the event is being replayed after a query, so a grant is not counted twice. */
-void board_event(struct board *b, const Hf__Event *event, uint64_t now_ms, bool again);
+ * @replay: the event is being replayed after a query, so a grant is not counted twice. */
+void board_event(struct top_model *b, const Hf__Event *event, uint64_t now_ms, bool replay);
 
 /* Replace a lock's state with an entry from a listing or query.  The caller must then replay the
  * events received since the request was sent. */
-void board_node(struct board *b, const Hf__Node *node, uint64_t now_ms);
+void board_node(struct top_model *b, const Hf__Node *node, uint64_t now_ms);
 
 /* Mark a lock stale if a hold older than BOARD_NOTE_MS has an unknown note.
  *
  * Return: true if this call marked the lock. */
-bool board_want_notes(struct board *b, struct board_lock *l, uint64_t now_ms);
+bool board_want_notes(struct top_model *b, struct board_lock *l, uint64_t now_ms);
 
 /* Begin and end a full listing.  The end removes holders and waiters that neither the listing nor
  * an event has mentioned since the beginning. */
-void board_list_begin(struct board *b);
-void board_list_end(struct board *b);
+void board_list_begin(struct top_model *b);
+void board_list_end(struct top_model *b);
 
 /* Sort the locks by name, update the totals, and drop locks that have been idle for a minute. */
-void board_refresh(struct board *b, uint64_t now_ms);
+void board_refresh(struct top_model *b, uint64_t now_ms);
 
 #endif

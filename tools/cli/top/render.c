@@ -12,7 +12,7 @@
 #define PARTIES_MAX 3u  /* Holders, and waiters, shown per lock when several locks are listed. */
 #define NOTED_MIN   40u /* Width that names need before notes get a third of it. */
 
-/* ---- Rows ------------------------------------------------------------------------------ */
+/* ---- Rows ------------------------------------------------------------------------------------ */
 
 enum top_column {
     COLUMN_LOCK,
@@ -43,9 +43,9 @@ void top_write_span(uint64_t ms, char out[32])
 }
 
 static void
-fill_party(struct top_row *r, const struct board_party *p, const struct top_news *news, bool waits)
+fill_party(struct top_row *r, const struct board_party *p, const struct top_news *info, bool waits)
 {
-    uint64_t now = news->now_ms, wall = news->wall_ms;
+    uint64_t now = info->now_ms, wall = info->wall_ms;
     r->who = bytes_of(p->owner, p->size);
     r->note = bytes_of(p->note, p->note_size);
     r->waits = waits;
@@ -75,13 +75,13 @@ visit_more(const struct board_lock *l, bool waits, size_t n, top_row_fn visit, v
 
 /* Visit the rows for up to `max` holders or waiters.  Return: false if the visitor stopped. */
 static bool visit_parties(const struct board_lock *l,
-                          const struct top_news *news,
+                          const struct top_news *info,
                           bool waits,
                           size_t max,
                           top_row_fn visit,
                           void *arg)
 {
-    const struct board_parties *list = waits ? &l->waiters : &l->holds;
+    const struct top_parties *list = waits ? &l->waiters : &l->holds;
     size_t known = waits ? l->n_waiters : l->n_holds, done = 0;
     size_t n = known + (waits ? l->more_waiters : l->more_holds);
     const struct board_party *p;
@@ -90,7 +90,7 @@ static bool visit_parties(const struct board_lock *l,
         struct top_row r = {.lock = l};
         if (done == max && n > max + 1) /* Show the entry itself instead of "and 1 more". */
             return visit_more(l, waits, n - max, visit, arg);
-        fill_party(&r, p, news, waits);
+        fill_party(&r, p, info, waits);
         if (!waits && done == 0)
             (void)snprintf(r.texts[COLUMN_TAKEN], 32, "%5u", l->n_taken);
         if (!visit(arg, &r))
@@ -101,7 +101,7 @@ static bool visit_parties(const struct board_lock *l,
 }
 
 static bool visit_lock(const struct board_lock *l,
-                       const struct top_news *news,
+                       const struct top_news *info,
                        size_t max,
                        top_row_fn visit,
                        void *arg)
@@ -113,13 +113,13 @@ static bool visit_lock(const struct board_lock *l,
         if (!visit(arg, &r))
             return false;
     }
-    return visit_parties(l, news, false, max, visit, arg) &&
-           visit_parties(l, news, true, max, visit, arg);
+    return visit_parties(l, info, false, max, visit, arg) &&
+           visit_parties(l, info, true, max, visit, arg);
 }
 
-/* ---- Frames -------------------------------------------------------------------------------- */
+/* ---- Frames ---------------------------------------------------------------------------------- */
 
-struct top_picture {
+struct top_frame {
     struct top_view *view;
     size_t widths[COLUMNS]; /* 0 = the column is hidden. */
     struct buf *lines;
@@ -129,7 +129,7 @@ struct top_picture {
 };
 
 /* Choose the column widths, hiding the least useful columns until the names fit. */
-static void fit_columns(struct top_picture *p, size_t width)
+static void fit_columns(struct top_frame *p, size_t width)
 {
     static const enum top_column first_to_go[] = {COLUMN_TAKEN, COLUMN_FOR, COLUMN_STATE,
                                                   COLUMN_LEFT};
@@ -152,7 +152,7 @@ static void fit_columns(struct top_picture *p, size_t width)
 }
 
 static void
-add_cell(const struct top_picture *p, struct buf *out, enum top_column c, struct bytes text)
+add_cell(const struct top_frame *p, struct buf *out, enum top_column c, struct bytes text)
 {
     if (p->widths[c] == 0)
         return;
@@ -163,7 +163,7 @@ add_cell(const struct top_picture *p, struct buf *out, enum top_column c, struct
 
 static bool draw_row(void *arg, const struct top_row *row)
 {
-    struct top_picture *p = arg;
+    struct top_frame *p = arg;
     if (p->skip > 0) {
         p->skip--;
         return true;
@@ -199,7 +199,7 @@ draw_text(struct buf *out, size_t width, const char *attribute, const char *form
     buf_deinit(&text);
 }
 
-static void draw_nothing(const struct top_view *v, struct top_picture *p, size_t width)
+static void draw_nothing(const struct top_view *v, struct top_frame *p, size_t width)
 {
     if (p->n == p->max)
         return;
@@ -210,7 +210,7 @@ static void draw_nothing(const struct top_view *v, struct top_picture *p, size_t
         draw_text(&p->lines[p->n++], width, "", "Nobody holds a lock here.");
 }
 
-static void draw_locks(struct top_view *v, struct top_picture *p, const struct top_news *news)
+static void draw_locks(struct top_view *v, struct top_frame *p, const struct top_news *info)
 {
     bool alone = v->n == 1;
     size_t rows = alone ? v->order[0]->n_holds + v->order[0]->n_waiters : v->n;
@@ -220,12 +220,12 @@ static void draw_locks(struct top_view *v, struct top_picture *p, const struct t
         return;
     p->skip = alone ? v->first : 0;
     size_t i = alone ? 0 : v->first, from = i;
-    while (i < v->n && visit_lock(v->order[i], news, alone ? SIZE_MAX : PARTIES_MAX, draw_row, p))
+    while (i < v->n && visit_lock(v->order[i], info, alone ? SIZE_MAX : PARTIES_MAX, draw_row, p))
         i++;
     v->n_seen = alone ? p->max : i - from;
 }
 
-static void draw_help(struct top_picture *p, size_t width)
+static void draw_help(struct top_frame *p, size_t width)
 {
     static const char *const texts[] = {
         "TAKEN  how often the lock was taken in the last minute",
@@ -266,40 +266,40 @@ static void draw_foot(const struct top_view *v, struct buf *out, size_t width)
 }
 
 static void
-draw_counts(struct buf *out, size_t width, const struct board *b, const struct top_news *news)
+draw_counts(struct buf *out, size_t width, const struct top_model *b, const struct top_news *info)
 {
     char span[32];
     struct buf text = BUF_INIT;
     if (b->prefix.size > 0)
         buf_printf(&text, "%.*s*   ", (int)b->prefix.size, (const char *)b->prefix.data);
-    top_write_span(news->counted_ms > 1000 ? news->counted_ms : 1000, span);
-    if (news->why[0] != '\0')
-        buf_printf(&text, "%s", news->why);
-    else if (news->reading)
+    top_write_span(info->counted_ms > 1000 ? info->counted_ms : 1000, span);
+    if (info->why[0] != '\0')
+        buf_printf(&text, "%s", info->why);
+    else if (info->reading)
         buf_printf(&text, "reading the locks: %llu so far", (unsigned long long)b->n_held);
     else
         buf_printf(&text, "held: %llu   waiting: %llu   taken in the last %s: %llu",
                    (unsigned long long)b->n_held, (unsigned long long)b->n_waiting,
-                   news->counted_ms < 60000 ? span : "minute", (unsigned long long)b->n_taken);
+                   info->counted_ms < 60000 ? span : "minute", (unsigned long long)b->n_taken);
     draw_text(out, width, "", "%.*s", (int)text.size, (const char *)text.data);
     buf_deinit(&text);
 }
 
 void top_view_draw(struct top_view *v,
-                   const struct board *b,
-                   const struct top_news *news,
+                   const struct top_model *b,
+                   const struct top_news *info,
                    size_t width,
                    size_t height,
                    struct buf *lines)
 {
-    struct top_picture p = {.view = v, .lines = lines};
+    struct top_frame p = {.view = v, .lines = lines};
     for (size_t i = 0; i < height; i++)
         lines[i].size = 0;
     fit_columns(&p, width);
     if (height > 0)
-        draw_text(&lines[p.n++], width, news->alarm ? REVERSED : "", "%s", news->health);
+        draw_text(&lines[p.n++], width, info->alarm ? REVERSED : "", "%s", info->health);
     if (height > 4)
-        draw_counts(&lines[p.n++], width, b, news);
+        draw_counts(&lines[p.n++], width, b, info);
     if (height > 3) {
         struct buf *out = &lines[p.n++], heading = BUF_INIT;
         for (enum top_column c = 0; c < COLUMNS; c++)
@@ -310,15 +310,15 @@ void top_view_draw(struct top_view *v,
     p.max = height > 2 ? height - 1 : height;
     if (v->helping)
         draw_help(&p, width);
-    else if (v->n == 0 && !news->reading)
+    else if (v->n == 0 && !info->reading)
         draw_nothing(v, &p, width);
     else
-        draw_locks(v, &p, news);
+        draw_locks(v, &p, info);
     if (height > 2)
         draw_foot(v, &lines[height - 1], width);
 }
 
-/* ---- Plain text ---------------------------------------------------------------------------- */
+/* ---- Plain text ------------------------------------------------------------------------------ */
 
 /* Add a row to the plain table.  TAKEN is omitted because no grants have been counted yet. */
 static bool print_row(void *arg, const struct top_row *row)
@@ -332,15 +332,17 @@ static bool print_row(void *arg, const struct top_row *row)
     return true;
 }
 
-void top_view_print(const struct top_view *v, const struct board *b, const struct top_news *news)
+void top_view_print(const struct top_view *v,
+                    const struct top_model *b,
+                    const struct top_news *info)
 {
     static const char *const columns[] = {"LOCK", "STATE", "FOR", "LEFT", "WHO", "NOTE"};
     struct table t;
-    (void)printf("%s\nheld: %llu   waiting: %llu\n\n", news->health, (unsigned long long)b->n_held,
+    (void)printf("%s\nheld: %llu   waiting: %llu\n\n", info->health, (unsigned long long)b->n_held,
                  (unsigned long long)b->n_waiting);
     table_init(&t, 6, columns);
     for (size_t i = 0; i < v->n; i++)
-        (void)visit_lock(v->order[i], news, SIZE_MAX, print_row, &t);
+        (void)visit_lock(v->order[i], info, SIZE_MAX, print_row, &t);
     table_print(&t);
     table_deinit(&t);
 }

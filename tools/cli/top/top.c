@@ -14,36 +14,36 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define PAGE          1000
-#define TICK_MS       500
-#define HEALTH_MS     5000
-#define HEALTH_ASK_MS 3000
-#define SILENT_MS     3000 /* Report an outage only after this long, to ignore elections. */
-#define UNSURE_MAX    64   /* Maximum stale locks to query in one batch. */
-#define MINUTE_MS     UINT64_C(60000)
-#define HEALTH_BYTES  128u
-#define ORDER_SHARE   5u /* Sorting may use at most 1/ORDER_SHARE of the time. */
+#define PAGE              1000
+#define TICK_MS           500
+#define HEALTH_MS         5000
+#define HEALTH_TIMEOUT_MS 3000
+#define SILENT_MS         3000 /* Report an outage only after this long, to ignore elections. */
+#define STALE_MAX         64   /* Maximum stale locks to query in one batch. */
+#define MINUTE_MS         UINT64_C(60000)
+#define HEALTH_BYTES      128u
+#define ORDER_SHARE       5u /* Sorting may use at most 1/ORDER_SHARE of the time. */
 
 struct top {
     struct cli *cli;
-    struct follow follow;
-    struct board board;
+    struct subscription subscription;
+    struct top_model model;
     struct top_view view;
     struct terminal terminal;
     struct buf *lines; /* Owned: lines of the current frame. */
     unsigned n_lines;
     uv_timer_t timer;
     struct buf kept; /* Events received during a query, each packed after a struct top_kept. */
-    bool asking;
-    bool changed;         /* The model has changed since the last sort. */
-    bool missed;          /* A full listing is needed. */
-    bool listed;          /* A full listing has completed. */
-    uint64_t again_ms;    /* Earliest time for the next query. */
-    uint64_t begun_ms;    /* Start time; all times in this struct are CLOCK_BOOTTIME. */
-    uint64_t ordered_ms;  /* Time of the last sort. */
-    uint64_t order_ms;    /* Duration of the last sort. */
-    uint64_t health_ms;   /* Time of the last health query. */
-    uint64_t answered_ms; /* Time of the last contact with the cluster. */
+    bool querying;
+    bool changed;        /* The model has changed since the last sort. */
+    bool missed;         /* A full listing is needed. */
+    bool listed;         /* A full listing has completed. */
+    uint64_t retry_ms;   /* Earliest time for the next query. */
+    uint64_t begun_ms;   /* Start time; all times in this struct are CLOCK_BOOTTIME. */
+    uint64_t ordered_ms; /* Time of the last sort. */
+    uint64_t order_ms;   /* Duration of the last sort. */
+    uint64_t health_ms;  /* Time of the last health query. */
+    uint64_t contact_ms; /* Time of the last contact with the cluster. */
     char health[HEALTH_BYTES];
     char why[CLIENT_REASON_BYTES]; /* Why the cluster is unreachable, or "". */
     bool alarm;
@@ -60,15 +60,15 @@ static uint64_t now_ms(void)
     return clock_boot_ns(clock_system()) / NS_PER_MS;
 }
 
-/* ---- Events ---------------------------------------------------------------------------- */
+/* ---- Events ---------------------------------------------------------------------------------- */
 
 static void on_event(void *arg, const Hf__Event *event)
 {
     struct top *t = arg;
     uint64_t now = now_ms();
-    board_event(&t->board, event, now, false);
+    board_event(&t->model, event, now, false);
     t->changed = true;
-    if (t->asking) {
+    if (t->querying) {
         const struct top_kept head = {hf__event__get_packed_size(event), now};
         buf_add(&t->kept, &head, sizeof head);
         pack_add(&t->kept, &event->base);
@@ -86,15 +86,15 @@ static void begin_time(const struct top *t)
     t->cli->end_mono_ns = clock_mono_ns(clock_system()) + t->cli->timeout_ms * NS_PER_MS;
 }
 
-static void ask_begin(struct top *t)
+static void query_begin(struct top *t)
 {
-    t->asking = true;
+    t->querying = true;
     t->kept.size = 0;
     begin_time(t);
 }
 
 /* Replay the events received during a query, because the response may be older than they are. */
-static void ask_end(struct top *t)
+static void query_end(struct top *t)
 {
     struct arena arena;
     struct top_kept head;
@@ -104,16 +104,16 @@ static void ask_end(struct top *t)
         at += sizeof head;
         const Hf__Event *event = (const Hf__Event *)(const void *)pack_parse(
             &arena, &hf__event__descriptor, bytes_of(t->kept.data + at, head.size));
-        board_event(&t->board, event, head.came_ms, true);
+        board_event(&t->model, event, head.came_ms, true);
         arena_reset(&arena);
     }
     arena_deinit(&arena);
     buf_deinit(&t->kept);
-    t->asking = false;
+    t->querying = false;
     t->changed = true;
 }
 
-/* ---- Queries ------------------------------------------------------------------------------- */
+/* ---- Queries --------------------------------------------------------------------------------- */
 
 struct top_page {
     struct top *top;
@@ -124,7 +124,7 @@ struct top_page {
 static void on_node(void *arg, const Hf__Node *node)
 {
     struct top *t = arg;
-    board_node(&t->board, node, now_ms());
+    board_node(&t->model, node, now_ms());
     begin_time(t);
 }
 
@@ -148,41 +148,41 @@ static int load(struct top *t)
     Hf__Query query = HF__QUERY__INIT;
     int status;
     query.what = HF__QUERY__WHAT__LIST_PREFIX;
-    query.path = pack_binary(bytes_str(t->follow.prefix));
+    query.path = pack_binary(bytes_str(t->subscription.prefix));
     query.limit = PAGE;
     t->missed = false;
-    ask_begin(t);
-    board_list_begin(&t->board);
+    query_begin(t);
+    board_list_begin(&t->model);
     do {
         /* The query points into the old cursor; on_page() fills a new one. */
-        struct buf asked = p.after;
+        struct buf pending = p.after;
         p.after = BUF_INIT;
         p.more = false;
-        query.after = pack_binary(bytes_of(asked.data, asked.size));
+        query.after = pack_binary(bytes_of(pending.data, pending.size));
         status = cli_query(t->cli, &query, on_page, &p);
-        buf_deinit(&asked);
+        buf_deinit(&pending);
     } while (status == 0 && p.more);
     buf_deinit(&p.after);
     if (status == -EACCES && t->cli->socket != NULL) /* A mount may allow listing by directory. */
-        status = cli_walk(t->cli, t->follow.prefix, on_node, t);
-    ask_end(t);
+        status = cli_walk(t->cli, t->subscription.prefix, on_node, t);
+    query_end(t);
     if (status != 0) {
         t->missed = true;
         return status;
     }
-    board_list_end(&t->board);
+    board_list_end(&t->model);
     t->listed = true;
     return 0;
 }
 
-struct top_asked {
+struct lock_query {
     struct top *top;
     struct bytes path;
 };
 
 static void on_lock(void *arg, const struct client_reply *reply)
 {
-    const struct top_asked *a = arg;
+    const struct lock_query *a = arg;
     const Hf__QueryReply *q = reply->query;
     Hf__Node nothing = HF__NODE__INIT;
     nothing.path = pack_binary(a->path);
@@ -190,23 +190,23 @@ static void on_lock(void *arg, const struct client_reply *reply)
 }
 
 /* Query the first stale lock.  Return: as cli_query(). */
-static int ask_lock(struct top *t)
+static int query_lock(struct top *t)
 {
-    const struct board_lock *l = TAILQ_FIRST(&t->board.unsure);
+    const struct board_lock *l = TAILQ_FIRST(&t->model.stale);
     char *path = xmemdup(l->path, l->size + 1);
-    struct top_asked asked = {t, bytes_of(path, l->size)};
+    struct lock_query pending = {t, bytes_of(path, l->size)};
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;
-    query.path = pack_binary(asked.path);
-    ask_begin(t);
-    int status = cli_query(t->cli, &query, on_lock, &asked);
+    query.path = pack_binary(pending.path);
+    query_begin(t);
+    int status = cli_query(t->cli, &query, on_lock, &pending);
     if (status == -EACCES) { /* Treat an unreadable lock as free. */
         Hf__Node nothing = HF__NODE__INIT;
         nothing.path = query.path;
         on_node(t, &nothing);
         status = 0;
     }
-    ask_end(t);
+    query_end(t);
     free(path);
     return status;
 }
@@ -217,10 +217,10 @@ static int ask_lock(struct top *t)
 static int catch_up(struct top *t)
 {
     int status = t->missed ? load(t) : 0;
-    for (unsigned i = 0;
-         i < UNSURE_MAX && status == 0 && !t->quit && !TAILQ_EMPTY(&t->board.unsure); i++)
-        status = ask_lock(t);
-    t->again_ms = now_ms() + TICK_MS;
+    for (unsigned i = 0; i < STALE_MAX && status == 0 && !t->quit && !TAILQ_EMPTY(&t->model.stale);
+         i++)
+        status = query_lock(t);
+    t->retry_ms = now_ms() + TICK_MS;
     bool is_passing =
         status == -ETIMEDOUT || status == -EBUSY || status == -ECONNRESET || status == -EINTR;
     return is_passing ? 0 : status;
@@ -233,7 +233,7 @@ static void want_notes(struct top *t)
     uint64_t now = now_ms();
     size_t first = v->n == 1 ? 0 : v->first; /* With one lock, v->first is a row index. */
     for (size_t i = first; i < v->n && i - first < v->n_seen; i++)
-        (void)board_want_notes(&t->board, v->order[i], now);
+        (void)board_want_notes(&t->model, v->order[i], now);
 }
 
 /* During a search, request the notes of all locks, one batch at a time. */
@@ -241,14 +241,14 @@ static void want_found_notes(struct top *t)
 {
     uint64_t now = now_ms();
     unsigned n = 0;
-    for (size_t i = 0; t->view.search[0] != '\0' && i < t->board.n_by_name && n < UNSURE_MAX; i++)
-        n += board_want_notes(&t->board, t->board.by_name[i], now);
+    for (size_t i = 0; t->view.search[0] != '\0' && i < t->model.n_by_name && n < STALE_MAX; i++)
+        n += board_want_notes(&t->model, t->model.by_name[i], now);
 }
 
-/* ---- Health ---------------------------------------------------------------------------- */
+/* ---- Health ---------------------------------------------------------------------------------- */
 
 /* Update the health line from a status response. */
-static void judge(struct top *t, const Hf__QueryReply *q)
+static void update_health(struct top *t, const Hf__QueryReply *q)
 {
     char span[32];
     t->alarm = true;
@@ -277,16 +277,16 @@ static void judge(struct top *t, const Hf__QueryReply *q)
 static void on_health(void *arg, const struct client_reply *reply)
 {
     if (reply->status == 0 && reply->query->status != NULL)
-        judge(arg, reply->query);
+        update_health(arg, reply->query);
 }
 
-static void ask_health(struct top *t)
+static void query_health(struct top *t)
 {
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__STATUS;
     t->health_ms = now_ms();
     /* Retried on failure. */
-    (void)client_query(t->cli->client, &query, HEALTH_ASK_MS, true, on_health, t);
+    (void)client_query(t->cli->client, &query, HEALTH_TIMEOUT_MS, true, on_health, t);
 }
 
 static void watch_health(struct top *t)
@@ -294,22 +294,22 @@ static void watch_health(struct top *t)
     char span[32];
     uint64_t now = now_ms();
     if (client_in_touch(t->cli->client)) {
-        if (t->answered_ms == 0 || now - t->health_ms >= HEALTH_MS)
-            ask_health(t);
-        t->answered_ms = now;
-    } else if (now - t->answered_ms > SILENT_MS) {
+        if (t->contact_ms == 0 || now - t->health_ms >= HEALTH_MS)
+            query_health(t);
+        t->contact_ms = now;
+    } else if (now - t->contact_ms > SILENT_MS) {
         client_reason(t->cli->client, t->why, sizeof t->why);
         t->alarm = true;
         t->health_ms = 0; /* Query the health as soon as contact resumes. */
-        top_write_span(now - t->answered_ms, span);
+        top_write_span(now - t->contact_ms, span);
         (void)snprintf(t->health, sizeof t->health,
                        "NO ANSWER from the cluster for %s: the locks are as they were then", span);
     }
 }
 
-/* ---- The screen ------------------------------------------------------------------------ */
+/* ---- The screen ------------------------------------------------------------------------------ */
 
-static struct top_news news_of(const struct top *t)
+static struct top_news frame_info(const struct top *t)
 {
     uint64_t now = now_ms(), since = now - t->begun_ms;
     return (struct top_news){
@@ -323,12 +323,12 @@ static struct top_news news_of(const struct top *t)
     };
 }
 
-static void put_in_order(struct top *t)
+static void sort_locks(struct top *t)
 {
     uint64_t begun_ms = now_ms();
     t->changed = false;
-    board_refresh(&t->board, begun_ms);
-    top_view_sort(&t->view, &t->board);
+    board_refresh(&t->model, begun_ms);
+    top_view_sort(&t->view, &t->model);
     t->ordered_ms = now_ms();
     t->order_ms = t->ordered_ms - begun_ms;
 }
@@ -336,7 +336,7 @@ static void put_in_order(struct top *t)
 static bool is_order_due(const struct top *t)
 {
     uint64_t passed_ms = now_ms() - t->ordered_ms;
-    return passed_ms >= t->order_ms * ORDER_SHARE && (t->changed || passed_ms >= BOARD_SLOT_MS);
+    return passed_ms >= t->order_ms * ORDER_SHARE && (t->changed || passed_ms >= TOP_MODEL_SLOT_MS);
 }
 
 static void make_lines(struct top *t)
@@ -351,12 +351,12 @@ static void make_lines(struct top *t)
 
 static void draw(struct top *t)
 {
-    struct top_news news = news_of(t);
+    struct top_news info = frame_info(t);
     if (!terminal_is_ready(&t->terminal))
         return; /* on_change() draws when the terminal is ready. */
     if (t->n_lines != t->terminal.height)
         make_lines(t);
-    top_view_draw(&t->view, &t->board, &news, t->terminal.width, t->terminal.height, t->lines);
+    top_view_draw(&t->view, &t->model, &info, t->terminal.width, t->terminal.height, t->lines);
     terminal_draw(&t->terminal, t->lines);
 }
 
@@ -365,7 +365,7 @@ static void on_tick(uv_timer_t *timer)
     struct top *t = timer->data;
     watch_health(t);
     if (is_order_due(t)) {
-        put_in_order(t);
+        sort_locks(t);
         want_found_notes(t);
     }
     draw(t);
@@ -392,10 +392,10 @@ static void on_key(void *arg, const struct key *key)
         on_end(t);
         return;
     case TOP_REDRAW:
-        terminal_forget(&t->terminal);
+        terminal_invalidate(&t->terminal);
         break;
     case TOP_SORT:
-        put_in_order(t);
+        sort_locks(t);
         break;
     case TOP_NOTHING:
         return;
@@ -424,7 +424,7 @@ static int show_live(struct top *t)
     (void)uv_timer_start(&t->timer, on_tick, 0, TICK_MS);
     t->missed = true;
     while (!cli->interrupted && !cli_is_refused(cli) && status == 0) {
-        if ((t->missed || !TAILQ_EMPTY(&t->board.unsure)) && now_ms() >= t->again_ms)
+        if ((t->missed || !TAILQ_EMPTY(&t->model.stale)) && now_ms() >= t->retry_ms)
             status = catch_up(t);
         else
             (void)uv_run(&cli->loop, UV_RUN_ONCE);
@@ -439,39 +439,39 @@ static int show_live(struct top *t)
     return cli->interrupted ? EXIT_SIGNAL : cli_fail_status(cli, -ETIMEDOUT, "top", "");
 }
 
-/* ---- Single snapshot ----------------------------------------------------------------------- */
+/* ---- Single snapshot ------------------------------------------------------------------------- */
 
 static int print_once(struct top *t)
 {
     Hf__Query query = HF__QUERY__INIT;
     int status = load(t);
-    while (status == 0 && !TAILQ_EMPTY(&t->board.unsure))
-        status = ask_lock(t);
+    while (status == 0 && !TAILQ_EMPTY(&t->model.stale))
+        status = query_lock(t);
     query.what = HF__QUERY__WHAT__STATUS;
     if (status == 0)
         status = cli_query(t->cli, &query, on_health, t);
     if (status != 0)
         return cli_fail_status(t->cli, status, "top", NULL);
     t->view.sort = TOP_BY_WAITERS;
-    put_in_order(t);
-    struct top_news news = news_of(t);
-    top_view_print(&t->view, &t->board, &news);
+    sort_locks(t);
+    struct top_news info = frame_info(t);
+    top_view_print(&t->view, &t->model, &info);
     return EXIT_DONE;
 }
 
 int cli_top(struct cli *cli, int n, char **words)
 {
     struct top *t = xcalloc(1, sizeof *t);
-    bool live = !cli->once && terminal_is_there();
+    bool live = !cli->once && terminal_is_available();
     t->cli = cli;
-    t->follow.on_event = on_event;
-    t->follow.on_gap = on_gap;
-    t->follow.arg = t;
-    board_init(&t->board, bytes_str("")); /* No event arrives before the prefix is set. */
-    int code = follow_begin(&t->follow, cli, "top", n, words);
+    t->subscription.on_event = on_event;
+    t->subscription.on_gap = on_gap;
+    t->subscription.arg = t;
+    board_init(&t->model, bytes_str("")); /* No event arrives before the prefix is set. */
+    int code = subscribe_begin(&t->subscription, cli, "top", n, words);
     if (code == EXIT_DONE) {
-        t->board.prefix = bytes_str(t->follow.prefix);
-        t->begun_ms = t->answered_ms = now_ms();
+        t->model.prefix = bytes_str(t->subscription.prefix);
+        t->begun_ms = t->contact_ms = now_ms();
         (void)snprintf(t->health, sizeof t->health, "asking how the cluster is");
         code = live ? show_live(t) : print_once(t);
     }
@@ -480,8 +480,8 @@ int cli_top(struct cli *cli, int n, char **words)
         buf_deinit(&t->lines[i]);
     free(t->lines);
     top_view_deinit(&t->view);
-    board_deinit(&t->board);
-    follow_deinit(&t->follow);
+    board_deinit(&t->model);
+    subscribe_deinit(&t->subscription);
     buf_deinit(&t->kept);
     free(t);
     return code;

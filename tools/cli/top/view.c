@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* ---- Filtering and sorting ----------------------------------------------------------------- */
+/* ---- Filtering and sorting ------------------------------------------------------------------- */
 
 struct top_rank {
     uint64_t key;
@@ -16,7 +16,7 @@ void top_view_deinit(struct top_view *v)
     free(v->order);
 }
 
-static bool has_text(const struct board_parties *list, const char *text)
+static bool has_text(const struct top_parties *list, const char *text)
 {
     const struct board_party *p;
     TAILQ_FOREACH(p, list, link)
@@ -61,7 +61,7 @@ static int compare(const void *a, const void *b)
     return (x->rank > y->rank) - (x->rank < y->rank);
 }
 
-void top_view_sort(struct top_view *v, const struct board *b)
+void top_view_sort(struct top_view *v, const struct top_model *b)
 {
     struct top_rank *ranks = xcalloc(b->n_by_name + 1, sizeof *ranks);
     size_t n = 0;
@@ -77,7 +77,7 @@ void top_view_sort(struct top_view *v, const struct board *b)
     free(ranks);
 }
 
-/* ---- Keys ------------------------------------------------------------------------------ */
+/* ---- Keys ------------------------------------------------------------------------------------ */
 
 static enum top_action search_key(struct top_view *v, const struct key *key)
 {

@@ -34,19 +34,19 @@ struct top_view {
     size_t n;
 };
 
-/* ---- view.c ------------------------------------------------------------------------- */
+/* ---- view.c ---------------------------------------------------------------------------------- */
 
 void top_view_deinit(struct top_view *v);
 
 /* Filter and sort the locks.  Call this after each board_refresh(). */
-void top_view_sort(struct top_view *v, const struct board *b);
+void top_view_sort(struct top_view *v, const struct top_model *b);
 
 enum top_action { TOP_NOTHING, TOP_DRAW, TOP_SORT, TOP_REDRAW, TOP_QUIT };
 
 /* Handle a key press.  Return: the action that the caller must take. */
 enum top_action top_view_key(struct top_view *v, const struct key *key);
 
-/* ---- render.c ---------------------------------------------------------------------- */
+/* ---- render.c -------------------------------------------------------------------------------- */
 
 /* Format a duration in whole seconds, to match the screen's refresh rate. */
 void top_write_span(uint64_t ms, char out[32]);
@@ -56,13 +56,15 @@ void top_write_span(uint64_t ms, char out[32]);
  *
  * @lines: `height` buffers, which are overwritten. */
 void top_view_draw(struct top_view *v,
-                   const struct board *b,
-                   const struct top_news *news,
+                   const struct top_model *b,
+                   const struct top_news *info,
                    size_t width,
                    size_t height,
                    struct buf *lines);
 
 /* Print all locks on stdout as a plain table. */
-void top_view_print(const struct top_view *v, const struct board *b, const struct top_news *news);
+void top_view_print(const struct top_view *v,
+                    const struct top_model *b,
+                    const struct top_news *info);
 
 #endif
