@@ -237,15 +237,19 @@ static int busy_status = EXIT_TIMED_OUT;
 static void check_trial(const struct trial *c)
 {
     static char *words[] = {"a", "b", "c"}, *command[] = {"true", NULL};
-    struct cli cli = {.any = !c->all,
-                      .wait_given = c->no_wait,
-                      .command = command,
-                      .quiet = true,
-                      .session_ttl_ms = 10000};
-    struct run r = {.cli = &cli, .words = words, .n_words = LOCKS, .n = LOCKS, .stop_signal = 2};
+    const struct cli_lock_options lock = {.wait_given = c->no_wait};
+    const struct cli_run_options opt = {.any = !c->all, .quiet = true, .busy_status = busy_status};
+    struct cli cli = {.session_ttl_ms = 10000};
+    struct run r = {.cli = &cli,
+                    .lock = &lock,
+                    .opt = &opt,
+                    .command = command,
+                    .words = words,
+                    .n_words = LOCKS,
+                    .n = LOCKS,
+                    .stop_signal = 2};
     char paths[LOCKS][2] = {"0", "1", "2"};
     memset(&fake, 0, sizeof fake);
-    cli.busy_status = busy_status;
     fake.events = c->events;
     fake.leases = c->leases;
     fake.has_pools = c->has_pools;

@@ -32,55 +32,65 @@ static int set_count(const char *name, const char *text, uint64_t max, unsigned 
     return EXIT_DONE;
 }
 
-static int set_busy_status(struct cli *cli)
+static int set_busy_status(struct cli_options *options)
 {
     uint64_t number;
     if (text_number(optarg, &number) < 0 || number > 255)
         return cli_fail(EXIT_USAGE, "--conflict-exit-code %s: not a number from 0 to 255", optarg);
-    cli->busy_status = (int)number;
+    options->run.busy_status = (int)number;
     return EXIT_DONE;
 }
 
-static int set_grace(struct cli *cli)
+/* --wait belongs to two groups, and options are parsed before the subcommand is known. */
+static int set_wait(struct cli_options *options)
 {
-    cli->grace_given = true;
-    if (text_duration(optarg, &cli->grace_ms) < 0 || cli->grace_ms > CLIENT_GRACE_MS_MAX)
+    int code = set_duration("wait", optarg, 0, &options->lock.wait_ms);
+    options->setup.wait_ms = options->lock.wait_ms;
+    options->setup.wait_given = options->lock.wait_given = true;
+    return code;
+}
+
+static int set_grace(struct cli_options *options)
+{
+    options->run.grace_given = true;
+    if (text_duration(optarg, &options->run.grace_ms) < 0 ||
+        options->run.grace_ms > CLIENT_GRACE_MS_MAX)
         return cli_fail(EXIT_USAGE, "--grace %s: not a duration from 0 to 1d (500ms, 90s, 5m, ...)",
                         optarg);
     return EXIT_DONE;
 }
 
 /* Set an option of cluster create, join, invite or take-over. */
-static int set_joining_option(struct cli *cli, int id)
+static int set_joining_option(struct cli_options *options, int id)
 {
     switch (id) {
     case OPTION_NAME:
-        cli->name = optarg;
+        options->setup.name = optarg;
         return EXIT_DONE;
     case OPTION_PORT:
-        return set_count("port", optarg, HOST_PORT_MAX, &cli->port);
+        return set_count("port", optarg, HOST_PORT_MAX, &options->setup.port);
     case OPTION_FOR:
-        return set_duration("for", optarg, 1000, &cli->for_ms);
+        return set_duration("for", optarg, 1000, &options->setup.for_ms);
     case OPTION_USES:
-        return set_count("uses", optarg, 10000, &cli->uses);
+        return set_count("uses", optarg, 10000, &options->setup.uses);
     case OPTION_LISTED:
-        cli->list = true;
+        options->setup.list = true;
         return EXIT_DONE;
     case OPTION_ENDED:
-        cli->end = optarg;
+        options->setup.end = optarg;
         return EXIT_DONE;
     case OPTION_STANDBY:
-        cli->standby = true;
+        options->setup.standby = true;
         return EXIT_DONE;
     case OPTION_YES:
-        cli->yes = true;
+        options->setup.yes = true;
         return EXIT_DONE;
     default: /* --help and --version. */
         return EXIT_DONE;
     }
 }
 
-static int set_option(struct cli *cli, int id)
+static int set_option(struct cli *cli, struct cli_options *options, int id)
 {
     switch (id) {
     case OPTION_CLUSTER:
@@ -100,65 +110,64 @@ static int set_option(struct cli *cli, int id)
         cli->timeout_given = true;
         return set_duration("timeout", optarg, 1, &cli->timeout_ms);
     case OPTION_TTL:
-        return set_duration("ttl", optarg, WIRE_TTL_MS_MIN, &cli->ttl_ms);
+        return set_duration("ttl", optarg, WIRE_TTL_MS_MIN, &options->lock.ttl_ms);
     case OPTION_WAIT:
-        cli->wait_given = true;
-        return set_duration("wait", optarg, 0, &cli->wait_ms);
+        return set_wait(options);
     case OPTION_SHARED:
-        cli->shared = true;
+        options->lock.shared = true;
         return EXIT_DONE;
     case OPTION_TOKEN:
-        if (text_number(optarg, &cli->token) < 0 || cli->token == 0)
+        if (text_number(optarg, &options->lock.token) < 0 || options->lock.token == 0)
             return cli_fail(EXIT_USAGE, "--token %s: not a token (a number above 0)", optarg);
         return EXIT_DONE;
     case OPTION_OWNER:
-        cli->owner = optarg;
+        options->lock.owner = optarg;
         return EXIT_DONE;
     case OPTION_NOTE:
-        cli->note = optarg;
+        options->lock.note = optarg;
         return EXIT_DONE;
     case OPTION_ROLE:
-        if (cli->n_roles == CLI_ROLES_MAX)
+        if (options->admin.n_roles == CLI_ROLES_MAX)
             return cli_fail(EXIT_USAGE, "--role: more than %d roles", CLI_ROLES_MAX);
-        cli->roles[cli->n_roles++] = optarg;
+        options->admin.roles[options->admin.n_roles++] = optarg;
         return EXIT_DONE;
     case OPTION_CERTIFICATE:
-        cli->certificate = true;
+        options->admin.certificate = true;
         return EXIT_DONE;
     case OPTION_LIMIT:
     case OPTION_N:
-        if (text_number(optarg, &cli->limit) < 0 || cli->limit == 0 ||
-            cli->limit > WIRE_SEMAPHORE_MAX)
+        if (text_number(optarg, &options->lock.limit) < 0 || options->lock.limit == 0 ||
+            options->lock.limit > WIRE_SEMAPHORE_MAX)
             return cli_fail(EXIT_USAGE, "--limit %s: not a number from 1 to %u", optarg,
                             WIRE_SEMAPHORE_MAX);
         return EXIT_DONE;
     case OPTION_TREE:
-        cli->tree = true;
+        options->run.tree = true;
         return EXIT_DONE;
     case OPTION_LOSS:
-        cli->loss_signal = text_signal(optarg);
-        if (cli->loss_signal < 0)
+        options->run.loss_signal = text_signal(optarg);
+        if (options->run.loss_signal < 0)
             return cli_fail(EXIT_USAGE, "--kill-after-loss %s: not a signal", optarg);
         return EXIT_DONE;
     case OPTION_GRACE:
-        return set_grace(cli);
+        return set_grace(options);
     case OPTION_COMMAND_ONLY:
-        cli->command_only = true;
+        options->run.command_only = true;
         return EXIT_DONE;
     case OPTION_PGOPTIONS:
-        cli->pgoptions = true;
+        options->run.pgoptions = true;
         return EXIT_DONE;
     case OPTION_ANY:
-        cli->any = true;
+        options->run.any = true;
         return EXIT_DONE;
     case OPTION_AT_LEAST:
-        return set_duration("at-least", optarg, WIRE_TTL_MS_MIN, &cli->at_least_ms);
+        return set_duration("at-least", optarg, WIRE_TTL_MS_MIN, &options->run.at_least_ms);
     case OPTION_QUIET:
-        cli->quiet = true;
+        options->run.quiet = true;
         return EXIT_DONE;
     case OPTION_BUSY_STATUS:
     case OPTION_E:
-        return set_busy_status(cli);
+        return set_busy_status(options);
     case OPTION_TLS:
         cli->tls_dir = optarg;
         return EXIT_DONE;
@@ -166,21 +175,21 @@ static int set_option(struct cli *cli, int id)
         cli->otlp_url = optarg;
         return EXIT_DONE;
     case OPTION_CHECK:
-        cli->check = true;
+        options->status.check = true;
         return EXIT_DONE;
     case OPTION_ONE_VIEW:
-        cli->once = true;
+        options->status.once = true;
         return EXIT_DONE;
     case OPTION_HOLD:
-        cli->hold = true;
+        options->status.hold = true;
         return EXIT_DONE;
     case OPTION_RELEASE:
-        cli->release = true;
+        options->status.release = true;
         return EXIT_DONE;
     case OPTION_DAYS:
-        return set_count("days", optarg, 36500, &cli->days);
+        return set_count("days", optarg, 36500, &options->admin.days);
     default:
-        return set_joining_option(cli, id);
+        return set_joining_option(options, id);
     }
 }
 
@@ -229,8 +238,12 @@ static int fail_option(int id, int argc, char **argv)
 /* Parse the options.  Report only the first error, and none that follows --help.
  *
  * @ret_given: receives the OPTION_BIT() of each option given. */
-static int
-parse(struct cli *cli, const struct option *all, int argc, char **argv, uint64_t *ret_given)
+static int parse(struct cli *cli,
+                 struct cli_options *options,
+                 const struct option *all,
+                 int argc,
+                 char **argv,
+                 uint64_t *ret_given)
 {
     int id, code = EXIT_DONE;
     opterr = 0; /* fail_option() prints the errors. */
@@ -249,7 +262,8 @@ parse(struct cli *cli, const struct option *all, int argc, char **argv, uint64_t
         if (code != EXIT_DONE || help_given)
             cli->errors |= id == OPTION_ERRORS;
         else
-            code = id < OPTION_ID_FIRST ? fail_option(id, argc, argv) : set_option(cli, id);
+            code =
+                id < OPTION_ID_FIRST ? fail_option(id, argc, argv) : set_option(cli, options, id);
         if (id >= OPTION_ID_FIRST)
             *ret_given |= OPTION_BIT(id);
     }
@@ -286,6 +300,7 @@ static int print_help(int n, char **words)
 }
 
 static int run_command(struct cli *cli,
+                       const struct cli_options *options,
                        const struct command_row *row,
                        const struct option *all,
                        uint64_t given,
@@ -296,40 +311,44 @@ static int run_command(struct cli *cli,
     if (code == EXIT_DONE)
         code = cli_tracing_begin(cli);
     if (code == EXIT_DONE)
-        code = row->run(cli, n, words);
+        code = row->run(cli, options, n, words);
     cli_disconnect(cli);
     cli_tracing_end(cli);
     return code;
 }
 
 /* Look up and run the subcommand.  @words: its name, its verb if any, and its arguments. */
-static int
-choose_command(struct cli *cli, const struct option *all, uint64_t given, int n, char **words)
+static int choose_command(struct cli *cli,
+                          const struct cli_options *options,
+                          const struct option *all,
+                          uint64_t given,
+                          int n,
+                          char **words)
 {
     const struct command_row *row = n > 0 ? command_find(words[0], NULL) : NULL;
     if (n == 0)
         return cli_fail(EXIT_USAGE, "a command is needed (see holdfast --help)");
     if (row == NULL)
         return suggest_command(words[0]);
-    for (char **word = row->takes_command_line ? NULL : cli->command;
+    for (char **word = row->takes_command_line ? NULL : options->command;
          word != NULL && *word != NULL;)
         words[n++] = *word++; /* Overwrites the "--". */
     if (row->verb != NULL && n > 1)
         row = command_find(words[0], words[1]);
     if (row == NULL)
         return suggest_verb(words[0], words[1]);
-    return run_command(cli, row, all, given, n - 1, words + 1);
+    return run_command(cli, options, row, all, given, n - 1, words + 1);
 }
 
-static int run(struct cli *cli, int argc, char **argv)
+static int run(struct cli *cli, struct cli_options *options, int argc, char **argv)
 {
     struct option all[OPTION_END - OPTION_ID_FIRST + 1] = {0};
     uint64_t given = 0;
     option_table_getopt(command_options, all);
     for (const struct command_row *row = commands; row->name != NULL; row++)
         option_table_getopt(row->options, all);
-    cli->command = find_line(argc, argv, &argc);
-    int code = parse(cli, all, argc, argv, &given);
+    options->command = find_line(argc, argv, &argc);
+    int code = parse(cli, options, all, argc, argv, &given);
     if (code != EXIT_DONE)
         return code;
     if ((given & OPTION_BIT(OPTION_HELP)) != 0)
@@ -338,7 +357,7 @@ static int run(struct cli *cli, int argc, char **argv)
         (void)printf("holdfast %s\n", version_text());
         return EXIT_DONE;
     }
-    return choose_command(cli, all, given, argc - optind, argv + optind);
+    return choose_command(cli, options, all, given, argc - optind, argv + optind);
 }
 
 /* getenv() without the trailing '\r' that a `docker --env-file` saved on Windows leaves. */
@@ -352,9 +371,8 @@ static char *variable(const char *name)
 
 int main(int argc, char **argv)
 {
-    struct cli cli = {.timeout_ms = TIMEOUT_MS,
-                      .mount = variable("HOLDFAST_MOUNT"),
-                      .busy_status = EXIT_TIMED_OUT};
+    struct cli cli = {.timeout_ms = TIMEOUT_MS, .mount = variable("HOLDFAST_MOUNT")};
+    struct cli_options options = {.run.busy_status = EXIT_TIMED_OUT};
     const char *tls = variable("HOLDFAST_TLS");
     const char *cluster = variable("HOLDFAST_CLUSTER");
     struct sigaction ignore = {.sa_handler = SIG_IGN};
@@ -367,7 +385,7 @@ int main(int argc, char **argv)
         cli.cluster = xstrdup(cluster);
     if (tls != NULL && tls[0] != '\0')
         cli.tls_dir = tls;
-    int code = run(&cli, argc, argv);
+    int code = run(&cli, &options, argc, argv);
     if (code != EXIT_DONE && cli.errors)
         print_json_error(code);
     free(cli.cluster);

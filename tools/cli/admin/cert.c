@@ -57,7 +57,11 @@ static char *directory_of(const char *dir, const struct identity *identity)
     return (char *)path.data;
 }
 
-static int issue(const struct cli *cli, const char *dir, const char *word, json_t *made)
+static int issue(const struct cli *cli,
+                 const struct cli_admin_options *opt,
+                 const char *dir,
+                 const char *word,
+                 json_t *made)
 {
     struct cert_spec cert_spec = {0};
     char *message = NULL;
@@ -65,7 +69,7 @@ static int issue(const struct cli *cli, const char *dir, const char *word, json_
     if (code != EXIT_DONE)
         return code;
     char *out = directory_of(dir, &cert_spec.identity);
-    unsigned days = cli->days != 0 ? cli->days : DAYS;
+    unsigned days = opt->days != 0 ? opt->days : DAYS;
     int rv = authority_issue(dir, &cert_spec.identity, cert_spec.names, days, out, &message);
     if (rv < 0)
         code = cli_fail(rv == -EEXIST ? EXIT_REFUSED : EXIT_CANT_WRITE, "%s", message);
@@ -79,7 +83,7 @@ static int issue(const struct cli *cli, const char *dir, const char *word, json_
     return code;
 }
 
-int cli_cert(struct cli *cli, int n, char **words)
+int cli_cert(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     char *message = NULL;
     int code = EXIT_DONE;
@@ -106,7 +110,7 @@ int cli_cert(struct cli *cli, int n, char **words)
                      words[0]);
     json_t *made = json_array();
     for (int i = 1; i < n && code == EXIT_DONE; i++)
-        code = issue(cli, words[0], words[i], made);
+        code = issue(cli, &options->admin, words[0], words[i], made);
     if (cli->json && code == EXIT_DONE)
         return print_json(made);
     json_decref(made);

@@ -468,9 +468,10 @@ static int do_one(struct cli *cli, const char *verb, int n, char **words)
     return remove_node(cli, id);
 }
 
-int cli_member(struct cli *cli, int n, char **words)
+int cli_member(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     int code;
+    (void)options;
     if (n == 0)
         return cli_fail(EXIT_USAGE,
                         "member list, check, add, promote, demote, remove, replace or move");
@@ -500,9 +501,10 @@ int cli_member(struct cli *cli, int n, char **words)
     return code == EXIT_DONE && cli->json ? print_members(cli) : code;
 }
 
-int cli_leader(struct cli *cli, int n, char **words)
+int cli_leader(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     uint64_t id = 0;
+    (void)options;
     if (n < 1 || n > 2 || strcmp(words[0], "transfer") != 0)
         return cli_fail(EXIT_USAGE, "leader transfer [ID]");
     if (n == 2 && text_number(words[1], &id) < 0)

@@ -9,7 +9,7 @@
 
 /* Return the decision as JSON.  Text from the file or command line is escaped if it is invalid
  * UTF-8. */
-static json_t *json_of(const struct cli *cli,
+static json_t *json_of(const struct cli_admin_options *opt,
                        char **words,
                        bool allowed,
                        struct bytes why,
@@ -19,23 +19,23 @@ static json_t *json_of(const struct cli *cli,
     for (size_t i = 0; i < policy_n_doubts(policy); i++)
         json_array_append_new(warnings, text_json(bytes_str(policy_doubt(policy, i))));
     json_t *roles = json_array();
-    for (unsigned i = 0; i < cli->n_roles; i++)
-        json_array_append_new(roles, text_json(bytes_str(cli->roles[i])));
+    for (unsigned i = 0; i < opt->n_roles; i++)
+        json_array_append_new(roles, text_json(bytes_str(opt->roles[i])));
     return json_pack("{s:b, s:o, s:o, s:o, s:s, s:o, s:o, s:o}", "allowed", allowed, "why",
-                     text_json(why), cli->certificate ? "certificate" : "subject",
+                     text_json(why), opt->certificate ? "certificate" : "subject",
                      text_json(bytes_str(words[1])), "roles", roles, "verb", words[2], "path",
                      text_json(bytes_str(words[3])), "file", text_json(bytes_str(words[0])),
                      "warnings", warnings);
 }
 
-static int check(struct cli *cli, char **words)
+static int check(struct cli *cli, const struct cli_admin_options *opt, char **words)
 {
     struct policy *policy = NULL;
     char *message = NULL;
     enum policy_verb verb;
     if (policy_verb_parse(words[2], &verb) < 0)
         return cli_fail(EXIT_USAGE, "'%s' is no verb: read, acquire, break or admin", words[2]);
-    if (cli->certificate && !policy_certificate_valid(words[1]))
+    if (opt->certificate && !policy_certificate_valid(words[1]))
         return cli_fail(EXIT_USAGE,
                         "'%s' is no certificate's name: KIND/NAME, as in mount/web1, with node, "
                         "mount, gateway or client as the kind",
@@ -48,15 +48,15 @@ static int check(struct cli *cli, char **words)
         return code;
     }
     struct policy_subject subject = {
-        .kind = cli->certificate ? POLICY_CERTIFICATE : POLICY_TOKEN,
+        .kind = opt->certificate ? POLICY_CERTIFICATE : POLICY_TOKEN,
         .name = words[1],
-        .roles = cli->roles,
-        .n_roles = cli->n_roles,
+        .roles = opt->roles,
+        .n_roles = opt->n_roles,
     };
     struct buf why = BUF_INIT;
     bool allowed = policy_allows(policy, &subject, verb, bytes_str(words[3]), &why);
     if (cli->json)
-        (void)print_json(json_of(cli, words, allowed, bytes_of(why.data, why.size), policy));
+        (void)print_json(json_of(opt, words, allowed, bytes_of(why.data, why.size), policy));
     else
         (void)printf("%.*s\n", (int)why.size, (const char *)why.data);
     for (size_t i = 0; i < policy_n_doubts(policy) && !cli->json; i++)
@@ -66,9 +66,9 @@ static int check(struct cli *cli, char **words)
     return allowed ? EXIT_DONE : EXIT_REFUSED;
 }
 
-int cli_policy(struct cli *cli, int n, char **words)
+int cli_policy(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     if (n != 5 || strcmp(words[0], "check") != 0)
         return cli_fail(EXIT_USAGE, "holdfast policy check FILE SUBJECT VERB PATH");
-    return check(cli, words + 1);
+    return check(cli, &options->admin, words + 1);
 }

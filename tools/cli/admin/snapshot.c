@@ -108,8 +108,9 @@ static int save(struct cli *cli, const char *file)
     return EXIT_DONE;
 }
 
-int cli_snapshot(struct cli *cli, int n, char **words)
+int cli_snapshot(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
+    (void)options;
     if (n != 2 || strcmp(words[0], "save") != 0 || words[1][0] == '\0')
         return cli_fail(EXIT_USAGE, "snapshot save FILE");
     int code = cli_connect(cli, false);

@@ -1,10 +1,12 @@
 /* Shared state and helpers for the subcommands of the `holdfast` command-line tool.
  *
- * A subcommand takes a `struct cli` and its arguments, prints its result on stdout or an error
- * message on stderr, and returns an exit code.  The client library is asynchronous; cli_command(),
- * cli_query() and cli_admin() run the event loop until the response arrives. */
+ * A subcommand takes a `struct cli`, the options and its arguments.  It prints its result on stdout
+ * or an error message on stderr, and returns an exit code.  The client library is asynchronous;
+ * cli_command(), cli_query() and cli_admin() run the event loop until the response arrives. */
 #ifndef HOLDFAST_TOOLS_CLI_CORE_CLI_H
 #define HOLDFAST_TOOLS_CLI_CORE_CLI_H
+
+#include "tools/cli/core/options.h"
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/bytes.h"
@@ -38,10 +40,10 @@ enum cli_exit {
     EXIT_SIGNAL = 130,         /* Interrupted by a signal. */
 };
 
-#define CLI_ROLES_MAX      64
 #define CLI_SESSION_TTL_MS 10000
 #define CLI_RUN_GRACE_MS   5000
 
+/* The common options of the command line, and the connection to the cluster. */
 struct cli {
     uv_loop_t loop;
     struct client *client; /* NULL until cli_connect(). */
@@ -69,31 +71,9 @@ struct cli {
     bool client_gone;
     char query_text[300]; /* Error message from the last query, or "". */
     uv_signal_t signals[2];
-    /* Options of acquire, renew, release, break. */
-    uint64_t ttl_ms;  /* 0 = not given. */
-    uint64_t wait_ms; /* 0 = do not wait. */
-    bool wait_given;
-    bool shared;
-    uint64_t limit;    /* Size of the semaphore; 0 = not given. */
-    uint64_t token;    /* 0 = not given. */
-    const char *owner; /* NULL = not given. */
-    const char *note;
-    /* Options of policy check. */
-    const char *roles[CLI_ROLES_MAX];
-    unsigned n_roles;
-    bool certificate; /* The subject is a certificate name. */
-    /* Options of run. */
-    char **command;    /* NULL-terminated arguments after "--"; NULL = there is no "--". */
-    int loss_signal;   /* 0 = not given. */
-    uint64_t grace_ms; /* Grace period to request from the cluster; 0 except for `run`. */
-    bool grace_given;
-    bool command_only;         /* Do not wait for the command's descendants. */
-    bool tree;                 /* Take tree locks on the given directories. */
-    bool pgoptions;            /* Also pass the fencing tokens in $PGOPTIONS. */
-    bool any;                  /* Acquire any one of the locks. */
-    uint64_t at_least_ms;      /* Minimum hold time; 0 = not given. */
-    bool quiet;                /* Print no message if the locks are busy. */
-    int busy_status;           /* Exit status if the locks are busy. */
+
+    /* Connection settings, which a subcommand may change before cli_connect(). */
+    uint64_t grace_ms;         /* Grace period to request from the cluster; 0 except for `run`. */
     bool own_signals;          /* The subcommand handles signals itself. */
     uint64_t session_ttl_ms;   /* 0 = CLI_SESSION_TTL_MS. */
     struct sigaction old_pipe; /* Disposition of SIGPIPE at program start. */
@@ -102,20 +82,6 @@ struct cli {
     void (*on_gap)(void *arg);
     void (*on_watch)(void *arg, uint64_t version, uint64_t index); /* See client_config.on_watch. */
     void *watch_arg;
-    unsigned days; /* cert: 0 = not given. */
-    bool check;    /* status --check */
-    bool once;     /* top --once */
-    bool hold;     /* cluster level --hold */
-    bool release;  /* cluster level --release */
-    /* Options of cluster create, join, invite and take-over. */
-    const char *name; /* NULL = not given. */
-    unsigned port;    /* 0 = not given. */
-    uint64_t for_ms;  /* Lifetime of a join token; 0 = not given. */
-    unsigned uses;    /* Number of hosts per join token; 0 = not given. */
-    bool list;
-    const char *end; /* ID of the join token to revoke; NULL = not given. */
-    bool standby;    /* join --standby */
-    bool yes;        /* take-over --yes */
 };
 
 /* ---- connect.c ------------------------------------------------------------------------------- */
@@ -358,28 +324,28 @@ void print_json_error(int code);
 
 /* ---- The subcommands ------------------------------------------------------------------------- */
 
-int cli_status(struct cli *cli, int n, char **words);
-int cli_doctor(struct cli *cli, int n, char **words);
-int cli_cluster(struct cli *cli, int n, char **words);
-int cli_cluster_create(struct cli *cli, int n, char **words);
-int cli_cluster_invite(struct cli *cli, int n, char **words);
-int cli_cluster_serve(struct cli *cli, int n, char **words);
-int cli_cluster_join(struct cli *cli, int n, char **words);
-int cli_cluster_take_over(struct cli *cli, int n, char **words);
-int cli_ls(struct cli *cli, int n, char **words);
-int cli_show(struct cli *cli, int n, char **words);
-int cli_acquire(struct cli *cli, int n, char **words);
-int cli_renew(struct cli *cli, int n, char **words);
-int cli_release(struct cli *cli, int n, char **words);
-int cli_break(struct cli *cli, int n, char **words);
-int cli_events(struct cli *cli, int n, char **words);
-int cli_top(struct cli *cli, int n, char **words);
-int cli_run_command(struct cli *cli, int n, char **words);
-int cli_cert(struct cli *cli, int n, char **words);
-int cli_snapshot(struct cli *cli, int n, char **words);
-int cli_member(struct cli *cli, int n, char **words);
-int cli_member_check(struct cli *cli, int n, char **words);
-int cli_leader(struct cli *cli, int n, char **words);
-int cli_policy(struct cli *cli, int n, char **words);
+int cli_status(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_cluster(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_cluster_invite(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_cluster_serve(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_cluster_take_over(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_ls(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_show(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_renew(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_release(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_break(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_events(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_top(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_run_command(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_cert(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_snapshot(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_member(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_member_check(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_leader(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_policy(struct cli *cli, const struct cli_options *options, int n, char **words);
 
 #endif

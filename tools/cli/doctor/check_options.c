@@ -291,16 +291,16 @@ void doctor_options(struct doctor *d, struct doctor_node *ret)
 {
     char program[] = "holdfastd", *words[WORDS_MAX + 1] = {program}, *word;
     char config[] = "--config=-" CONFIG_NAME;
-    char *text = d->cli->command == NULL ? read_options(d) : NULL, *rest = text;
+    char *text = d->node_args == NULL ? read_options(d) : NULL, *rest = text;
     int n = 1;
-    bool is_service = d->cli->command == NULL && (text != NULL || is_configured());
-    *ret = (struct doctor_node){.there = is_service || d->cli->command != NULL,
-                                .is_service = is_service};
+    bool is_service = d->node_args == NULL && (text != NULL || is_configured());
+    *ret =
+        (struct doctor_node){.there = is_service || d->node_args != NULL, .is_service = is_service};
     if (!ret->there)
         return;
     if (is_service)
         words[n++] = config;
-    for (char **p = d->cli->command; p != NULL && *p != NULL && n < WORDS_MAX; p++)
+    for (char **p = d->node_args; p != NULL && *p != NULL && n < WORDS_MAX; p++)
         words[n++] = *p;
     while ((word = strsep(&rest, " \t\n")) != NULL && n < WORDS_MAX)
         if (word[0] != '\0')

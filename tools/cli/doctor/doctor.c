@@ -122,9 +122,10 @@ static void report_no_cluster(struct doctor *d,
                       xstrdup("name a cluster: holdfast doctor --cluster HOST:PORT,..."));
 }
 
-int cli_doctor(struct cli *cli, int n, char **words)
+int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     struct doctor d = {.cli = cli,
+                       .node_args = options->command,
                        .findings = json_array(),
                        .looked_at = json_array(),
                        .starts = json_array(),

@@ -14,7 +14,8 @@
 
 struct doctor {
     struct cli *cli;
-    bool is_named; /* The user specified a cluster or mount. */
+    char **node_args; /* Node options given after "--"; NULL = use those of the service. */
+    bool is_named;    /* The user specified a cluster or mount. */
     json_t *findings;
     json_t *looked_at; /* Descriptions of the things checked. */
     json_t *starts; /* {"dir", "file", "source"} of each mount that is configured to start again. */

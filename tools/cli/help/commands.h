@@ -66,10 +66,13 @@ enum option_id {
 struct command_row {
     const char *name; /* NULL ends the table. */
     const char *verb; /* Second word, as in `member add`; NULL = none. */
-    int (*run)(struct cli *cli, int n, char **words); /* words[0] is the verb, if there is one. */
-    const char *group;     /* Heading in the help; rows of a group must be adjacent. */
-    const char *arguments; /* Usage after the name; options listed in it are required. */
-    const char *summary;   /* A phrase of at most 52 bytes. */
+    int (*run)(struct cli *cli,
+               const struct cli_options *options,
+               int n,
+               char **words); /* words[0] is the verb, if there is one. */
+    const char *group;        /* Heading in the help; rows of a group must be adjacent. */
+    const char *arguments;    /* Usage after the name; options listed in it are required. */
+    const char *summary;      /* A phrase of at most 52 bytes. */
     const char *text; /* Description; "\n" separates paragraphs, and 'quotes' mark literal input. */
     const char *instead; /* Synonyms for suggestions, each surrounded by spaces; or "". */
     const struct option_row *options; /* In addition to the common options. */
@@ -145,7 +148,7 @@ int suggest_option(const struct command_row *row, const char *typed);
 
 /* ---- The help and completion subcommands ----------------------------------------------------- */
 
-int cli_help(struct cli *cli, int n, char **words);
-int cli_completion(struct cli *cli, int n, char **words);
+int cli_help(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_completion(struct cli *cli, const struct cli_options *options, int n, char **words);
 
 #endif

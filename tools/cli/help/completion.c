@@ -425,8 +425,9 @@ static void print_fish(void)
         fish_command(row);
 }
 
-int cli_completion(struct cli *cli, int n, char **words)
+int cli_completion(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
+    (void)options;
     (void)cli;
     if (n == 1 && strcmp(words[0], "bash") == 0)
         print_bash();

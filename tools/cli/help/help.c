@@ -202,9 +202,10 @@ static json_t *table_json(const struct command_row *only, bool with_verb)
                      options_json(command_options, 0), "exit_statuses", all_exits_json());
 }
 
-int cli_help(struct cli *cli, int n, char **words)
+int cli_help(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     const struct command_row *row = n > 0 ? command_find(words[0], NULL) : NULL;
+    (void)options;
     if (n > 2)
         return cli_fail(EXIT_USAGE, "help takes a command, such as 'acquire' or 'member add'");
     if (n > 0 && row == NULL)

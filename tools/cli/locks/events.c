@@ -134,9 +134,10 @@ static int stream_events(struct event_stream *s)
     return cli->interrupted ? EXIT_SIGNAL : cli_fail_status(cli, -ETIMEDOUT, "events", "");
 }
 
-int cli_events(struct cli *cli, int n, char **words)
+int cli_events(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     struct event_stream *s = xcalloc(1, sizeof *s);
+    (void)options;
     s->cli = cli;
     s->subscription.on_begun = on_begun;
     s->subscription.on_event = on_event;

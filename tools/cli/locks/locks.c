@@ -112,39 +112,39 @@ static bool is_unknown(struct cli *cli, const struct cli_result *r)
     return unsettled || r->in_doubt || (r->status == 0 && client_is_session_loss(r->code));
 }
 
-int cli_acquire(struct cli *cli, int n, char **words)
+int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
+    const struct cli_lock_options *opt = &options->lock;
     Hf__Command command = HF__COMMAND__INIT;
     struct cli_result r = {0};
-    char owner[CLI_OWNER_BYTES], ttl[32], *path = NULL;
+    char generated[CLI_OWNER_BYTES], ttl[32], *path = NULL;
     cli->by_mount = true;
     if (n != 1)
         return cli_fail(EXIT_USAGE, "acquire takes one path");
-    cli_make_owner(owner);
-    if (cli->owner == NULL)
-        cli->owner = owner;
-    if (cli->owner[0] == '\0' || strlen(cli->owner) > WIRE_OWNER_BYTES_MAX)
+    cli_make_owner(generated);
+    const char *owner = opt->owner != NULL ? opt->owner : generated;
+    if (owner[0] == '\0' || strlen(owner) > WIRE_OWNER_BYTES_MAX)
         return cli_fail(EXIT_USAGE, "an owner has 1 to %u bytes", WIRE_OWNER_BYTES_MAX);
-    if (cli->note != NULL && strlen(cli->note) > WIRE_NOTE_BYTES_MAX)
+    if (opt->note != NULL && strlen(opt->note) > WIRE_NOTE_BYTES_MAX)
         return cli_fail(EXIT_USAGE, "a note has at most %u bytes", WIRE_NOTE_BYTES_MAX);
     command.op = WIRE_OP_ACQUIRE;
     command.flags = WIRE_F_PARENTS;
-    command.owner = pack_binary(bytes_str(cli->owner));
-    if (cli->shared && cli->limit != 0)
+    command.owner = pack_binary(bytes_str(owner));
+    if (opt->shared && opt->limit != 0)
         return cli_fail(EXIT_USAGE, "--shared and --limit exclude each other");
-    command.mode = cli->shared ? WIRE_MODE_SHARED : WIRE_MODE_EXCLUSIVE;
-    command.limit = (uint32_t)cli->limit;
-    command.ttl_ms = cli->ttl_ms != 0 ? cli->ttl_ms : TTL_MS_DEFAULT;
-    command.wait_ms = cli->wait_ms;
+    command.mode = opt->shared ? WIRE_MODE_SHARED : WIRE_MODE_EXCLUSIVE;
+    command.limit = (uint32_t)opt->limit;
+    command.ttl_ms = opt->ttl_ms != 0 ? opt->ttl_ms : TTL_MS_DEFAULT;
+    command.wait_ms = opt->wait_ms;
     command.pid = (uint32_t)getpid();
     command.uid = (uint32_t)getuid();
     command.gid = (uint32_t)getgid();
     command.perm = 0644;
-    if (cli->note != NULL)
-        command.note = pack_binary(bytes_str(cli->note));
+    if (opt->note != NULL)
+        command.note = pack_binary(bytes_str(opt->note));
     int code = run_command(cli, "acquire", words[0], &command, &r, &path);
     if (code == EXIT_DONE && !too_late(&r)) {
-        code = print_hold(cli, path, &r, cli->owner);
+        code = print_hold(cli, path, &r, owner);
     } else if (code == EXIT_DONE) {
         cli_release_unreported(cli, bytes_str(path), r.token);
         code = fail_too_late("acquire", path);
@@ -153,52 +153,55 @@ int cli_acquire(struct cli *cli, int n, char **words)
         (void)cli_fail(0,
                        "it may be held all the same, for %s at most: 'holdfast show %s' tells, and "
                        "'holdfast release %s --owner %s' gives it back",
-                       text_of_duration(command.ttl_ms, ttl), path, path, cli->owner);
+                       text_of_duration(command.ttl_ms, ttl), path, path, owner);
     free(path);
     return code;
 }
 
 /* Select the hold that the command applies to, from --token or --owner. */
-static int identify(struct cli *cli, const char *what, int n, Hf__Command *command)
+static int
+identify(const struct cli_lock_options *opt, const char *what, int n, Hf__Command *command)
 {
     if (n != 1)
         return cli_fail(EXIT_USAGE, "%s takes one path", what);
-    if ((cli->token != 0) == (cli->owner != NULL))
+    if ((opt->token != 0) == (opt->owner != NULL))
         return cli_fail(EXIT_USAGE, "%s needs --token N or --owner ID", what);
-    if (cli->owner != NULL)
-        command->owner = pack_binary(bytes_str(cli->owner));
-    command->token = cli->token;
+    if (opt->owner != NULL)
+        command->owner = pack_binary(bytes_str(opt->owner));
+    command->token = opt->token;
     return EXIT_DONE;
 }
 
-int cli_renew(struct cli *cli, int n, char **words)
+int cli_renew(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
+    const struct cli_lock_options *opt = &options->lock;
     Hf__Command command = HF__COMMAND__INIT;
     struct cli_result r;
     char *path = NULL;
     cli->by_mount = true;
-    int code = identify(cli, "renew", n, &command);
+    int code = identify(opt, "renew", n, &command);
     if (code != EXIT_DONE)
         return code;
     command.op = WIRE_OP_RENEW;
-    command.ttl_ms = cli->ttl_ms;
+    command.ttl_ms = opt->ttl_ms;
     code = run_command(cli, "renew", words[0], &command, &r, &path);
     /* A result carries the first token of a renamed hold; the caller may know a newer one. */
-    if (code == EXIT_DONE && cli->token > r.token)
-        r.token = cli->token;
+    if (code == EXIT_DONE && opt->token > r.token)
+        r.token = opt->token;
     if (code == EXIT_DONE)
-        code = too_late(&r) ? fail_too_late("renew", path) : print_hold(cli, path, &r, cli->owner);
+        code = too_late(&r) ? fail_too_late("renew", path) : print_hold(cli, path, &r, opt->owner);
     free(path);
     return code;
 }
 
-int cli_release(struct cli *cli, int n, char **words)
+int cli_release(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
+    const struct cli_lock_options *opt = &options->lock;
     Hf__Command command = HF__COMMAND__INIT;
     struct cli_result r;
     char *path = NULL;
     cli->by_mount = true;
-    int code = identify(cli, "release", n, &command);
+    int code = identify(opt, "release", n, &command);
     if (code != EXIT_DONE)
         return code;
     command.op = WIRE_OP_RELEASE;
@@ -209,20 +212,21 @@ int cli_release(struct cli *cli, int n, char **words)
     return code;
 }
 
-int cli_break(struct cli *cli, int n, char **words)
+int cli_break(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
+    const struct cli_lock_options *opt = &options->lock;
     Hf__Command command = HF__COMMAND__INIT;
     struct cli_result r;
     char *path = NULL;
     if (n != 1)
         return cli_fail(EXIT_USAGE, "break takes one path");
-    if (cli->token == 0)
+    if (opt->token == 0)
         return cli_fail(EXIT_USAGE,
                         "break needs --token N, so that it takes away the hold that you saw and no "
                         "later one (holdfast show %s)",
                         words[0]);
     command.op = WIRE_OP_BREAK;
-    command.token = cli->token;
+    command.token = opt->token;
     int code = run_command(cli, "break", words[0], &command, &r, &path);
     if (code == EXIT_DONE)
         code = print_done(cli, "broken", path);
@@ -350,10 +354,11 @@ static void on_show(void *arg, const struct client_reply *reply)
         l->code = EXIT_NOTHING;
 }
 
-int cli_show(struct cli *cli, int n, char **words)
+int cli_show(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     Hf__Query query = HF__QUERY__INIT;
     char *path = NULL;
+    (void)options;
     cli->by_mount = true;
     if (n != 1)
         return cli_fail(EXIT_USAGE, "show takes one path");
@@ -499,12 +504,13 @@ static void print_listing(struct listing *l)
     table_print(&l->files);
 }
 
-int cli_ls(struct cli *cli, int n, char **words)
+int cli_ls(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     static const char *const heading[] = {"PATH",    "MODE", "KIND", "TOKEN", "REMAINING",
                                           "WAITERS", "HOST", "PID",  "OWNER"};
     struct listing l = {.json = cli->json, .after = BUF_INIT};
     char *prefix = NULL;
+    (void)options;
     cli->by_mount = true;
     if (n > 1)
         return cli_fail(EXIT_USAGE, "ls takes one prefix at most");

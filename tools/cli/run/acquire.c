@@ -70,10 +70,10 @@ static void on_response(void *arg, const struct client_result *result)
 
 const char *run_note(const struct run *r)
 {
-    const char *slash = strrchr(r->cli->command[0], '/');
-    if (r->cli->note != NULL)
-        return r->cli->note;
-    return slash != NULL ? slash + 1 : r->cli->command[0];
+    const char *slash = strrchr(r->command[0], '/');
+    if (r->lock->note != NULL)
+        return r->lock->note;
+    return slash != NULL ? slash + 1 : r->command[0];
 }
 
 static void send_request(struct run *r, unsigned first, unsigned n, uint64_t wait_ms)
@@ -86,13 +86,13 @@ static void send_request(struct run *r, unsigned first, unsigned n, uint64_t wai
     for (unsigned i = 0; i < n; i++)
         paths[i] = pack_binary(bytes_str(r->places[first + i].path));
     command.op = WIRE_OP_ACQUIRE;
-    command.flags = cli->any && n > 1 ? WIRE_F_ANY : 0;
+    command.flags = r->opt->any && n > 1 ? WIRE_F_ANY : 0;
     command.token = r->related_token;
     command.paths = paths;
     command.n_paths = n;
     command.owner = pack_binary(bytes_str(r->owner));
-    command.mode = cli->shared ? WIRE_MODE_SHARED : WIRE_MODE_EXCLUSIVE;
-    command.limit = (uint32_t)cli->limit;
+    command.mode = r->lock->shared ? WIRE_MODE_SHARED : WIRE_MODE_EXCLUSIVE;
+    command.limit = (uint32_t)r->lock->limit;
     command.wait_ms = wait_ms;
     command.ttl_ms = run_leases(r) ? cli->session_ttl_ms : 0;
     command.note = pack_binary(
@@ -135,12 +135,11 @@ static void await(struct run *r)
 /* Return the milliseconds that remain of --wait. */
 static uint64_t wait_left(const struct run *r, uint64_t begin_ns)
 {
-    const struct cli *cli = r->cli;
     uint64_t gone_ms = (clock_boot_ns(clock_system()) - begin_ns) / NS_PER_MS;
 
-    if (!cli->wait_given)
+    if (!r->lock->wait_given)
         return WIRE_WAIT_FOREVER;
-    return gone_ms < cli->wait_ms ? cli->wait_ms - gone_ms : 0;
+    return gone_ms < r->lock->wait_ms ? r->lock->wait_ms - gone_ms : 0;
 }
 
 static void request_all(struct run *r, uint64_t begin_ns)
@@ -163,7 +162,7 @@ static void request_each(struct run *r, uint64_t begin_ns)
     }
     uint64_t wait_ms = wait_left(r, begin_ns);
     if (wait_ms == 0) {
-        if (r->cli->wait_ms > 0) /* The tries used up --wait. */
+        if (r->lock->wait_ms > 0) /* The tries used up --wait. */
             r->outcome.code = WIRE_CODE_TIMEOUT;
         return;
     }
@@ -187,25 +186,25 @@ static void request_any(struct run *r, uint64_t begin_ns)
 
 bool run_is_pool(const struct run *r)
 {
-    return r->cli->any && r->n_words > 1;
+    return r->opt->any && r->n_words > 1;
 }
 
 /* Report that the locks are busy, unless --quiet is set.  Return: the conflict exit code. */
 static int fail_busy(const struct run *r, const char *names)
 {
-    const struct cli *cli = r->cli;
     const struct cli_result *outcome = &r->outcome;
-    if (cli->quiet)
-        return cli->busy_status;
+    if (r->opt->quiet)
+        return r->opt->busy_status;
     if (run_is_pool(r) && outcome->code == WIRE_CODE_TIMEOUT)
-        return cli_fail(cli->busy_status, "%s: none of them became free in time", names);
+        return cli_fail(r->opt->busy_status, "%s: none of them became free in time", names);
     if (run_is_pool(r))
-        return cli_fail(cli->busy_status, "%s: none of them is free", names);
+        return cli_fail(r->opt->busy_status, "%s: none of them is free", names);
     if (outcome->code == WIRE_CODE_TIMEOUT)
-        return cli_fail(cli->busy_status, "%s: did not become free in time", names);
+        return cli_fail(r->opt->busy_status, "%s: did not become free in time", names);
     if (outcome->code == WIRE_CODE_DELAYED)
-        return cli_fail(cli->busy_status, "%s: in the lock-delay of a holder that expired", names);
-    return cli_fail(cli->busy_status, "%s: held by %s", names,
+        return cli_fail(r->opt->busy_status, "%s: in the lock-delay of a holder that expired",
+                        names);
+    return cli_fail(r->opt->busy_status, "%s: held by %s", names,
                     outcome->holder[0] != '\0' ? outcome->holder
                                                : "nobody, but others wait for it");
 }
@@ -262,7 +261,7 @@ static int acquire_them(struct run *r)
         if (r->owner[0] == '\0' || !run_leases(r))
             cli_make_owner(r->owner);
         cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
-        if (cli->any)
+        if (r->opt->any)
             request_any(r, begin_ns);
         else
             request_all(r, begin_ns);
@@ -293,7 +292,7 @@ static int acquire_them(struct run *r)
 
 int run_acquire(struct run *r)
 {
-    r->waits = isatty(STDERR_FILENO) != 0 && !r->cli->quiet;
+    r->waits = isatty(STDERR_FILENO) != 0 && !r->opt->quiet;
     if (r->waits)
         (void)uv_timer_start(&r->patience, run_on_waiting, WAITING_MS, 0); /* Cannot fail. */
     int code = acquire_them(r);

@@ -25,7 +25,7 @@
 
 bool run_leases(const struct run *r)
 {
-    return r->cli->at_least_ms != 0;
+    return r->opt->at_least_ms != 0;
 }
 
 static uint64_t now_boot_ns(void)
@@ -44,8 +44,8 @@ static uint64_t with_grace(const struct run *r, uint64_t ttl_ms)
 static uint64_t longest_ttl_ms(const struct run *r)
 {
     const struct cli *cli = r->cli;
-    return with_grace(r, cli->at_least_ms > cli->session_ttl_ms ? cli->at_least_ms
-                                                                : cli->session_ttl_ms);
+    return with_grace(r, r->opt->at_least_ms > cli->session_ttl_ms ? r->opt->at_least_ms
+                                                                   : cli->session_ttl_ms);
 }
 
 /* ---- One command for each lock --------------------------------------------------------------- */
@@ -168,7 +168,7 @@ static int begin_leases(struct run *r)
         return -EINTR;
     if (!all_replied)
         return -ETIMEDOUT;
-    r->least_boot_ns = now_boot_ns() + r->cli->at_least_ms * NS_PER_MS;
+    r->least_boot_ns = now_boot_ns() + r->opt->at_least_ms * NS_PER_MS;
     for (unsigned i = 0; i < r->n; i++)
         if (deadline_before_grace(r->holds[i].deadline_boot_ns, r->cli->grace_ms) <= now_boot_ns())
             return -ESTALE;

@@ -92,7 +92,7 @@ void run_export_held(const struct run *r)
 {
     struct tokens t = ancestor_tokens();
     struct buf text = BUF_INIT;
-    if (r->cli->command_only) /* Descendants may wait for these locks without a deadlock. */
+    if (r->opt->command_only) /* Descendants may wait for these locks without a deadlock. */
         return;
     for (unsigned i = 0; i < r->n; i++)
         tokens_add(&t, r->token + i);
@@ -107,12 +107,12 @@ void run_export_held(const struct run *r)
 
 /* Account for an ancestor's hold.  @same: the hold is on the requested lock itself, not one that
  * overlaps it through a tree lock. */
-static void take(struct rest *rest, const struct cli *cli, const Hf__Hold *h, bool same)
+static void take(struct rest *rest, const struct run *r, const Hf__Hold *h, bool same)
 {
-    if (h->mode == WIRE_MODE_SHARED && cli->shared)
+    if (h->mode == WIRE_MODE_SHARED && r->lock->shared)
         return;
-    if (same && h->limit != 0 && cli->limit != 0) {
-        uint64_t limit = h->limit < cli->limit ? h->limit : cli->limit;
+    if (same && h->limit != 0 && r->lock->limit != 0) {
+        uint64_t limit = h->limit < r->lock->limit ? h->limit : r->lock->limit;
         rest->limit = rest->limit == 0 || limit < rest->limit ? limit : rest->limit;
         rest->none |= ++rest->n_slots >= rest->limit;
     } else {
@@ -147,7 +147,7 @@ static void on_hold(void *arg, const struct client_reply *reply)
             r->related_token = h->token;
         }
         if (same || lock_covers(held, wanted) || lock_covers(wanted, held))
-            take(&a->rests[i], r->cli, h, same);
+            take(&a->rests[i], r, h, same);
         if (a->rests[i].none && a->why.size == 0)
             explain(&a->why, held, h);
     }
@@ -158,21 +158,20 @@ static void on_hold(void *arg, const struct client_reply *reply)
 static int check_deadlock(struct above *a)
 {
     struct run *r = a->run;
-    const struct cli *cli = r->cli;
     unsigned n_none = 0;
     for (unsigned i = 0; i < r->n_words; i++)
         n_none += a->rests[i].none;
-    if (n_none == 0 || (cli->any && n_none < r->n_words))
+    if (n_none == 0 || (r->opt->any && n_none < r->n_words))
         return EXIT_DONE;
     /* With --wait, return the status that the timeout would produce. */
-    int code = cli->wait_given ? cli->busy_status : EXIT_USAGE;
-    if (cli->wait_given && cli->quiet)
+    int code = r->lock->wait_given ? r->opt->busy_status : EXIT_USAGE;
+    if (r->lock->wait_given && r->opt->quiet)
         return code;
     char *names = run_names(r);
     (void)cli_fail(code,
                    "%s: this 'holdfast run' would wait for itself: it was started under %.*s; run "
                    "%s without a lock of its own",
-                   names, (int)a->why.size, (const char *)a->why.data, cli->command[0]);
+                   names, (int)a->why.size, (const char *)a->why.data, r->command[0]);
     free(names);
     return code;
 }

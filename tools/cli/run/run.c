@@ -36,7 +36,7 @@ static bool relies(const struct run *r)
 
 static int loss_signal(const struct run *r)
 {
-    return r->cli->loss_signal != 0 ? r->cli->loss_signal : SIGTERM;
+    return r->opt->loss_signal != 0 ? r->opt->loss_signal : SIGTERM;
 }
 
 static void on_late(uv_timer_t *timer);
@@ -49,7 +49,7 @@ static void on_grace_end(struct boot_timer *timer)
     child_stop(&r->child, SIGKILL);
     (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Cannot fail. */
     cli_report("the grace period has ended; SIGKILL sent to %s%s",
-               r->child.ended ? "the descendants of " : "", r->cli->command[0]);
+               r->child.ended ? "the descendants of " : "", r->command[0]);
 }
 
 static void begin_grace(struct run *r)
@@ -79,7 +79,7 @@ void run_lose(struct run *r, const char *why)
     else
         (void)snprintf(name, sizeof name, "signal %d", number);
     cli_report("%s: lost: %s; %s sent to %s%s", names, why, name,
-               r->child.ended ? "what is left of " : "", r->cli->command[0]);
+               r->child.ended ? "what is left of " : "", r->command[0]);
     free(names);
 }
 
@@ -166,7 +166,7 @@ static int find_places(struct run *r)
     struct stat first = {0}, st;
     for (unsigned i = 0; i < r->n_words; i++) {
         struct place *p = &r->places[i];
-        int code = place_find(r->words[i], r->cli->tree, p);
+        int code = place_find(r->words[i], r->opt->tree, p);
         if (code != EXIT_DONE)
             return code;
         if (stat(p->root, &st) < 0)
@@ -181,7 +181,7 @@ static int find_places(struct run *r)
             struct bytes path = bytes_str(p->path), other = bytes_str(r->places[k].path);
             if (bytes_equal(path, other))
                 return cli_fail(EXIT_USAGE, "%s and %s are one lock", r->words[k], r->words[i]);
-            if (!r->cli->any && (lock_covers(path, other) || lock_covers(other, path)))
+            if (!r->opt->any && (lock_covers(path, other) || lock_covers(other, path)))
                 return cli_fail(EXIT_USAGE, "%s and %s: one is in the other, which locks it, too",
                                 r->words[k], r->words[i]);
         }
@@ -198,7 +198,7 @@ static int find_places(struct run *r)
 static int check_pool(const struct run *r)
 {
     struct stat st;
-    for (unsigned i = 0; i < r->n_words && r->cli->any; i++)
+    for (unsigned i = 0; i < r->n_words && r->opt->any; i++)
         if (strpbrk(r->words[i], "*?") != NULL && stat(r->words[i], &st) < 0 && errno == ENOENT)
             return cli_fail(EXIT_USAGE,
                             "%s: there is no such file, so the shell has left the pattern as it "
@@ -209,9 +209,9 @@ static int check_pool(const struct run *r)
 
 static int check_pgoptions(const struct run *r)
 {
-    if (!r->cli->pgoptions)
+    if (!r->opt->pgoptions)
         return EXIT_DONE;
-    unsigned n = r->cli->any ? 1 : r->n_words;
+    unsigned n = r->opt->any ? 1 : r->n_words;
     size_t size = 0;
     for (unsigned i = 0; i < r->n_words; i += n) {
         char *longest = pgoptions_new(getenv("PGOPTIONS"), r->places + i, n, UINT64_MAX - n);
@@ -242,7 +242,7 @@ static void set_environment(const struct run *r)
     run_export_held(r);
     cli_tracing_environment(r->cli);
     buf_deinit(&all);
-    if (!r->cli->pgoptions)
+    if (!r->opt->pgoptions)
         return;
     char *options = pgoptions_new(getenv("PGOPTIONS"), r->places + r->first, r->n, r->token);
     (void)setenv("PGOPTIONS", options, 1);
@@ -255,8 +255,7 @@ static void on_left(uv_timer_t *timer)
     const struct run *r = timer->data;
     char *left = descendants_text(&r->child.descendants);
     if (left != NULL)
-        cli_report("%s has ended; the locks are kept for what it left: %s", r->cli->command[0],
-                   left);
+        cli_report("%s has ended; the locks are kept for what it left: %s", r->command[0], left);
     free(left);
 }
 
@@ -280,7 +279,7 @@ static int run_it(struct run *r, bool *ret_ran)
     struct cli *cli = r->cli;
     *ret_ran = false;
     set_environment(r);
-    int error = child_start(&r->child, cli->command);
+    int error = child_start(&r->child, r->command);
     if (error < 0)
         return cli_fail(EXIT_OS, "no process can be made: %s", strerror(-error));
     while (!r->child.ended && !r->gave_up)
@@ -288,7 +287,7 @@ static int run_it(struct run *r, bool *ret_ran)
     error = child_exec_error(&r->child);
     *ret_ran = error == 0;
     if (error < 0)
-        (void)cli_fail(0, "%s: %s", cli->command[0], strerror(-error));
+        (void)cli_fail(0, "%s: %s", r->command[0], strerror(-error));
     if (!r->lost)
         (void)uv_timer_start(&r->patience, on_left, LEFT_MS, 0); /* Cannot fail. */
     while (!r->child.over && !r->gave_up)
@@ -312,7 +311,7 @@ static int hold_and_run_it(struct run *r)
     /* The command may have run past the deadline while this process was stopped. */
     bool overslept = !r->lost && r->child.pid != 0 && !run_hold_is_live(r);
     if (overslept)
-        (void)cli_fail(0, "lost before %s ended: %s", r->cli->command[0], run_lost_silence);
+        (void)cli_fail(0, "lost before %s ended: %s", r->command[0], run_lost_silence);
     if (r->lost || overslept) {
         if (run_leases(r)) /* Some of the leases may still be held. */
             run_release(r);
@@ -330,7 +329,7 @@ static int hold_and_run(struct run *r)
     struct span *span = cli_tracing_span(r->cli, "run");
     int code = hold_and_run_it(r);
     span_text(span, "holdfast.lock", bytes_str(r->places[r->first].path));
-    span_text(span, "process.command", bytes_str(r->cli->command[0]));
+    span_text(span, "process.command", bytes_str(r->command[0]));
     span_number(span, "process.exit.code", code);
     if (r->lost)
         span_set_status(span, SPAN_ERROR, "the locks were lost");
@@ -338,32 +337,38 @@ static int hold_and_run(struct run *r)
     return code;
 }
 
-static int check_usage(const struct cli *cli, int n)
+static int check_usage(const struct cli_options *options, int n)
 {
-    if (cli->command == NULL || cli->command[0] == NULL)
+    if (options->command == NULL || options->command[0] == NULL)
         return cli_fail(EXIT_USAGE, "run needs a command behind '--': holdfast run PATH... -- CMD");
-    unsigned n_max = cli->any ? RUN_POOL_MAX : WIRE_PATHS_MAX;
+    unsigned n_max = options->run.any ? RUN_POOL_MAX : WIRE_PATHS_MAX;
     if (n < 1 || n > (int)n_max)
         return cli_fail(EXIT_USAGE, "run takes 1 to %u paths%s", n_max,
-                        cli->any ? " with --any" : "");
-    if (cli->shared && cli->limit != 0)
+                        options->run.any ? " with --any" : "");
+    if (options->lock.shared && options->lock.limit != 0)
         return cli_fail(EXIT_USAGE, "--shared and --limit exclude each other");
-    if (cli->tree && cli->limit != 0)
+    if (options->run.tree && options->lock.limit != 0)
         return cli_fail(EXIT_USAGE, "--tree and --limit exclude each other");
-    if (cli->pgoptions && (cli->shared || cli->limit != 0))
+    if (options->run.pgoptions && (options->lock.shared || options->lock.limit != 0))
         return cli_fail(EXIT_USAGE, "--pgoptions is for exclusive locks: of several holders at "
                                     "once, PostgreSQL would refuse all but the newest");
-    if (cli->note != NULL && strlen(cli->note) > WIRE_NOTE_BYTES_MAX)
+    if (options->lock.note != NULL && strlen(options->lock.note) > WIRE_NOTE_BYTES_MAX)
         return cli_fail(EXIT_USAGE, "a note has at most %u bytes", WIRE_NOTE_BYTES_MAX);
     return EXIT_DONE;
 }
 
-int cli_run_command(struct cli *cli, int n, char **words)
+int cli_run_command(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    int code = check_usage(cli, n);
+    int code = check_usage(options, n);
     if (code != EXIT_DONE)
         return code;
-    struct run r = {.cli = cli, .words = words, .n_words = (unsigned)n, .n = (unsigned)n};
+    struct run r = {.cli = cli,
+                    .lock = &options->lock,
+                    .opt = &options->run,
+                    .command = options->command,
+                    .words = words,
+                    .n_words = (unsigned)n,
+                    .n = (unsigned)n};
     const struct child_callbacks callbacks = {on_signal, on_continue, &r};
     TAILQ_INIT(&r.requests);
     code = find_places(&r);
@@ -380,10 +385,10 @@ int cli_run_command(struct cli *cli, int n, char **words)
         (void)uv_timer_init(&cli->loop, &r.patience);
         (void)uv_timer_init(&cli->loop, &r.renew_timer);
         r.retry.data = r.patience.data = r.renew_timer.data = &r;
-        r.child.command_only = cli->command_only;
+        r.child.command_only = r.opt->command_only;
         cli->own_signals = true;
-        cli->session_ttl_ms = cli->ttl_ms != 0 ? cli->ttl_ms : CLI_SESSION_TTL_MS;
-        cli->grace_ms = cli->grace_given ? cli->grace_ms : CLI_RUN_GRACE_MS;
+        cli->session_ttl_ms = r.lock->ttl_ms != 0 ? r.lock->ttl_ms : CLI_SESSION_TTL_MS;
+        cli->grace_ms = r.opt->grace_given ? r.opt->grace_ms : CLI_RUN_GRACE_MS;
         cli->on_session = on_session;
         cli->on_event = on_event;
         cli->on_gap = on_gap;

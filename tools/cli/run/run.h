@@ -193,7 +193,10 @@ TAILQ_HEAD(run_requests, run_request); /* Used by acquire.c. */
 
 struct run {
     struct cli *cli;
-    char **words; /* The paths as given on the command line. */
+    const struct cli_lock_options *lock;
+    const struct cli_run_options *opt;
+    char **command; /* NULL-terminated command line to run. */
+    char **words;   /* The paths as given on the command line. */
     unsigned n_words;
     struct place places[RUN_POOL_MAX]; /* The resolved paths. */
     /* Range of `places` that is held or requested; at most WIRE_PATHS_MAX are held. */

@@ -106,7 +106,7 @@ static int make_certificates(void)
 
 /* Create the CA, certificates and data.  node.conf is written last and marks the setup as complete.
  */
-static int make_cluster(const struct cli *cli)
+static int make_cluster(const struct cli_setup_options *opt)
 {
     char *raft = NULL, *client = NULL, *member = NULL;
     int code = host_need_program("holdfastd");
@@ -116,7 +116,7 @@ static int make_cluster(const struct cli *cli)
         code = check_traces();
     if (code == EXIT_DONE)
         code =
-            host_addresses(cli->name, NULL, cli->port != 0 ? cli->port : HOST_PORT, &raft, &client);
+            host_addresses(opt->name, NULL, opt->port != 0 ? opt->port : HOST_PORT, &raft, &client);
     if (code == EXIT_DONE)
         code = make_authority();
     if (code == EXIT_DONE)
@@ -134,13 +134,16 @@ static int make_cluster(const struct cli *cli)
     return code;
 }
 
-static int invite(const struct cli *cli, const struct host_node *node, json_t *ret_list)
+static int invite(const struct cli *cli,
+                  const struct cli_setup_options *opt,
+                  const struct host_node *node,
+                  json_t *ret_list)
 {
     static const enum identity_kind kinds[] = {IDENTITY_NODE, IDENTITY_MOUNT};
     int code = EXIT_DONE;
     for (unsigned i = 0; i < 2 && code == EXIT_DONE; i++) {
         json_t *one = NULL;
-        code = invite_make(cli, node, kinds[i], &one);
+        code = invite_make(opt, node, kinds[i], &one);
         if (code == EXIT_DONE && !cli->json)
             invite_print(one);
         if (code == EXIT_DONE)
@@ -149,8 +152,9 @@ static int invite(const struct cli *cli, const struct host_node *node, json_t *r
     return code == EXIT_DONE ? invite_serve() : code;
 }
 
-int cli_cluster_create(struct cli *cli, int n, char **words)
+int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
+    const struct cli_setup_options *opt = &options->setup;
     struct host_node node = {0};
     (void)words;
     if (n != 1)
@@ -158,7 +162,7 @@ int cli_cluster_create(struct cli *cli, int n, char **words)
     int code = host_need_root("cluster create");
     int rv = code == EXIT_DONE ? host_read_node(&node) : 0;
     if (code == EXIT_DONE && rv < 0) {
-        code = make_cluster(cli);
+        code = make_cluster(opt);
         rv = code == EXIT_DONE ? host_read_node(&node) : 0;
     }
     if (code == EXIT_DONE && (rv < 0 || access(HOST_CA_DIR "/ca.key", F_OK) < 0))
@@ -177,7 +181,7 @@ int cli_cluster_create(struct cli *cli, int n, char **words)
         (void)printf("The cluster runs, with this machine as node %" PRIu64 ".%s\n", node.id,
                      mounted == EXIT_DONE ? "  Its locks are in " HOST_MOUNT_POINT "." : "");
     if (code == EXIT_DONE)
-        code = invite(cli, &node, invitations);
+        code = invite(cli, opt, &node, invitations);
     if (code == EXIT_DONE && cli->json)
         code = print_json(json_pack("{s:I, s:s, s:s, s:O}", "id", (json_int_t)node.id,
                                     "raft_address", node.raft, "client_address", node.client,

@@ -81,17 +81,17 @@ static json_t *describe(const struct invitation *invitation)
                      (json_int_t)invitation->uses_left);
 }
 
-int invite_make(const struct cli *cli,
+int invite_make(const struct cli_setup_options *opt,
                 const struct host_node *node,
                 enum identity_kind kind,
                 json_t **ret)
 {
     struct join_word token = {.kind = kind};
     unsigned uses = kind == IDENTITY_NODE ? USES_NODE : USES_MOUNT;
-    uint64_t for_ms = cli->for_ms != 0 ? cli->for_ms : FOR_MS;
+    uint64_t for_ms = opt->for_ms != 0 ? opt->for_ms : FOR_MS;
     struct invitation invitation = {.kind = kind,
                                     .ends_s = now_s() + (int64_t)(for_ms / 1000),
-                                    .uses_left = cli->uses != 0 ? cli->uses : uses};
+                                    .uses_left = opt->uses != 0 ? opt->uses : uses};
     char text[JOIN_WORD_BYTES];
     int code = fill_token(node, &token);
     invitation_set_name(&invitation, token.secret);
@@ -176,14 +176,14 @@ static int revoke_one(const char *dir, const struct invitation *all, unsigned n,
 }
 
 /* Handle --list and --end. */
-static int list_or_revoke(const struct cli *cli)
+static int list_or_revoke(const struct cli *cli, const struct cli_setup_options *opt)
 {
     struct invitation all[INVITATIONS_MAX];
     char *dir = admission_invitations(HOST_CA_DIR);
     int fd = access(HOST_CA_DIR, F_OK) == 0 ? invitation_lock(dir) : -ENOENT;
     unsigned n = fd >= 0 ? invitation_list(dir, now_s(), all) : 0;
-    int code = cli->end != NULL ? revoke_one(dir, all, n, cli->end) : EXIT_DONE;
-    if (code == EXIT_DONE && (cli->list || cli->json)) {
+    int code = opt->end != NULL ? revoke_one(dir, all, n, opt->end) : EXIT_DONE;
+    if (code == EXIT_DONE && (opt->list || cli->json)) {
         n = fd >= 0 ? invitation_list(dir, now_s(), all) : 0;
         code = print_list(cli, all, n);
     }
@@ -193,8 +193,9 @@ static int list_or_revoke(const struct cli *cli)
     return code;
 }
 
-int cli_cluster_invite(struct cli *cli, int n, char **words)
+int cli_cluster_invite(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
+    const struct cli_setup_options *opt = &options->setup;
     struct host_node node;
     json_t *invitation = NULL;
     enum identity_kind kind = IDENTITY_NODE;
@@ -205,13 +206,13 @@ int cli_cluster_invite(struct cli *cli, int n, char **words)
     int code = host_need_root("cluster invite");
     if (code != EXIT_DONE)
         return code;
-    if (cli->list || cli->end != NULL)
-        return list_or_revoke(cli);
+    if (opt->list || opt->end != NULL)
+        return list_or_revoke(cli, opt);
     if (host_read_node(&node) < 0)
         return cli_fail(EXIT_REFUSED,
                         "this machine has no node with certificates in " HOST_NODE_CONF
                         ": go to the one where the cluster was made");
-    code = invite_make(cli, &node, kind, &invitation);
+    code = invite_make(opt, &node, kind, &invitation);
     host_node_deinit(&node);
     if (code == EXIT_DONE && !cli->json)
         invite_print(invitation);

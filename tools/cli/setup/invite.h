@@ -11,7 +11,7 @@
  *
  * @ret: receives its JSON description (holdfast-json(5)), which the caller owns.
  * Return: EXIT_DONE, or another exit code after printing an error. */
-int invite_make(const struct cli *cli,
+int invite_make(const struct cli_setup_options *opt,
                 const struct host_node *node,
                 enum identity_kind kind,
                 json_t **ret);

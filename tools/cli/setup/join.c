@@ -29,6 +29,7 @@
 
 struct join {
     struct cli *cli;
+    const struct cli_setup_options *opt;
     struct join_word token;
     char *inviter; /* Owned: HOST:PORT of the join server. */
 };
@@ -175,9 +176,9 @@ static int request_join(const struct join *j,
     struct buf request = BUF_INIT, response = BUF_INIT;
     char *near = NULL, *message = NULL;
     int fd = -1, code = dial(j, &fd, &near);
-    unsigned port = j->cli->port != 0 ? j->cli->port : HOST_PORT;
+    unsigned port = j->opt->port != 0 ? j->opt->port : HOST_PORT;
     if (code == EXIT_DONE && j->token.kind == IDENTITY_NODE)
-        code = host_addresses(j->cli->name, near, port, ret_raft, ret_client);
+        code = host_addresses(j->opt->name, near, port, ret_raft, ret_client);
     if (code == EXIT_DONE)
         code = make_request(j, &request);
     if (code == EXIT_DONE) {
@@ -453,14 +454,14 @@ static void print_node(const struct host_node *node, bool votes)
                  node->id, what);
 }
 
-int join_start_node(struct cli *cli)
+int join_start_node(struct cli *cli, const struct cli_setup_options *opt)
 {
     struct host_node node;
     bool votes = false;
     if (host_read_node(&node) < 0)
         return cli_fail(EXIT_REFUSED, HOST_NODE_CONF " is not as it was made");
     int code = EXIT_DONE;
-    if (cli->standby && !node.standby)
+    if (opt->standby && !node.standby)
         code = cli_fail(EXIT_REFUSED,
                         "this machine has joined without --standby.  If it got a vote, 'holdfast "
                         "member demote %" PRIu64 "' takes that away",
@@ -491,9 +492,9 @@ static int join_as_node(struct join *j, bool is_there)
     char *raft = NULL, *client = NULL;
     int code = is_there ? EXIT_DONE : request_join(j, &response, &authority, &raft, &client);
     if (code == EXIT_DONE && !is_there)
-        code = write_node(response, &authority, raft, client, j->cli->standby);
+        code = write_node(response, &authority, raft, client, j->opt->standby);
     if (code == EXIT_DONE)
-        code = join_start_node(j->cli);
+        code = join_start_node(j->cli, j->opt);
     json_decref(response);
     buf_deinit(&authority);
     free(raft);
@@ -534,20 +535,21 @@ static int check_machine(bool is_node)
     return code == EXIT_DONE && is_node ? host_need_user() : code;
 }
 
-int cli_cluster_join(struct cli *cli, int n, char **words)
+int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    struct join j = {.cli = cli};
+    const struct cli_setup_options *opt = &options->setup;
+    struct join j = {.cli = cli, .opt = opt};
     char text[300];
     if (n != 2)
         return cli_fail(EXIT_USAGE,
                         "cluster join WORD: 'holdfast cluster invite' on a node makes such a word");
     if (strchr(words[1], '/') == NULL && strrchr(words[1], ':') != NULL)
-        return rejoin_cluster(cli, words[1]);
+        return rejoin_cluster(cli, opt, words[1]);
     const char *wrong = join_word_parse(words[1], &j.token);
     if (wrong != NULL)
         return cli_fail(EXIT_USAGE, "the join word can't be right: %s", wrong);
     bool is_node = j.token.kind == IDENTITY_NODE;
-    if (!is_node && cli->standby)
+    if (!is_node && opt->standby)
         return cli_fail(EXIT_USAGE, "--standby is for nodes, and this join word makes a mount");
     int code = check_machine(is_node);
     if (code != EXIT_DONE)

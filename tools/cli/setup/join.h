@@ -10,12 +10,12 @@
  * Completed steps are skipped.
  *
  * Return: EXIT_DONE, or another exit code after printing an error. */
-int join_start_node(struct cli *cli);
+int join_start_node(struct cli *cli, const struct cli_setup_options *opt);
 
 /* Move this host's node to another cluster.
  *
  * @address: client address (HOST:PORT) of a node in that cluster. */
-int rejoin_cluster(struct cli *cli, const char *address);
+int rejoin_cluster(struct cli *cli, const struct cli_setup_options *opt, const char *address);
 
 /* Return true if the node's client port accepts connections.  For a stopped node this fails
  * immediately, whereas a query would wait for its timeout. */

@@ -233,11 +233,12 @@ static void serve(int listener)
     }
 }
 
-int cli_cluster_serve(struct cli *cli, int n, char **words)
+int cli_cluster_serve(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     struct sigaction action = {.sa_handler = on_signal};
     struct host_node node;
     struct address address;
+    (void)options;
     (void)cli;
     (void)words;
     if (n != 1)

@@ -96,7 +96,7 @@ static int need_no_quorum(struct cli *cli, const struct host_node *node)
 /* Write the target cluster's members and this node to node.conf.
  *
  * @ret_clients: receives their client addresses, which the caller frees. */
-static int change_options(const struct cli *cli,
+static int change_options(const struct cli_setup_options *opt,
                           const struct host_node *node,
                           const Hf__QueryReply *there,
                           char **ret_clients)
@@ -115,7 +115,7 @@ static int change_options(const struct cli *cli,
     members[n] = xasprintf("%" PRIu64 "=%s,%s", node->id, node->raft, node->client);
     buf_printf(&clients, "%s", node->client);
     buf_add(&clients, "", 1);
-    int code = host_set_members((const char *const *)(uintptr_t)members, cli->standby);
+    int code = host_set_members((const char *const *)(uintptr_t)members, opt->standby);
     for (size_t i = 0; i <= n; i++)
         free(members[i]);
     free(members);
@@ -123,14 +123,17 @@ static int change_options(const struct cli *cli,
     return code;
 }
 
-static int change(struct cli *cli, const struct host_node *node, const struct survey_node *there)
+static int change(struct cli *cli,
+                  const struct cli_setup_options *opt,
+                  const struct host_node *node,
+                  const struct survey_node *there)
 {
     char *aside = NULL, *clients = NULL;
     int code = need_no_quorum(cli, node);
     if (code == EXIT_DONE)
         code = host_stop_node(node);
     if (code == EXIT_DONE) /* Change the options first, so that an empty node cannot bootstrap. */
-        code = change_options(cli, node, there->reply, &clients);
+        code = change_options(opt, node, there->reply, &clients);
     if (code == EXIT_DONE)
         code = host_data_move_aside(&aside);
     if (code == EXIT_DONE)
@@ -143,9 +146,9 @@ static int change(struct cli *cli, const struct host_node *node, const struct su
     return code;
 }
 
-static int check_machine(const struct cli *cli, struct host_node *ret_node)
+static int check_machine(const struct cli_setup_options *opt, struct host_node *ret_node)
 {
-    if (cli->name != NULL || cli->port != 0)
+    if (opt->name != NULL || opt->port != 0)
         return cli_fail(
             EXIT_USAGE,
             "--name and --port belong to a join word: this machine keeps its addresses");
@@ -159,10 +162,10 @@ static int check_machine(const struct cli *cli, struct host_node *ret_node)
     return code;
 }
 
-int rejoin_cluster(struct cli *cli, const char *address)
+int rejoin_cluster(struct cli *cli, const struct cli_setup_options *opt, const char *address)
 {
     struct host_node node = {0};
-    int code = check_machine(cli, &node);
+    int code = check_machine(opt, &node);
     if (code == EXIT_DONE) {
         cli->tls_dir = node.tls;
         code = cli_load_tls(cli);
@@ -183,9 +186,9 @@ int rejoin_cluster(struct cli *cli, const char *address)
     if (code == EXIT_DONE)
         code = find_place(cli, &node, there, &is_there);
     if (code == EXIT_DONE && !is_there)
-        code = change(cli, &node, there);
+        code = change(cli, opt, &node, there);
     query_nodes_free(s);
     cli->tls_dir = NULL; /* Borrowed from `node`, which is freed next. */
     host_node_deinit(&node);
-    return code == EXIT_DONE ? join_start_node(cli) : code;
+    return code == EXIT_DONE ? join_start_node(cli, opt) : code;
 }

@@ -19,6 +19,7 @@
 
 struct take_over {
     struct cli *cli;
+    const struct cli_setup_options *opt;
     struct host_node node;
     struct nodes_report *report; /* Owned. */
     char *others; /* Owned: comma-separated client addresses of the other members; NULL = none. */
@@ -128,7 +129,7 @@ static int confirm(const struct take_over *t)
         "  - The old cluster ends: its nodes stop for good when they hear of the new one.\n"
         "\nAs long as a majority of the old voters runs where nobody can tell them, they grant the "
         "same locks to others.\n");
-    if (t->cli->yes)
+    if (t->opt->yes)
         return EXIT_DONE;
     (void)printf("Are they off, and will they stay off?  Then type '" OFF "': ");
     (void)fflush(stdout);
@@ -254,10 +255,10 @@ static int prepare(struct take_over *t)
     cli_disconnect(t->cli);
     if (code != EXIT_DONE)
         return code;
-    (void)snprintf(wait, sizeof wait, "%" PRIu64 "ms", t->cli->wait_ms);
+    (void)snprintf(wait, sizeof wait, "%" PRIu64 "ms", t->opt->wait_ms);
     code = host_stop_node(&t->node);
     if (code == EXIT_DONE)
-        code = host_data_make(&t->node, t->cli->wait_given ? wait : NULL);
+        code = host_data_make(&t->node, t->opt->wait_given ? wait : NULL);
     if (code == EXIT_DONE)
         code = need_no_voters(t);
     if (code == EXIT_DONE)
@@ -334,9 +335,9 @@ static int check_machine(struct host_node *ret_node)
     return code == EXIT_DONE ? host_need_standard_setup(ret_node) : code;
 }
 
-int cli_cluster_take_over(struct cli *cli, int n, char **words)
+int cli_cluster_take_over(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    struct take_over t = {.cli = cli};
+    struct take_over t = {.cli = cli, .opt = &options->setup};
     (void)words;
     if (n != 1)
         return cli_fail(EXIT_USAGE, "cluster take-over takes no further words");

@@ -55,8 +55,10 @@ static void print_level(const struct nodes_report *s)
  *
  * @ret_n_done: receives the number of nodes that applied the request.
  * Return: the first node that failed, or NULL. */
-static const struct survey_node *
-print_responses(const struct cli *cli, const struct nodes_report *s, unsigned *ret_n_done)
+static const struct survey_node *print_responses(const struct cli *cli,
+                                                 const struct cli_status_options *opt,
+                                                 const struct nodes_report *s,
+                                                 unsigned *ret_n_done)
 {
     const struct survey_node *failed = NULL;
     FILE *out = cli->json ? stderr : stdout;
@@ -75,8 +77,8 @@ print_responses(const struct cli *cli, const struct nodes_report *s, unsigned *r
         } else {
             if (!cli->json)
                 (void)printf("node %" PRIu64 ": %s\n", node->id,
-                             cli->hold ? "holds the level" : "lets the level rise");
-            node->status->level_held = cli->hold;
+                             opt->hold ? "holds the level" : "lets the level rise");
+            node->status->level_held = opt->hold;
             ++*ret_n_done;
             continue;
         }
@@ -87,36 +89,37 @@ print_responses(const struct cli *cli, const struct nodes_report *s, unsigned *r
 }
 
 /* Send --hold or --release to all nodes.  A hold needs one node to succeed; a release needs all. */
-static int set_hold(struct cli *cli, struct nodes_report *s)
+static int set_hold(struct cli *cli, const struct cli_status_options *opt, struct nodes_report *s)
 {
-    const char *what = cli->hold ? "cluster level --hold" : "cluster level --release";
+    const char *what = opt->hold ? "cluster level --hold" : "cluster level --release";
     unsigned n_done;
     query_nodes_admin(cli, s,
-                      cli->hold ? HF__ADMIN__WHAT__LEVEL_HOLD : HF__ADMIN__WHAT__LEVEL_RELEASE,
+                      opt->hold ? HF__ADMIN__WHAT__LEVEL_HOLD : HF__ADMIN__WHAT__LEVEL_RELEASE,
                       knows_levels);
-    const struct survey_node *failed = print_responses(cli, s, &n_done);
+    const struct survey_node *failed = print_responses(cli, opt, s, &n_done);
     if (failed == NULL && n_done == 0)
         return cli_fail(EXIT_REFUSED, "%s: no node knows of levels yet: upgrade one first", what);
-    if (failed == NULL || (cli->hold && n_done > 0))
+    if (failed == NULL || (opt->hold && n_done > 0))
         return EXIT_DONE;
     if (failed->status == NULL || failed->admin_status == -ETIMEDOUT)
         return cli_fail(EXIT_UNAVAILABLE, "%s: node %" PRIu64 " does not answer%s", what,
-                        failed->id, cli->hold ? "" : ", and may hold it");
+                        failed->id, opt->hold ? "" : ", and may hold it");
     return cli_fail_status(cli, failed->admin_status, what, failed->error);
 }
 
-int cli_cluster(struct cli *cli, int n, char **words)
+int cli_cluster(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
+    const struct cli_status_options *opt = &options->status;
     struct nodes_report *s;
     if (n != 1 || strcmp(words[0], "level") != 0)
         return cli_fail(EXIT_USAGE, "cluster level [--hold | --release]");
-    if (cli->hold && cli->release)
+    if (opt->hold && opt->release)
         return cli_fail(EXIT_USAGE, "--hold and --release exclude each other");
     int code = query_nodes_all(cli, "cluster level", &s);
     if (code != EXIT_DONE)
         return code;
-    if (cli->hold || cli->release)
-        code = set_hold(cli, s);
+    if (opt->hold || opt->release)
+        code = set_hold(cli, opt, s);
     else if (!cli->json)
         print_level(s);
     if (cli->json)

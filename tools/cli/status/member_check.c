@@ -35,10 +35,11 @@ static int check_quorum(const struct nodes_report *s, uint64_t id)
                     id, n_fit, s->n_voters);
 }
 
-int cli_member_check(struct cli *cli, int n, char **words)
+int cli_member_check(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     struct nodes_report *s;
     uint64_t id;
+    (void)options;
     if (n != 2)
         return cli_fail(EXIT_USAGE, "member check takes a node's id");
     if (text_number(words[1], &id) < 0 || id == 0)

@@ -270,7 +270,7 @@ static void print_problems(const json_t *problems)
                      json_string_value(json_object_get(json_array_get(problems, i), "text")));
 }
 
-int cli_status(struct cli *cli, int n, char **words)
+int cli_status(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     struct nodes_report *s;
     (void)words;
@@ -286,7 +286,7 @@ int cli_status(struct cli *cli, int n, char **words)
     bool wrong = json_array_size(problems) > 0;
     if (cli->json)
         (void)print_json(status_json(cli, s, problems));
-    else if (cli->check)
+    else if (options->status.check)
         print_problems(problems);
     else
         print_status_text(cli, s);
@@ -294,7 +294,7 @@ int cli_status(struct cli *cli, int n, char **words)
         code = EXIT_UNAVAILABLE;
     else if (survey_tables_differ(s))
         code = EXIT_DIFFER;
-    else if (cli->check && wrong)
+    else if (options->status.check && wrong)
         code = EXIT_REFUSED;
     json_decref(problems);
     query_nodes_free(s);

@@ -459,10 +459,10 @@ static int print_once(struct top *t)
     return EXIT_DONE;
 }
 
-int cli_top(struct cli *cli, int n, char **words)
+int cli_top(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     struct top *t = xcalloc(1, sizeof *t);
-    bool live = !cli->once && terminal_is_available();
+    bool live = !options->status.once && terminal_is_available();
     t->cli = cli;
     t->subscription.on_event = on_event;
     t->subscription.on_gap = on_gap;

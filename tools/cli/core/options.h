@@ -1,0 +1,80 @@
+/* Options of the `holdfast` subcommands, one struct per group of subcommands.
+ *
+ * main.c fills in a struct cli_options, and each subcommand passes its own part to the code that
+ * uses it.  Options common to all subcommands are in struct cli.  Strings point into argv.  Zero or
+ * NULL means that an option was not given. */
+#ifndef HOLDFAST_TOOLS_CLI_CORE_OPTIONS_H
+#define HOLDFAST_TOOLS_CLI_CORE_OPTIONS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define CLI_ROLES_MAX 64
+
+/* Options of acquire, renew, release and break.  `run` shares all but `token` and `owner`. */
+struct cli_lock_options {
+    uint64_t ttl_ms;
+    uint64_t wait_ms;
+    bool wait_given; /* Distinguishes "--wait 0" from no --wait. */
+    bool shared;
+    uint64_t limit; /* Size of the semaphore. */
+    uint64_t token;
+    const char *owner;
+    const char *note;
+};
+
+/* Options of run, in addition to struct cli_lock_options. */
+struct cli_run_options {
+    int loss_signal; /* Signal to send if the locks are lost. */
+    uint64_t grace_ms;
+    bool grace_given;     /* Distinguishes "--grace 0" from no --grace. */
+    bool command_only;    /* Do not wait for the command's descendants. */
+    bool tree;            /* Take tree locks on the given directories. */
+    bool pgoptions;       /* Also pass the fencing tokens in $PGOPTIONS. */
+    bool any;             /* Acquire any one of the locks. */
+    uint64_t at_least_ms; /* Minimum hold time. */
+    bool quiet;           /* Print no message if the locks are busy. */
+    int busy_status;      /* Exit status if the locks are busy; main.c sets the default. */
+};
+
+/* Options of status, top and cluster level. */
+struct cli_status_options {
+    bool check;   /* status --check */
+    bool once;    /* top --once */
+    bool hold;    /* cluster level --hold */
+    bool release; /* cluster level --release */
+};
+
+/* Options of cert and policy check. */
+struct cli_admin_options {
+    unsigned days; /* Validity of new certificates. */
+    const char *roles[CLI_ROLES_MAX];
+    unsigned n_roles;
+    bool certificate; /* The policy subject is a certificate name. */
+};
+
+/* Options of cluster create, join, invite and take-over. */
+struct cli_setup_options {
+    const char *name; /* Name or address at which other hosts reach this one. */
+    unsigned port;    /* Raft port. */
+    uint64_t for_ms;  /* Lifetime of a join token. */
+    unsigned uses;    /* Number of hosts per join token. */
+    bool list;        /* invite --list */
+    const char *end;  /* ID of the join token to revoke. */
+    bool standby;     /* join --standby */
+    bool yes;         /* take-over --yes */
+    uint64_t wait_ms; /* take-over --wait */
+    bool wait_given;
+};
+
+/* The subcommand options of one command line. */
+struct cli_options {
+    struct cli_lock_options lock;
+    struct cli_run_options run;
+    struct cli_status_options status;
+    struct cli_admin_options admin;
+    struct cli_setup_options setup;
+    char **command; /* NULL-terminated arguments after "--"; NULL if there is no "--". */
+};
+
+#endif
