@@ -44,6 +44,7 @@ holdfast = executable(
     'cli/locks/events.c',
     'cli/core/errors.c',
     'cli/locks/file_info.c',
+    'cli/core/subprocess.c',
     'cli/core/subscribe.c',
     'cli/help/help.c',
     'cli/status/feature_level.c',

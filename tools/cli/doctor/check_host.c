@@ -1,5 +1,6 @@
 /* File checks of `holdfast doctor` for this host's node: user, certificates, policy and data
  * directory. */
+#include "tools/cli/core/subprocess.h"
 #include "tools/cli/doctor/doctor.h"
 
 #include "raftstore/auth/policy.h"
@@ -13,7 +14,6 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define SERVICE_USER "holdfastd" /* User of the systemd unit, which may be a dynamic user. */
@@ -22,27 +22,35 @@
 
 /* ---- Permissions of the service user --------------------------------------------------------- */
 
+struct access_check {
+    const struct passwd *user;
+    const char *path;
+    int mode;
+};
+
+/* Drop root and call access().  Return: a positive errno; 0 if allowed or if the test failed. */
+static int access_in_child(const void *arg)
+{
+    const struct access_check *c = arg;
+    gid_t groups[GROUPS_MAX];
+    int n = GROUPS_MAX;
+    if (getgrouplist(c->user->pw_name, c->user->pw_gid, groups, &n) < 0)
+        n = GROUPS_MAX;
+    if (setgroups((size_t)n, groups) < 0 || setgid(c->user->pw_gid) < 0 ||
+        setuid(c->user->pw_uid) < 0)
+        return 0;
+    return access(c->path, c->mode) < 0 ? errno : 0;
+}
+
 /* Call access() as `user`, in a child process because dropping root is irreversible.
  *
  * Return: 0 or a positive errno. */
 static int access_as(const struct passwd *user, const char *path, int mode)
 {
-    gid_t groups[GROUPS_MAX];
-    int n = GROUPS_MAX, status = 0;
     if (user == NULL || geteuid() != 0 || user->pw_uid == 0)
         return faccessat(AT_FDCWD, path, mode, AT_EACCESS) < 0 ? errno : 0;
-    if (getgrouplist(user->pw_name, user->pw_gid, groups, &n) < 0)
-        n = GROUPS_MAX;
-    pid_t pid = fork();
-    if (pid == 0) {
-        if (setgroups((size_t)n, groups) < 0 || setgid(user->pw_gid) < 0 ||
-            setuid(user->pw_uid) < 0)
-            _exit(0); /* Access cannot be tested; report no problem. */
-        _exit(access(path, mode) < 0 ? errno : 0);
-    }
-    while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-    }
-    return pid > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : 0;
+    int status = subprocess_run(access_in_child, &(struct access_check){user, path, mode});
+    return status > 0 ? status : 0;
 }
 
 /* Return a command that gives `user` access to `path`, which a parent directory may be blocking.

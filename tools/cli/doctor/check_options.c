@@ -1,5 +1,6 @@
 /* Option checks of `holdfast doctor` for this host's node.  holdfastd validates the options itself;
  * this file adds only the checks that it would make too late or not at all. */
+#include "tools/cli/core/subprocess.h"
 #include "tools/cli/doctor/doctor.h"
 
 #include "raftstore/base/config_file.h"
@@ -12,7 +13,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 /* Both paths must match the unit in packaging/systemd. */
@@ -186,15 +186,21 @@ static void parse(struct doctor_node *node, int argc, char **argv)
 
 /* ---- Validation by holdfastd ----------------------------------------------------------------- */
 
-static void __attribute__((noreturn)) become_daemon(char **argv, int out)
+struct daemon_check {
+    char **argv;
+    int out; /* Receives the daemon's stdout and stderr. */
+};
+
+static int exec_daemon(const void *arg)
 {
+    const struct daemon_check *c = arg;
     const char *path = getenv("PATH");
     char *longer = xasprintf("%s%s", path != NULL ? path : "/usr/bin:/bin", SBIN);
     (void)setenv("PATH", longer, 1);
-    (void)dup2(out, STDOUT_FILENO);
-    (void)dup2(out, STDERR_FILENO);
-    (void)execvp(argv[0], argv);
-    _exit(127);
+    (void)dup2(c->out, STDOUT_FILENO);
+    (void)dup2(c->out, STDERR_FILENO);
+    (void)execvp(c->argv[0], c->argv);
+    return 127;
 }
 
 /* Read from a pipe until end of file or DAEMON_MS has passed. */
@@ -223,26 +229,21 @@ static char *validate_with_daemon(char **words, int n)
 {
     char *argv[WORDS_MAX + 3] = {0}, text[1024];
     char version[] = "--version";
-    int fds[2], status = 0;
+    int fds[2];
     for (int i = 0; i < n; i++)
         argv[i] = words[i];
     argv[n] = argv[n + 1] = version;
     if (pipe(fds) < 0)
         return NULL;
-    (void)fflush(stdout);
-    pid_t pid = fork();
-    if (pid == 0)
-        become_daemon(argv, fds[1]);
+    pid_t pid = subprocess_start(exec_daemon, &(struct daemon_check){argv, fds[1]});
     (void)close(fds[1]);
     read_output(fds[0], text, sizeof text);
     (void)close(fds[0]);
     if (pid < 0)
         return NULL;
     (void)kill(pid, SIGKILL); /* The child has already exited, unless it hangs. */
-    while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-    }
+    bool refused = subprocess_wait(pid) == OPTION_EXIT_USAGE;
     text[strcspn(text, "\n")] = '\0';
-    bool refused = WIFEXITED(status) && WEXITSTATUS(status) == OPTION_EXIT_USAGE;
     return refused ? xstrdup(text) : NULL;
 }
 

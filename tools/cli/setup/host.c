@@ -1,5 +1,7 @@
 #include "tools/cli/setup/host.h"
 
+#include "tools/cli/core/subprocess.h"
+
 #include "raftstore/base/text_file.h"
 #include "raftstore/tls/authority.h"
 
@@ -10,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define SBIN           ":/usr/local/sbin:/usr/sbin:/sbin"
@@ -155,18 +156,15 @@ int host_need_program(const char *name)
                             "%s is not installed here: install it, and type the same again", name);
 }
 
+static int exec_to_stderr(const void *argv)
+{
+    (void)dup2(STDERR_FILENO, STDOUT_FILENO);
+    host_exec(argv);
+}
+
 int host_run(const char *const *argv)
 {
-    int status = 0;
-    (void)fflush(stdout);
-    pid_t pid = fork();
-    if (pid == 0) {
-        (void)dup2(STDERR_FILENO, STDOUT_FILENO);
-        host_exec(argv);
-    }
-    while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-    }
-    return pid > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+    return subprocess_run(exec_to_stderr, argv);
 }
 
 bool host_has_systemd(void)

@@ -1,5 +1,6 @@
 /* Sets up this host's node: its addresses, node.conf, service and initial data. */
 #include "tools/cli/core/probe.h"
+#include "tools/cli/core/subprocess.h"
 #include "tools/cli/setup/host.h"
 #include "tools/cli/status/query_nodes.h"
 
@@ -341,16 +342,28 @@ static int notify_socket(char out[64])
     return -1;
 }
 
-/* Execute a program as the node's user.  @socket_name: value for $NOTIFY_SOCKET, or NULL. */
-static void __attribute__((noreturn))
-become_node(const struct passwd *user, const char *socket_name, const char *const *argv)
+/* A program to run as the node's user. */
+struct node_program {
+    const struct passwd *user;
+    const char *const *argv;
+    const char *notify_socket; /* Value for $NOTIFY_SOCKET, or NULL. */
+    pid_t parent;              /* If not 0, the child requests SIGKILL when this process dies. */
+};
+
+static int exec_as_node(const void *arg)
 {
-    if (socket_name != NULL)
-        (void)setenv("NOTIFY_SOCKET", socket_name, 1);
-    if (initgroups(user->pw_name, user->pw_gid) < 0 || setgid(user->pw_gid) < 0 ||
-        setuid(user->pw_uid) < 0)
-        _exit(126);
-    host_exec(argv);
+    const struct node_program *p = arg;
+    if (p->parent != 0) { /* The child should not overlap with a retry of the command. */
+        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+        if (getppid() != p->parent)
+            return 126;
+    }
+    if (p->notify_socket != NULL)
+        (void)setenv("NOTIFY_SOCKET", p->notify_socket, 1);
+    if (initgroups(p->user->pw_name, p->user->pw_gid) < 0 || setgid(p->user->pw_gid) < 0 ||
+        setuid(p->user->pw_uid) < 0)
+        return 126;
+    host_exec(p->argv);
 }
 
 /* Wait for READY=1 from the node.  Return: false if it exits or BOOTSTRAP_MS passes first. */
@@ -374,23 +387,11 @@ static bool wait_until_ready(int fd, pid_t pid)
 
 int host_run_as_node(const char *const *argv)
 {
-    const struct passwd *user = getpwnam(NODE_USER);
-    pid_t self = getpid();
-    int status = 0;
-    if (user == NULL)
+    const struct node_program program = {
+        .user = getpwnam(NODE_USER), .argv = argv, .parent = getpid()};
+    if (program.user == NULL)
         return host_need_user();
-    (void)fflush(stdout);
-    pid_t pid = fork();
-    if (pid == 0) {
-        /* The child should not outlive this process and overlap with a retry. */
-        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-        if (getppid() == self)
-            become_node(user, NULL, argv);
-        _exit(126);
-    }
-    while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-    }
-    return pid > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+    return subprocess_run(exec_as_node, &program);
 }
 
 int host_bootstrap(uint64_t id, const char *member)
@@ -404,19 +405,15 @@ int host_bootstrap(uint64_t id, const char *member)
     int code = host_make_data();
     if (code != EXIT_DONE)
         return code;
-    int fd = notify_socket(socket_name), status = 0;
-    (void)fflush(stdout);
-    pid_t pid = fd >= 0 ? fork() : -1;
-    if (pid == 0)
-        become_node(user, socket_name, argv);
+    const struct node_program program = {.user = user, .argv = argv, .notify_socket = socket_name};
+    int fd = notify_socket(socket_name);
+    pid_t pid = fd >= 0 ? subprocess_start(exec_as_node, &program) : -1;
     bool ready = pid > 0 && wait_until_ready(fd, pid);
     if (fd >= 0)
         (void)close(fd);
     if (pid > 0)
         (void)kill(pid, SIGTERM);
-    while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-    }
-    if (ready && WIFEXITED(status) && WEXITSTATUS(status) == 0)
+    if (subprocess_wait(pid) == 0 && ready)
         return EXIT_DONE;
     return cli_fail(
         EXIT_REFUSED,
