@@ -187,8 +187,8 @@ void cli_result_set(struct cli_result *ret, const struct client_result *r);
 void cli_release_unreported(struct cli *cli, struct bytes path, uint64_t token);
 
 /* Wait a few seconds at most for in-flight requests, so that an unwanted grant is released and a
- * waiter leaves the queue before the process exits.  Call this after cli_release_unreported() or an acquire
- * that got no response.  Another signal aborts the wait.
+ * waiter leaves the queue before the process exits.  Call this after cli_release_unreported() or an
+ * acquire that got no response.  Another signal aborts the wait.
  *
  * Return: true if nothing remains held or queued; false if that is unknown. */
 bool cli_settle(struct cli *cli);

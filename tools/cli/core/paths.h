@@ -12,7 +12,7 @@
 #define HOST_NODE_DATA  "/var/lib/holdfast/node"
 #define HOST_NODE_OPTIONS                                                                          \
     "/etc/default/holdfastd" /* Must match packaging/systemd/holdfastd.service.in. */
-#define HOST_POLICY      "/etc/holdfast/policy.json" /* Policy that a node receives when it joins. */
+#define HOST_POLICY      "/etc/holdfast/policy.json" /* Received when a node joins. */
 #define HOST_MOUNT_POINT "/locks"
 
 #endif

@@ -210,8 +210,8 @@ static void pids_remove(struct pids *pids, pid_t pid)
 
 enum selection {
     SELECT_ALL,
-    SELECT_DIRECT, /* Skip the children of a nested `holdfast run`, which forwards signals itself. */
-    SELECT_UNSIGNALED, /* Like SELECT_DIRECT, but also skip signaled processes and their subtrees. */
+    SELECT_DIRECT,     /* Skip the children of a nested run, which forwards signals itself. */
+    SELECT_UNSIGNALED, /* As SELECT_DIRECT; also skip the subtrees of signaled processes. */
 };
 
 static void add_children(const struct descendants *d,
