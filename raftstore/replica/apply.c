@@ -10,7 +10,7 @@ typedef void each_command(void *arg,
                           const struct lock_command *command,
                           const struct lock_effects *effects);
 
-/* Of those of clients, whose session and number alone are longer. */
+/* Minimum size of a client command; its session id and sequence number alone exceed this. */
 #define COMMAND_BYTES_MIN 8u
 
 /* An entry that is being applied. */
@@ -20,7 +20,7 @@ struct apply {
     uint64_t index;
     each_command *each;
     void *arg;
-    unsigned n; /* Commands applied. */
+    unsigned n; /* Number of commands applied so far. */
 };
 
 static int apply_command(struct apply *a, struct bytes bytes, uint64_t stamp_ns)
@@ -37,10 +37,9 @@ static int apply_command(struct apply *a, struct bytes bytes, uint64_t stamp_ns)
     return 0;
 }
 
-/* Commands of an entry that is laid out as this version's leaders do it.
- *
- * Nothing may be applied before all of it is read: another way to read it begins anew.
- * Return: false: it must be read by protobuf-c. */
+/* Parse all commands of an entry in the layout that this version writes. The caller applies nothing
+ * until parsing succeeds, because the fallback parser restarts from the first command.
+ * Return: false if the entry must be parsed by protobuf-c. */
 static bool
 read_plain(struct arena *a, struct bytes entry, struct entry_command **ret_list, unsigned *ret_n)
 {

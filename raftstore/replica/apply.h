@@ -1,5 +1,5 @@
-/* Applying one stored log entry to a lock table: the one way that the replica and the shadow share,
- * so that both come to the same state. */
+/* Applies one Raft log entry to a lock table. The replica and the shadow table (used for snapshots)
+ * share this code so that they reach the same state. */
 #ifndef HOLDFAST_REPLICA_APPLY_H
 #define HOLDFAST_REPLICA_APPLY_H
 
@@ -8,12 +8,11 @@
 
 /* Unpack a LogEntry (the data of a RAFT_COMMAND entry) and apply its commands in order.
  *
- * @a:    scratch memory; reset first, so nothing unpacked into it earlier survives the call.
- * @each: called after each command with its position in the entry, the command, with its stamp, and
- *        what it did; both live until `each` returns. NULL = nobody wants to know.
- *
- * Return: 0; -EBADMSG when the bytes are no log entry, or a command in it is none: a replicated
- *         entry that can't be applied is fatal, the table may have taken the commands before. */
+ * @a: scratch arena; reset on entry, which invalidates earlier allocations.
+ * @each: optional; called after each command with its position in the entry, the timestamped
+ * command and its effects. Both pointers are valid only during the callback.
+ * Return: 0, or -EBADMSG if the entry or one of its commands is malformed. That error is fatal:
+ * earlier commands may already have been applied. */
 int apply_log_entry(struct lock_table *t,
                     struct arena *a,
                     uint64_t index,

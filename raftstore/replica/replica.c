@@ -9,14 +9,14 @@
 #include "raftstore/lock/view.h"
 #include "raftstore/wire/frame.h"
 
-/* ---- Small things ------------------------------------------------------------------------ */
+/* ---- Helpers ----------------------------------------------------------------------------- */
 
 void replica_log_line(const struct replica *r, int level, const char *msg, const char *format, ...)
 {
     char fields[512];
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(fields, sizeof fields, format, args); /* Cut off when it is too long. */
+    (void)vsnprintf(fields, sizeof fields, format, args); /* Long text is truncated. */
     va_end(args);
     r->io->log(r->io_arg, level, msg, fields);
 }
@@ -37,7 +37,7 @@ void replica_fatal(struct replica *r, const char *format, ...)
     if (r->stopped)
         return;
     va_start(args, format);
-    (void)vsnprintf(reason, sizeof reason, format, args); /* Cut off when it is too long. */
+    (void)vsnprintf(reason, sizeof reason, format, args); /* Long text is truncated. */
     va_end(args);
     r->stopped = true;
     r->io->fatal(r->io_arg, reason);
@@ -49,7 +49,7 @@ struct peer *replica_peer(struct replica *r, uint64_t id)
         if (r->peers[i].id == id)
             return &r->peers[i];
     }
-    for (unsigned i = 0; i < r->n_peers; i++) { /* Of a node that left. */
+    for (unsigned i = 0; i < r->n_peers; i++) { /* Reuse the slot of a removed member. */
         if (replica_member(r, r->peers[i].id) == NULL) {
             r->peers[i] = (struct peer){.id = id};
             return &r->peers[i];
@@ -133,7 +133,7 @@ static bool stored_image_valid(const struct replica_stored *s)
            codec_configuration_sound(image->conf);
 }
 
-/* Does what is stored contradict itself? */
+/* Check that the stored term, snapshot and log are consistent with each other. */
 static bool stored_valid(const struct replica_stored *s)
 {
     uint64_t term = 1;
@@ -159,10 +159,9 @@ static bool stored_valid(const struct replica_stored *s)
     return term <= s->term || (s->term == 0 && term == 1 && s->n_entries == 1);
 }
 
-/* Into the log in memory.
- *
- * Return: index from which the stored log is to be deleted, because it ends before the snapshot
- * that covers it; 0 = none. */
+/* Load the stored entries into the in-memory log.
+ * Return: the index from which to delete the stored log, if it ends before the snapshot; otherwise
+ * 0. */
 static uint64_t stored_load(struct replica *r, const struct replica_stored *s)
 {
     unsigned n = s->n_entries;
@@ -196,7 +195,8 @@ static uint64_t stored_load(struct replica *r, const struct replica_stored *s)
     return 0;
 }
 
-/* The newest configuration that is stored says who votes, committed or not. */
+/* Return true if this node is the only voter in the newest stored configuration, committed or not.
+ */
 static bool stored_sole_voter(const struct replica *r)
 {
     struct bytes conf = bytes_of(r->snapshot_conf.data, r->snapshot_conf.size);
@@ -225,9 +225,9 @@ static int replica_start(struct replica *r, const struct replica_stored *s)
     uint64_t term = s->term, voted_for = s->voted_for;
     struct replica_write w = {.truncate_from = stored_load(r, s)};
     if (term == 0 && s->n_entries > 0)
-        term = 1; /* The bootstrap entry. */
+        term = 1; /* Term of the bootstrap entry. */
     if (stored_sole_voter(r) && replica_rule(r, RULE_SOLE_TERM)) {
-        /* The core makes it leader at once, in the term that it finds. */
+        /* libraft makes a sole voter leader immediately, without starting a new term. */
         term++;
         voted_for = 0;
     }
@@ -262,10 +262,10 @@ int replica_create(const struct replica_config *config,
     r->nonce = config->seed ^ (config->id << 48);
     r->table = stored->table;
     r->applied_stamp_ns = lock_counts(r->table).stamp_ns;
-    *ret_replica = r; /* The driver's functions are called from here on. */
+    *ret_replica = r; /* Driver callbacks can run from here on. */
     int rv = replica_start(r, stored);
     if (rv != 0) {
-        r->table = NULL; /* Stays the caller's. */
+        r->table = NULL; /* The caller keeps ownership on failure. */
         replica_free(r);
         *ret_replica = before;
     }
@@ -329,10 +329,10 @@ int replica_bootstrap(const struct raft_configuration *members, struct bytes *re
 static void receive_message(struct replica *r, struct raft_message *m)
 {
     struct raft_event event = {.type = RAFT_RECEIVE, .receive = {m}};
-    (void)core_step(r, &event, NULL); /* Failure is fatal inside. */
+    (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
 }
 
-/* Give entries [from, to) of a message to the core, as a message of their own. */
+/* Pass entries [from, to) of an AppendEntries message to libraft as a separate message. */
 static void
 receive_entries(struct replica *r, const struct raft_message *whole, unsigned from, unsigned to)
 {
@@ -347,13 +347,14 @@ receive_entries(struct replica *r, const struct raft_message *whole, unsigned fr
         part->prev_log_term = whole->append_entries.entries[from - 1].term;
     }
     if (part->n_entries > 0)
-        batch = raft_malloc(1); /* The core frees it, or gives it back with the entries. */
+        batch = raft_malloc(1); /* libraft frees this or returns it with the entries. */
     for (unsigned i = 0; i < part->n_entries; i++)
         part->entries[i].batch = batch;
     receive_message(r, &m);
 }
 
-/* The core notes a configuration under the index of its batch's first entry: make it the first. */
+/* libraft records a configuration under the index of the first entry in its batch, so split the
+ * batch at each configuration entry. */
 static void receive_append(struct replica *r, const struct raft_message *m)
 {
     const struct raft_append_entries *all = &m->append_entries;
@@ -364,7 +365,7 @@ static void receive_append(struct replica *r, const struct raft_message *m)
         receive_entries(r, m, from, i);
         if (r->stopped || r->rebuild_wanted || r->installing ||
             log_last(&r->log) < all->prev_log_index + i)
-            return; /* It was not taken; the rest would be refused as well. */
+            return; /* This part was rejected, so the rest would be too. */
         from = i;
     }
     receive_entries(r, m, from, all->n_entries);
@@ -410,8 +411,9 @@ static void receive_raft(struct replica *r, uint64_t from, const Hf__PeerFrame *
     receive_message(r, &m);
 }
 
-/* Requests of a leader or candidate are taken from a node that we don't know yet: our own
- * configuration may be the old one. Everything else is members' talk. */
+/* Return true if the sender may send this frame. Requests from a leader or candidate are accepted
+ * from unknown nodes, because the local configuration may be stale. All other frames must come from
+ * members. */
 static bool receive_expected(const struct replica *r, uint64_t from, const Hf__PeerFrame *frame)
 {
     if (from == 0 || from == r->config.id)
@@ -453,7 +455,7 @@ void replica_receive(struct replica *r, uint64_t now_ns, uint64_t from, const Hf
 {
     replica_enter(r, now_ns);
     if (r->stopped || r->rebuild_wanted)
-        return; /* As if it were lost. */
+        return; /* Treat the frame as lost. */
     if (!receive_expected(r, from, frame)) {
         if (replica_may_log_drop(r))
             replica_log_line(r, LOG_LEVEL_INFO, "message of a stranger dropped",
@@ -475,7 +477,7 @@ void replica_persisted(struct replica *r, uint64_t now_ns, uint64_t ticket)
     if (report > r->core.last_stored && report <= log_last(&r->log) && !r->installing &&
         !r->rebuild_wanted) {
         struct raft_event event = {.type = RAFT_PERSISTED_ENTRIES, .persisted_entries = {report}};
-        (void)core_step(r, &event, NULL); /* Failure is fatal inside. */
+        (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
     }
     if (r->rebuild_wanted && r->n_writes == 0 && !r->stopped)
         core_rebuild(r, r->core.current_term, r->core.voted_for);
@@ -492,7 +494,8 @@ void replica_peer_connected(struct replica *r, uint64_t now_ns, uint64_t id, boo
     if (up)
         p->commit_sent = 0;
     else
-        p->image_index = 0; /* It may have crashed while it loaded one: don't wait for it. */
+        /* The peer may have crashed while loading the snapshot; stop waiting. */
+        p->image_index = 0;
 }
 
 void replica_peer_ended(struct replica *r, uint64_t now_ns, uint64_t id)
@@ -502,7 +505,7 @@ void replica_peer_ended(struct replica *r, uint64_t now_ns, uint64_t id)
         core_leader_ended(r, id);
 }
 
-/* ---- The end of a turn ------------------------------------------------------------------- */
+/* ---- End of a loop iteration ------------------------------------------------------------- */
 
 static uint64_t earlier(uint64_t a, uint64_t b)
 {
@@ -615,7 +618,7 @@ uint64_t replica_behind_ms(const struct replica *r, uint64_t now_ns, uint64_t ma
             return cluster_now_ns > reader.stamp_ns ? (cluster_now_ns - reader.stamp_ns) / 1000000
                                                     : 0;
     }
-    return 0; /* A change of members has no time. */
+    return 0; /* Configuration entries have no timestamp. */
 }
 
 bool replica_follower(const struct replica *r,

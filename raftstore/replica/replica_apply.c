@@ -1,3 +1,4 @@
+/* Applies committed log entries to the lock table and reports the results. */
 #include "raftstore/replica/replica_impl.h"
 
 #include <assert.h>
@@ -5,12 +6,12 @@
 #include "raftstore/replica/apply.h"
 #include "raftstore/wire/level.h"
 
-/* An entry that is being applied, and who waits for its results. */
+/* State of applying one log entry. */
 struct apply_job {
     struct replica *r;
     uint64_t index;
-    const struct inflight_entry *f; /* NULL: it is not ours. */
-    unsigned n;                     /* Commands applied. */
+    const struct inflight_entry *f; /* NULL unless this leader proposed the entry. */
+    unsigned n;                     /* Number of commands applied so far. */
 };
 
 static void apply_each(void *arg,
@@ -37,7 +38,8 @@ static void apply_each(void *arg,
                       command->level, r->config.level_newest, level_version(command->level));
 }
 
-/* Return: false when this version can't apply it: going on would be a divergence. */
+/* Return false if this version cannot apply the entry; continuing would make the replicas diverge.
+ */
 static bool apply_commands(struct replica *r, uint64_t index, const struct log_entry *e)
 {
     struct inflight_entry *f = propose_inflight_front(r, index, e->term);
@@ -57,7 +59,7 @@ static bool apply_commands(struct replica *r, uint64_t index, const struct log_e
     return true;
 }
 
-/* A committed configuration: the core must hear of it before any other event. */
+/* Apply a committed configuration. libraft must be notified before any other event. */
 static void apply_change(struct replica *r, uint64_t index, const struct log_entry *e)
 {
     struct raft_event event = {.type = RAFT_CONFIGURATION, .configuration = {.index = index}};
@@ -69,7 +71,7 @@ static void apply_change(struct replica *r, uint64_t index, const struct log_ent
                       (unsigned long long)index);
         return;
     }
-    (void)core_step(r, &event, NULL); /* Failure is fatal inside. */
+    (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
     core_members_check(r);
     member_applied(r, index);
 }
@@ -80,7 +82,7 @@ static void apply_entry(struct replica *r, uint64_t index, const struct log_entr
     r->log_entries_applied++;
     r->log_bytes_applied += e->data.size;
     if (e->type == RAFT_COMMAND) {
-        /* The data may be asked for in callbacks: keep it over a prune. */
+        /* Callbacks may use the data, so hold a reference in case the log is pruned. */
         struct log_entry kept = *e;
         log_chunk_ref(kept.chunk);
         bool ok = apply_commands(r, index, &kept);
@@ -113,7 +115,8 @@ static void note_commit(struct replica *r)
     r->commit_at_ns = r->now_ns;
 }
 
-/* The core must hear of a committed configuration before anything else. */
+/* Return true if a committed configuration is unapplied. libraft needs it before any other event.
+ */
 static bool has_change_waiting(const struct replica *r)
 {
     return r->change_committed > r->applied;
@@ -126,9 +129,9 @@ static bool is_turn_spent(const struct replica *r)
     return r->apply_work >= REPLICA_APPLY_WORK && !r->ready && !has_change_waiting(r);
 }
 
-/* A follower's table is seldom looked at, and what is applied in one go costs much less: its code
- * and the table are in the processor's caches then.  Whoever becomes leader has no more to make up
- * for than the old one did in that time. */
+/* Return true if a follower may delay applying entries. A follower's table is rarely read, and
+ * batches are much cheaper because code and data stay in the CPU caches. The delay is bounded,
+ * which bounds a new leader's backlog. */
 static bool may_wait(struct replica *r)
 {
     if (r->state != RAFT_FOLLOWER || r->applied >= r->commit ||
@@ -163,11 +166,11 @@ void apply_committed(struct replica *r)
         apply_entry(r, r->applied + 1, e);
     }
     r->applying = false;
-    /* The rest of an interrupted batch is due in the next turn, and does not wait for more. */
+    /* The rest of an interrupted batch is due in the next iteration, without a batching delay. */
     r->apply_due_ns = r->applied < r->commit ? r->now_ns : 0;
     if (r->applied == before)
         return;
-    r->applied_at_ns = r->commit_at_ns; /* Its stamps are as old as that. */
+    r->applied_at_ns = r->commit_at_ns; /* The applied timestamps date from the commit. */
     if (!r->stopped)
         read_applied(r);
 }

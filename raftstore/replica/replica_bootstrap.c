@@ -1,13 +1,13 @@
-/* Founding: who has only the first entry takes part in a first election when all first members do.
+/* Delays the first election of a new cluster until all initial members take part.
  *
- * A majority would be enough for Raft, but not to know that the cluster is new: two nodes of three
- * whose disks were lost look like two that were never started, and would found an empty cluster
- * beside the third one's data.  So a node that has nothing votes for another one that has nothing,
- * and counts votes, only when each first member has asked it for a vote and had nothing either.
- * Whoever asks and has more shows that the cluster has been founded: then a vote is a vote. */
+ * A quorum suffices for Raft, but does not prove that the cluster is new: two of three nodes that
+ * lost their disks look like nodes that never started, and would bootstrap an empty cluster despite
+ * the third node's data. So a blank node votes for a blank candidate, and counts votes, only after
+ * every initial member has requested a vote with a blank log. A candidate with a longer log proves
+ * that the cluster exists, and normal voting applies. */
 #include "raftstore/replica/replica_impl.h"
 
-/* It has never taken part: no vote in a later term than the first entry's, and no other entry. */
+/* Return true if this node has only the bootstrap entry and has never voted in a later term. */
 static bool found_is_blank(const struct replica *r)
 {
     return r->snapshot_index == 0 && log_last(&r->log) == 1 && r->core.current_term <= 1;
@@ -36,7 +36,7 @@ bool found_waits(const struct replica *r)
 
 bool found_asked(struct replica *r, uint64_t from, const struct raft_request_vote *m)
 {
-    /* Who has been elected, or has voted, asks for a term above the second. */
+    /* A candidate that has already been elected or voted requests a term above 2. */
     if (!found_is_blank(r) || m->last_log_index > 1 || m->term > 2)
         return true;
     struct peer *p = replica_member(r, from) != NULL ? replica_peer(r, from) : NULL;

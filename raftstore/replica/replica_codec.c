@@ -1,3 +1,4 @@
+/* Converts libraft messages and configurations to and from the wire format, and validates them. */
 #include "raftstore/replica/replica_impl.h"
 #include "raftstore/wire/frame.h"
 
@@ -6,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Message versions of libraft 0.22 (its results know pre-votes from version 2 on). */
+/* Message versions of libraft 0.22. Vote results carry the pre-vote flag from version 2 on. */
 #define VERSION_REQUEST_VOTE        2
 #define VERSION_REQUEST_VOTE_RESULT 2
 #define VERSION_APPEND_ENTRIES      0
@@ -15,8 +16,9 @@
 
 /* ---- Configurations ---------------------------------------------------------------------- */
 
-/* The core decodes configurations without looking at the length, so they are checked here first:
- * a byte 1, the number of servers, and for each id, address with its NUL, role; padded to 8. */
+/* Validate an encoded configuration, because libraft decodes it without bounds checks. Format: the
+ * byte 1, the server count, then id, NUL-terminated address and role for each server; padded to 8
+ * bytes. */
 static bool configuration_valid(struct bytes encoded)
 {
     const uint8_t *p = encoded.data;
@@ -49,7 +51,8 @@ int codec_configuration_decode(struct bytes encoded, struct raft_configuration *
     struct raft_buffer buf = {.base = (void *)(uintptr_t)encoded.data, .len = encoded.size};
     if (!configuration_valid(encoded))
         return -EINVAL;
-    return raft_configuration_decode(&buf, ret) == 0 ? 0 : -EINVAL; /* Duplicates. */
+    /* Fails on duplicate servers. */
+    return raft_configuration_decode(&buf, ret) == 0 ? 0 : -EINVAL;
 }
 
 bool codec_configuration_sound(struct bytes encoded)
@@ -275,9 +278,8 @@ static void tx_reserve(struct replica *r, size_t n)
     r->tx_pointers = xrealloc(r->tx_pointers, n * sizeof *r->tx_pointers);
 }
 
-/* Send entries [prev + 1, last] as one frame, or fewer when they are large.
- *
- * Return: index of the last one sent; prev when the log does not have them. */
+/* Send entries [prev + 1, last] as one frame, or fewer entries if they are large.
+ * Return: the index of the last entry sent; prev if the log lacks the entries. */
 static uint64_t
 send_append_frame(struct replica *r, uint64_t to, Hf__AppendEntries *m, uint64_t last)
 {
@@ -348,9 +350,10 @@ send_vote_result(struct replica *r, uint64_t to, const struct raft_request_vote_
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
     Hf__RequestVoteResult m = HF__REQUEST_VOTE_RESULT__INIT;
     m.term = in->term;
-    /* libraft echoes the candidate's term in the denial of a pre-vote.  One whose log we need, but
-     * whose term is behind ours, would never learn ours, and nobody could be elected.  It is told
-     * in steps that it takes; its term is one below that of its request. */
+    /* libraft echoes the candidate's term when it denies a pre-vote. A candidate with the best log
+     * but a stale term would never learn the current term, and no election could succeed. Send the
+     * local term instead, capped at the largest jump the candidate accepts. The candidate's own
+     * term is one below that of its request. */
     if (in->pre_vote && !in->vote_granted && in->term < r->core.current_term) {
         uint64_t step = in->term - 1 + REPLICA_TERM_JUMP;
         m.term = r->core.current_term < step ? r->core.current_term : step;

@@ -1,16 +1,18 @@
+/* Drives libraft's state machine (the core): feeds it events and carries out its updates. */
 #include "raftstore/replica/replica_impl.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* After the leader's end: when the first voter stands for election, and the time between two. */
+/* After the leader exits: delay until the first voter campaigns, and the stagger between voters. */
 #define ENDED_FIRST_MS 10u
 #define ENDED_STEP_MS  40u
 
-/* ---- What a step asks for ---------------------------------------------------------------- */
+/* ---- Handling updates from raft_step() --------------------------------------------------- */
 
-/* The bytes of the entries in memory of our own.  What we submitted lies in `chunk` already. */
+/* Return a referenced chunk with the new entries' data. Locally submitted entries are already in
+ * `chunk`; received entries are copied. */
 static struct log_chunk *core_entries_chunk(const struct raft_update *u, struct log_chunk *chunk)
 {
     size_t size = 0;
@@ -29,7 +31,7 @@ static struct log_chunk *core_entries_chunk(const struct raft_update *u, struct 
     return chunk;
 }
 
-/* An index at or below the last one means: truncate from there first. */
+/* Truncate the log at `from`. libraft requests this by appending at an existing index. */
 static void core_truncate(struct replica *r, uint64_t from, struct replica_write *w)
 {
     w->truncate_from = from;
@@ -95,7 +97,7 @@ core_persist(struct replica *r, const struct raft_update *u, struct log_chunk *s
         free(entries);
 }
 
-/* Tell the driver when the set of nodes is another one. */
+/* Notify the driver if the configuration has changed. */
 void core_members_check(struct replica *r)
 {
     struct buf now = BUF_INIT;
@@ -143,8 +145,8 @@ static bool core_has_change(const struct raft_update *u)
     return false;
 }
 
-/* In the order that the core's contract asks for: term, vote and entries to the disk's queue,
- * image, messages.  Applying is the caller's. */
+/* Process an update in the order libraft requires: queue term, vote and entries for the disk, then
+ * the snapshot, then messages. The caller applies committed entries. */
 static void core_update(struct replica *r, const struct raft_update *u, struct log_chunk *chunk)
 {
     bool truncates = false, members = (u->flags & RAFT_UPDATE_SNAPSHOT) != 0;
@@ -167,7 +169,7 @@ static void core_update(struct replica *r, const struct raft_update *u, struct l
     }
     if (members && !r->rebuild_wanted)
         core_members_check(r);
-    /* It may go back in the core, but what was committed once is committed. */
+    /* libraft's commit index can decrease, but a committed entry stays committed. */
     uint64_t commit = raft_commit_index(&r->core);
     if (commit > log_last(&r->log))
         commit = log_last(&r->log);
@@ -186,7 +188,8 @@ int core_step(struct replica *r, struct raft_event *event, struct log_chunk *chu
             replica_fatal(r, "the Raft core failed: %s", raft_strerror(rv));
         return rv;
     }
-    /* Memory of a batch comes back with its entries; ours is marked by `chunk`. */
+    /* libraft returns a received batch with its entries, to be freed here. Submitted batches belong
+     * to `chunk`. */
     void *batch =
         (u.flags & RAFT_UPDATE_ENTRIES) && chunk == NULL ? u.entries.batch[0].batch : NULL;
     core_update(r, &u, chunk);
@@ -223,8 +226,9 @@ static void core_configure(struct replica *r)
     raft_set_heartbeat_timeout(&r->core, r->config.heartbeat_ms);
     raft_set_election_timeout(&r->core, r->config.election_timeout_ms);
     raft_set_max_inflight_entries(&r->core, inflight < 8 ? 8 : inflight > 1024 ? 1024 : inflight);
-    /* Images have deadlines of our own.  The core's must be short: while it waits for an image and
-     * takes a newer snapshot itself, it ignores every rejection until this is over. */
+    /* The replica has its own snapshot deadlines. libraft's timeout must be short: if it takes a
+     * newer snapshot while waiting for a follower to install one, it ignores all rejections until
+     * the timeout. */
     raft_set_install_snapshot_timeout(&r->core, 4 * r->config.election_timeout_ms);
 }
 
@@ -254,7 +258,8 @@ int core_start(struct replica *r, uint64_t term, uint64_t voted_for)
     return rv;
 }
 
-/* What the log says the configuration is, committed or not, decides whether we are alone. */
+/* Restart libraft from the in-memory log. The newest configuration there, committed or not,
+ * determines whether this node is the sole voter. */
 void core_rebuild(struct replica *r, uint64_t term, uint64_t voted_for)
 {
     struct raft_event event = {.type = RAFT_CONFIGURATION};
@@ -269,20 +274,20 @@ void core_rebuild(struct replica *r, uint64_t term, uint64_t voted_for)
         replica_fatal(r, "the Raft core can't be restarted");
         return;
     }
-    /* It does not know yet what was applied. */
+    /* The restarted core does not know which configuration has been applied. */
     if (r->conf_applied_index > r->core.configuration_committed_index &&
         r->conf_applied_index == r->core.configuration_uncommitted_index) {
         event.configuration.index = r->conf_applied_index;
         if (codec_configuration_decode(bytes_of(r->conf_applied.data, r->conf_applied.size),
                                        &event.configuration.conf) == 0)
-            (void)core_step(r, &event, NULL); /* Failure is fatal inside. */
+            (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
     }
     core_members_check(r);
 }
 
-/* ---- A leader that has ended ------------------------------------------------------------- */
+/* ---- Fast failover after the leader exits ------------------------------------------------ */
 
-/* How many voters stand before us? */
+/* Return the number of voters that campaign before this node. */
 static unsigned core_rank(const struct replica *r, uint64_t leader)
 {
     unsigned rank = 0;
@@ -293,9 +298,9 @@ static unsigned core_rank(const struct replica *r, uint64_t leader)
     return rank;
 }
 
-/* The core has no call for it.  A follower without a leader votes for whoever asks and has the log
- * for it, and stands when its timer is over.  Each has a time of its own, so that the votes are not
- * split; the first one waits until the others have found out as well. */
+/* Forget an exited leader and shorten the election timer; libraft has no API for this. A follower
+ * without a leader votes for any up-to-date candidate. Timers are staggered to avoid split votes,
+ * and the first is delayed until the other followers have noticed the exit too. */
 void core_leader_ended(struct replica *r, uint64_t id)
 {
     if (r->core.state != RAFT_FOLLOWER || r->core.follower_state.current_leader.id != id)
@@ -305,18 +310,18 @@ void core_leader_ended(struct replica *r, uint64_t id)
     r->core.follower_state.current_leader.address = NULL;
     uint64_t stand_ms = r->now_ns / 1000000 + ENDED_FIRST_MS + core_rank(r, id) * ENDED_STEP_MS;
     uint64_t timeout_ms = r->core.follower_state.randomized_election_timeout;
-    /* Not the time-out: it stays the same if the leader is heard again. */
+    /* Move the timer's start, not its length, which would persist if the leader came back. */
     if (stand_ms > timeout_ms && stand_ms - timeout_ms < r->core.election_timer_start)
         r->core.election_timer_start = stand_ms - timeout_ms;
     core_state_check(r);
 }
 
-/* ---- Time-outs --------------------------------------------------------------------------- */
+/* ---- Timeouts ---------------------------------------------------------------------------- */
 
-/* The core takes a follower that did not answer since the last tick for lost and goes back to one
- * message a heartbeat, which costs the next write a heartbeat.  One slow disk write is enough.
- * Whoever was heard within a quarter of the election time-out is vouched for; a time in which this
- * node did not listen does not count. */
+/* libraft treats a follower that has not responded since the last tick as lost and sends it only
+ * one message per heartbeat, which delays the next write. One slow disk write can cause this. So
+ * inject an empty response for each follower that responded within a quarter of the election
+ * timeout, excluding time in which this node was not reading input. */
 static void core_keep_contact(struct replica *r)
 {
     uint64_t fresh_ns = (uint64_t)replica_election_ms(r) * 1000000 / 4;
@@ -333,7 +338,7 @@ static void core_keep_contact(struct replica *r)
         if (p->heard_ns == 0 || p->heard_ns + fresh_ns < silent_ns ||
             replica_member(r, p->id) == NULL)
             continue;
-        (void)core_step(r, &event, NULL); /* Failure is fatal inside. */
+        (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
     }
 }
 
@@ -343,28 +348,30 @@ static void core_timeout(struct replica *r)
     r->timeout_fired_ns = r->now_ns;
     if (r->core.state == RAFT_FOLLOWER && replica_is_sole_voter(r) &&
         replica_rule(r, RULE_SOLE_TIMEOUT)) {
-        /* The core would become leader without a new term. */
+        /* libraft would become leader without starting a new term. */
         if (r->n_writes == 0 && !r->installing)
             core_rebuild(r, r->core.current_term + 1, 0);
         return;
     }
     if (replica_is_leader(r))
         core_keep_contact(r);
-    (void)core_step(r, &event, NULL); /* Failure is fatal inside. */
+    (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
 }
 
 uint64_t core_timeout_ns(const struct replica *r)
 {
     uint64_t at = (uint64_t)raft_timeout(&r->core) * 1000000;
     uint64_t step = (uint64_t)r->config.heartbeat_ms * 1000000;
-    /* As leader it may stay in the past (a former spare keeps an old last_send); a follower whose
-     * writes are under way is asked again, but not in a circle. */
+    /* Fire at most once per heartbeat to avoid a busy loop. libraft's timeout can stay in the past
+     * on a leader (a former spare keeps an old last_send) and on a follower with writes in flight.
+     */
     if (replica_rule(r, RULE_HEARTBEAT_RATE) && at < r->timeout_fired_ns + step)
         at = r->timeout_fired_ns + step;
     return at;
 }
 
-/* A leader's time-outs are its heartbeats: they are never too early. */
+/* Fire libraft's timeout if due. Only non-leaders wait for pending input first; a leader's timeout
+ * just sends heartbeats. */
 void core_timeouts(struct replica *r)
 {
     uint64_t due_ns = core_timeout_ns(r);
@@ -374,7 +381,7 @@ void core_timeouts(struct replica *r)
     core_timeout(r);
 }
 
-/* ---- Standing still ---------------------------------------------------------------------- */
+/* ---- Stalling ---------------------------------------------------------------------------- */
 
 bool replica_may_stall(const struct replica *r)
 {

@@ -1,9 +1,9 @@
-/* Nodes compare their states: a divergence must not go unnoticed.
+/* Detects diverged replicas by comparing digests of their lock tables.
  *
- * The leader tells its digest now and then.  Who differs tells all his own, again and again, and
- * so do the others who then differ from him.  Whoever has a majority of the voters against him
- * stops, be he the leader; who has one on his side goes on.  With too few to decide, a follower
- * that differs from its leader stops after a while; what any other single node says stops nobody.
+ * The leader broadcasts its digest periodically. A node that sees a mismatch broadcasts its own
+ * digest repeatedly. A node, even the leader, stops if a quorum of voters has a different digest,
+ * and continues if a quorum agrees with it. Without a quorum either way, a follower that differs
+ * from the leader stops after a timeout. A mismatch with any other single node never stops a node.
  */
 #include "raftstore/replica/replica_impl.h"
 
@@ -12,7 +12,7 @@ static bool digest_equal(struct lock_digest a, struct lock_digest b)
     return a.lo == b.lo && a.hi == b.hi;
 }
 
-/* Our own at an index; NULL when we have none (any more, or yet). */
+/* Return the local digest at `index`, or NULL if it is not computed yet or was overwritten. */
 static const struct digest_mark *digest_own(const struct replica *r, uint64_t index)
 {
     const struct digest_mark *own = &r->digests[index / REPLICA_DIGEST_EVERY % REPLICA_DIGESTS];
@@ -35,7 +35,7 @@ static void digest_send(struct replica *r, const struct digest_mark *mark, uint6
     }
 }
 
-/* Voters, this node included, that were last heard to have this digest at this index. */
+/* Count the voters, including this node, whose last reported digest equals `mark`. */
 static unsigned digest_votes(const struct replica *r, const struct digest_mark *mark)
 {
     const struct digest_mark *own = digest_own(r, mark->index);
@@ -66,7 +66,7 @@ static void digest_fatal(struct replica *r,
                   (unsigned long long)theirs->digest.lo);
 }
 
-/* Somebody's is another than ours. */
+/* Handle a peer's digest that differs from the local one. */
 static void
 digest_dispute(struct replica *r, const struct digest_mark *own, const struct digest_mark *theirs)
 {
@@ -112,7 +112,7 @@ void digest_applied(struct replica *r)
     }
 }
 
-/* Is what the leader told last another digest than ours? */
+/* Return true if the leader's last reported digest differs from the local one. */
 static bool digest_leader_differs(const struct replica *r)
 {
     if (!replica_rule(r, RULE_DISPUTE_LEADER))
@@ -126,14 +126,15 @@ static bool digest_leader_differs(const struct replica *r)
     return false;
 }
 
-/* Nobody has decided it for long: the leader, who has a majority with him, goes on. */
+/* Rebroadcast or time out an unresolved mismatch. On timeout the leader, which has a quorum,
+ * continues, and a follower that differs from it stops. */
 static void dispute_flush(struct replica *r)
 {
     const struct digest_mark *own = digest_own(r, r->dispute.index);
     if (r->dispute_since_ns == 0)
         return;
     if (own == NULL) {
-        r->dispute_since_ns = 0; /* Too old; a newer one follows. */
+        r->dispute_since_ns = 0; /* The digest was overwritten; a newer one will be compared. */
     } else if (r->state != RAFT_LEADER && r->now_ns - r->dispute_since_ns > REPLICA_DISPUTE_NS) {
         if (digest_leader_differs(r))
             digest_fatal(r, "another node's", own, &r->dispute);
@@ -163,6 +164,7 @@ void digest_heard(struct replica *r, uint64_t from, const Hf__Digest *m)
     peer->digest = (struct digest_mark){.index = m->index, .digest = {.lo = m->lo, .hi = m->hi}};
     const struct digest_mark *own = digest_own(r, m->index);
     if (r->state == RAFT_LEADER && own != NULL)
-        digest_send(r, own, from); /* It is in doubt: be on its side, or against it. */
+        /* The sender saw a mismatch and needs the leader's digest to resolve it. */
+        digest_send(r, own, from);
     digest_judge(r, &peer->digest);
 }

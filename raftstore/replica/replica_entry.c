@@ -1,5 +1,5 @@
-/* The packing of a LogEntry by hand: it is on the way of every command, and protobuf-c would
- * allocate twice for each. */
+/* Hand-written LogEntry codec. Every command passes through it, and protobuf-c would allocate twice
+ * per command. */
 #include "raftstore/replica/replica_entry.h"
 
 #include "raftstore/wire/varint.h"
@@ -48,10 +48,9 @@ uint8_t *entry_put_command(uint8_t *p, struct bytes command, uint64_t delta_ns)
     return p;
 }
 
-/* Skip a field that this version does not know; what it knows (fields 1 and 2 of either message)
- * has another type here, and protobuf-c would not take it.
- *
- * Return: what is behind it; NULL: malformed. */
+/* Skip an unknown field. Fields 1 and 2 reach this function only with the wrong wire type, and are
+ * rejected as protobuf-c would.
+ * Return: the position after the field, or NULL if it is malformed. */
 static const uint8_t *field_skip(const uint8_t *p, const uint8_t *end, uint64_t tag)
 {
     uint64_t n = 0;
@@ -75,7 +74,7 @@ static const uint8_t *field_skip(const uint8_t *p, const uint8_t *end, uint64_t 
     return p != NULL && n <= (uint64_t)(end - p) ? p + n : NULL;
 }
 
-/* Bytes with their size before them.  Return: what is behind them; NULL: they are not whole. */
+/* Read length-prefixed bytes. Return: the position after them, or NULL if they are truncated. */
 static const uint8_t *bytes_read(const uint8_t *p, const uint8_t *end, struct bytes *ret)
 {
     uint64_t n;

@@ -1,4 +1,4 @@
-/* The packing of a log entry: a LogEntry of wire/holdfast.proto, written and read by hand. */
+/* Encodes and decodes Raft log entries (LogEntry in wire/holdfast.proto) without protobuf-c. */
 #ifndef HOLDFAST_REPLICA_REPLICA_ENTRY_H
 #define HOLDFAST_REPLICA_REPLICA_ENTRY_H
 
@@ -7,23 +7,23 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* One command inside of a LogEntry. */
+/* One command in a LogEntry. */
 struct entry_command {
     struct bytes command;
     uint64_t stamp_ns;
 };
 struct entry_reader {
     const uint8_t *p, *end;
-    uint64_t stamp_ns; /* Of the entry. */
+    uint64_t stamp_ns; /* Base timestamp of the entry. */
 };
-/* Return: false: malformed. */
+/* Start reading an entry. Return: false if it is malformed. */
 bool entry_open(struct entry_reader *reader, struct bytes data);
-/* Return: 1 a command, 0 the end, -1 malformed. */
+/* Read the next command. Return: 1 on success, 0 at the end, -1 if the entry is malformed. */
 int entry_next(struct entry_reader *reader, struct entry_command *ret);
-/* Stamp of the last command of an entry; 0 when it is malformed. */
+/* Return the timestamp of an entry's last command, or 0 if the entry is malformed. */
 uint64_t entry_last_stamp(struct bytes data);
 size_t entry_command_size(size_t command_size, uint64_t delta_ns);
-uint8_t *entry_put_head(uint8_t *p, uint64_t stamp_ns); /* 9 bytes. */
+uint8_t *entry_put_head(uint8_t *p, uint64_t stamp_ns); /* Writes ENTRY_HEAD_BYTES. */
 uint8_t *entry_put_command(uint8_t *p, struct bytes command, uint64_t delta_ns);
 #define ENTRY_HEAD_BYTES 9u
 

@@ -1,12 +1,12 @@
-/* What libraft's core must not see.
+/* Filters out or rewrites peer messages that would trigger defects in libraft 0.22.1 (the core).
  *
- * Every guard answers a defect of the core that was reproduced or read in its source, and is named
- * by a rule; each has a test that fails without it.  "Core" is struct raft of libraft 0.22.1. */
+ * Each defect was reproduced or found in libraft's source. Each guard is named by a rule in
+ * replica_rule.h and has a test that fails without it. */
 #include "raftstore/replica/replica_impl.h"
 
 #include <string.h>
 
-/* Term of an entry as the core knows it; 0 = unknown. */
+/* Return the term of an entry as libraft knows it, or 0 if unknown. */
 static uint64_t guard_term_of(const struct replica *r, uint64_t index)
 {
     const struct log_entry *e = log_get(&r->log, index);
@@ -15,8 +15,9 @@ static uint64_t guard_term_of(const struct replica *r, uint64_t index)
     return index == r->snapshot_index ? r->snapshot_term : 0;
 }
 
-/* The core answers entries (and images) of an old term with an uninitialised last index and, for
- * images, as a success: the sender, leader again by then, could count it as a match. */
+/* Reject a message from an old term. libraft would respond with an uninitialized last index and,
+ * for snapshots, with success. If the sender is leader again by then, it could count that as a
+ * match. */
 static enum guard_verdict guard_stale(struct replica *r,
                                       const struct raft_append_entries *m,
                                       struct raft_append_entries_result *ret_answer)
@@ -29,9 +30,9 @@ static enum guard_verdict guard_stale(struct replica *r,
     return GUARD_ANSWER;
 }
 
-/* The core can't judge entries from before its log begins: with prev 0 it would append entry 1
- * anew behind a compacted log.  What lies at or below our snapshot is committed, so the sender, a
- * leader, has the same: cut it off and go on from the snapshot. */
+/* Strip the entries that the local snapshot covers. They are committed, so they match the leader's.
+ * libraft cannot check entries before the start of its log: with prev_log_index 0 it would append
+ * entry 1 again after a compacted log. */
 static void guard_compacted(struct replica *r, struct raft_append_entries *m)
 {
     uint64_t skip = r->snapshot_index - m->prev_log_index;
@@ -57,8 +58,8 @@ static bool guard_sole_of(const struct replica *r, const struct raft_configurati
     return voters == 1 && self == 1;
 }
 
-/* Nobody else can be elected while we are the only voter, before and after a change that may be
- * under way: who says so lies. */
+/* Return true if this node is the only voter, both before and after any uncommitted change. No
+ * other node can then be a valid leader or candidate. */
 static bool guard_alone(const struct replica *r)
 {
     return guard_sole_of(r, &r->core.configuration) &&
@@ -67,7 +68,8 @@ static bool guard_alone(const struct replica *r)
            replica_rule(r, RULE_SOLE_FOLLOWS);
 }
 
-/* A term has one leader (Raft, section 5.2).  The core follows whoever spoke last. */
+/* Return true if another node already leads `term`. A term has one leader (Raft, section 5.2), but
+ * libraft follows the most recent sender. */
 static bool guard_other_leader(const struct replica *r, uint64_t from, uint64_t term)
 {
     return term == r->followed_term && from != r->followed_id && replica_rule(r, RULE_ONE_LEADER);
@@ -79,8 +81,8 @@ static void guard_follow(struct replica *r, uint64_t from, uint64_t term)
     r->followed_id = from;
 }
 
-/* The same; but an image that is being installed is all that the core has, from the moment at which
- * it was accepted. */
+/* Like guard_term_of(), except that once libraft has accepted a snapshot for installation, it knows
+ * only that snapshot's term. */
 static uint64_t guard_committed_term_of(const struct replica *r, uint64_t index)
 {
     if (!r->installing)
@@ -88,8 +90,8 @@ static uint64_t guard_committed_term_of(const struct replica *r, uint64_t index)
     return index == r->install.index ? r->install.term : 0;
 }
 
-/* Do the entries say otherwise than what is committed?  The core would stop for good: whoever is
- * wrong, one message must not do that. */
+/* Return true if the message contradicts committed entries. libraft would shut down permanently,
+ * which a single message must not be able to cause. */
 static bool guard_contradicts(const struct replica *r, const struct raft_append_entries *m)
 {
     uint64_t committed =
@@ -153,14 +155,15 @@ static enum guard_verdict guard_append_result(struct replica *r,
     image_result(r, from, m);
     if (m->rejected == 0)
         return GUARD_PASS;
-    /* Next would fall below match, and the count of entries in flight wrap around. */
+    /* Ignore a stale rejection: next_index would fall below match_index, and the in-flight count
+     * would wrap around. */
     if (raft_match_index(&r->core, from, &match) == 0 &&
         (m->rejected <= match || m->last_log_index < match) &&
         replica_rule(r, RULE_LATE_REJECTION)) {
         m->rejected = 0;
         m->last_log_index = 0;
     }
-    /* A heartbeat at the image's index overtook the image: no reason to send another one. */
+    /* A heartbeat overtook the snapshot in flight; its rejection must not trigger another one. */
     if (m->rejected > 0 && image_is_inflight(r, from) && replica_rule(r, RULE_IMAGE_REJECTION)) {
         m->rejected = 0;
         m->last_log_index = 0;
@@ -185,7 +188,7 @@ enum guard_verdict guard_message(struct replica *r,
     case RAFT_APPEND_ENTRIES_RESULT:
         return guard_append_result(r, m->server_id, &m->append_entries_result, ret_why);
     case RAFT_REQUEST_VOTE_RESULT:
-        /* The core looks at the candidate's part of a union whatever its state is. */
+        /* libraft reads the candidate member of its state union even in other states. */
         if (found_waits(r) ||
             (r->core.state != RAFT_CANDIDATE && replica_rule(r, RULE_VOTE_RESULT)))
             return GUARD_DROP;
@@ -196,7 +199,7 @@ enum guard_verdict guard_message(struct replica *r,
         }
         return GUARD_PASS;
     case RAFT_TIMEOUT_NOW:
-        /* It would become leader without a new term. */
+        /* A sole voter would become leader without starting a new term. */
         if (replica_is_sole_voter(r) && replica_rule(r, RULE_SOLE_TIMEOUT_NOW))
             return GUARD_DROP;
         return GUARD_PASS;
@@ -234,8 +237,8 @@ enum guard_verdict guard_image(struct replica *r,
         *ret_why = "while another one is being installed";
         return GUARD_DROP;
     }
-    /* We have it all already.  The core would see so itself while the entry is in its log; answer
-     * without asking it where that is no longer so. */
+    /* The snapshot is already applied. libraft detects this only while the entry is in its log, so
+     * respond directly once it is not. */
     if (image->index <= r->applied && leader_term == r->core.current_term &&
         guard_term_of(r, image->index) != image->term) {
         *ret_answer = (struct raft_append_entries_result){
@@ -253,8 +256,8 @@ enum guard_verdict guard_image(struct replica *r,
     return GUARD_PASS;
 }
 
-/* When two configuration entries are uncommitted and one is truncated, the core goes back too
- * far: the newest one in the log counts. */
+/* Check libraft's configuration against the newest one in the log. If two configuration entries are
+ * uncommitted and one is truncated, libraft rolls back too far. */
 bool guard_configuration(struct replica *r)
 {
     struct buf now = BUF_INIT;

@@ -1,18 +1,18 @@
-/* Snapshots: when to take one, and images on their way to and from other nodes. */
+/* Decides when to take snapshots, and tracks their transfer to and from other nodes. */
 #include "raftstore/replica/replica_impl.h"
 
 #include <string.h>
 
 #include "raftstore/lock/view.h"
 
-/* At this length, replaying the log after a restart takes less than half as long as loading the
- * snapshot. */
+/* Log bytes per held lock before a snapshot is due. At this ratio, replaying the log after a
+ * restart takes less than half as long as loading the snapshot. */
 #define SNAPSHOT_LOG_BYTES_HOLD 32u
 
 /* ---- Taking ------------------------------------------------------------------------------ */
 
-/* A snapshot writes down every lock, which takes seconds of a core if there are a million.  So it waits
- * until there is as much log as makes it worth while. */
+/* Return true if enough log has accumulated. A snapshot of a million locks takes seconds of CPU
+ * time, so the thresholds grow with the table. */
 static bool has_log_for_snapshot(const struct replica *r)
 {
     uint64_t holds = r->snapshot_scales ? lock_counts(r->table).holds : 0;
@@ -66,8 +66,8 @@ static void snapshot_remember(struct replica *r, uint64_t index, uint64_t term, 
     r->snapshot_conf_index = conf_index;
 }
 
-/* The oldest image on its way; 0: none.  Its receiver goes on with the entries behind it: without them it would
- * need another image, and another, if the way is long. */
+/* Return the index of the oldest snapshot in flight, or 0. Its receiver needs the entries after it;
+ * on a slow link, pruning them would force one snapshot after another. */
 static uint64_t oldest_image(struct replica *r)
 {
     uint64_t oldest = 0;
@@ -79,8 +79,8 @@ static uint64_t oldest_image(struct replica *r)
     return oldest;
 }
 
-/* How many entries behind the snapshot stay: as many as were asked for, but not more bytes than
- * two snapshots' worth of log; up to four, if somebody is about to need them. */
+/* Return how many entries to keep before the snapshot: trailing_entries, limited to twice
+ * snapshot_log_bytes, or four times if the receiver of a snapshot in flight needs more. */
 static unsigned snapshot_trailing(struct replica *r)
 {
     size_t bytes = 0;
@@ -147,7 +147,8 @@ bool image_is_inflight(struct replica *r, uint64_t to)
     return p != NULL && p->image_index != 0 && r->now_ns < p->image_until_ns;
 }
 
-/* The core repeats an image whenever a heartbeat overtakes it. */
+/* Start a snapshot transfer unless one is in flight. libraft requests a resend whenever a heartbeat
+ * overtakes the snapshot. */
 void image_send(struct replica *r, const struct raft_message *m)
 {
     struct peer *p = replica_peer(r, m->server_id);
@@ -167,19 +168,20 @@ void replica_image_sent(
     if (p == NULL || p->image_index == 0)
         return;
     if (!delivered) {
-        /* The core asks again at the next heartbeat; whatever failed would fail as fast. */
+        /* Back off: libraft retries at the next heartbeat, which would fail again. */
         p->image_until_ns = r->now_ns + REPLICA_IMAGE_AGAIN_NS;
         p->image_delivered_ns = 0;
         return;
     }
     if (index != 0)
-        p->image_index = index; /* The newest one may have gone. */
+        p->image_index = index; /* The driver may have sent a newer snapshot. */
     p->image_until_ns = r->now_ns + REPLICA_IMAGE_LOAD_NS;
     p->image_delivered_ns = r->now_ns;
 }
 
-/* The image is done with when the follower has acknowledged it, or when, some time after it was
- * delivered, the follower's log still ends before it: one that is being installed shows. */
+/* End a snapshot transfer when the follower acknowledges it, or when the follower's log still ends
+ * before it after a grace period. A follower that is installing the snapshot already reports its
+ * index. */
 void image_result(struct replica *r, uint64_t from, const struct raft_append_entries_result *m)
 {
     struct peer *p = replica_peer(r, from);
@@ -192,8 +194,7 @@ void image_result(struct replica *r, uint64_t from, const struct raft_append_ent
         p->image_index = 0;
 }
 
-/* Nothing is known of the other nodes at the begin of a term; images of an older one are not
- * taken. */
+/* Reset per-peer state at the start of a term. Followers reject snapshots sent in an older term. */
 void image_leader_begin(struct replica *r)
 {
     for (unsigned i = 0; i < r->n_peers; i++) {
@@ -258,14 +259,15 @@ bool replica_receive_image(struct replica *r,
     m.install_snapshot.last_index = image->index;
     m.install_snapshot.last_term = image->term;
     m.install_snapshot.conf_index = image->conf_index;
-    m.install_snapshot.data.base = raft_malloc(1); /* The bytes are with the driver. */
+    m.install_snapshot.data.base = raft_malloc(1); /* Placeholder; the driver holds the data. */
     m.install_snapshot.data.len = 1;
-    (void)core_step(r, &event, NULL); /* Failure is fatal inside. */
+    (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
     return r->installing;
 }
 
-/* The core has emptied its trail already; ours, on disk and in memory, stays until the image is
- * durable. Nothing is applied or reported meanwhile. */
+/* Start installing a snapshot that libraft accepted. libraft has already cleared its log; the
+ * replica keeps its own, on disk and in memory, until the snapshot is durable. Meanwhile no entry
+ * is applied or reported as persisted. */
 void image_accepted(struct replica *r, const struct raft_update *u)
 {
     struct buf conf = BUF_INIT;
@@ -314,7 +316,7 @@ void replica_image_installed(struct replica *r, uint64_t now_ns, struct lock_tab
     event.persisted_snapshot.last = true;
     r->install = (struct raft_snapshot_metadata){0};
     r->installing = false;
-    (void)core_step(r, &event, NULL); /* Failure is fatal inside. */
+    (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
     core_members_check(r);
     apply_committed(r);
     if (!r->stopped)

@@ -1,20 +1,20 @@
-/* Inside of the replica: its state, and what its files offer each other.
+/* Internal state and functions of the replica, the Raft state machine of a node.
  *
- *   replica.c          lifecycle, inputs, the flush at the end of a turn, views
- *   replica_core.c     raft_step(): events in, writes, messages and state changes out
- *   replica_write.c    writes under way, and what may be reported of them
- *   replica_log.c      the recent log in memory
- *   replica_codec.c    raft messages and configurations <-> wire, with every bound
- *   replica_outbox.c   frames that wait for term and vote to be durable
- *   replica_guard.c    what the core must not see (its known defects)
- *   replica_propose.c  cluster time, the queue of commands, group commit
- *   replica_entry.c    the packing of a log entry
- *   replica_apply.c    committed entries into the lock table
- *   replica_read.c     ReadIndex rounds
- *   replica_member.c   membership and transfer
- *   replica_level.c    the cluster's level
- *   replica_image.c    snapshots: taking, sending, installing
- *   replica_digest.c   the exchange of digests between nodes */
+ *   replica.c           lifecycle, inputs, flush, views
+ *   replica_core.c      raft_step(): events in; writes, messages and state changes out
+ *   replica_write.c     tracking of writes in flight
+ *   replica_log.c       the in-memory log
+ *   replica_codec.c     wire format and validation of Raft messages and configurations
+ *   replica_outbox.c    frames held until term and vote are durable
+ *   replica_guard.c     workarounds for known libraft defects
+ *   replica_propose.c   cluster time, command queue, group commit
+ *   replica_entry.c     log entry encoding
+ *   replica_apply.c     applying committed entries to the lock table
+ *   replica_read.c      ReadIndex rounds
+ *   replica_member.c    membership changes and leadership transfer
+ *   replica_level.c     the cluster's feature level
+ *   replica_snapshot.c  taking, sending and installing snapshots
+ *   replica_digest.c    divergence detection */
 #ifndef HOLDFAST_REPLICA_REPLICA_IMPL_H
 #define HOLDFAST_REPLICA_REPLICA_IMPL_H
 
@@ -26,35 +26,40 @@
 #include "raftstore/replica/replica_rule.h"
 #include "raftstore/wire/pack.h"
 
-#define REPLICA_MEMBERS_MAX       32u                 /* Servers of a configuration. */
-#define REPLICA_ADDRESS_MAX       600u                /* Bytes of a server's address text. */
-#define REPLICA_INDEX_MAX         (UINT64_C(1) << 60) /* Indexes and terms beyond are impossible. */
-#define REPLICA_TERM_JUMP         (UINT64_C(1) << 32) /* Further ahead of ours: impossible. */
-#define REPLICA_BATCH_MAX         4096u               /* Entries of one AppendEntries. */
-#define REPLICA_FRAME_BYTES       (1024u * 1024u)     /* Entry bytes after which a frame is sent. */
-#define REPLICA_OUTBOX_MAX        4096u               /* Frames that wait; more are lost. */
-#define REPLICA_READS_MAX         16384u              /* Reads that wait: 100 ms of them or so. */
-#define REPLICA_ENTRY_COMMANDS    8192u               /* Commands of one entry. */
-#define REPLICA_DIGEST_EVERY      256u                /* Applied indexes with a digest. */
-#define REPLICA_DIGESTS           64u                 /* That are remembered. */
-#define REPLICA_PATIENT_NS        UINT64_C(1000000)   /* Who queues up for a lock may be so late. */
-#define REPLICA_APPLY_NS          (10u * UINT64_C(1000000)) /* A follower may be so late, */
-#define REPLICA_APPLY_ENTRIES     64u                       /*   and by so many entries. */
-#define REPLICA_APPLY_WORK        4096u /* Commands plus effects in one turn; see is_turn_spent(). */
-#define REPLICA_DIGEST_NS         (500u * UINT64_C(1000000))
-#define REPLICA_DISPUTE_NS        (3 * UINT64_C(1000000000))
-#define REPLICA_IMAGE_SEND_NS     (300 * UINT64_C(1000000000)) /* An image on its way. */
-#define REPLICA_IMAGE_LOAD_NS     (10 * UINT64_C(1000000000))  /* Delivered, not yet installed. */
-#define REPLICA_IMAGE_GRACE_NS    (1 * UINT64_C(1000000000))   /* Delivered, and not taken. */
-#define REPLICA_IMAGE_AGAIN_NS    (200 * UINT64_C(1000000))    /* Not delivered: pause. */
-#define REPLICA_INFORM_NS         (10 * UINT64_C(1000000000))  /* A new voter's first answer. */
+#define REPLICA_MEMBERS_MAX    32u                 /* Servers per configuration. */
+#define REPLICA_ADDRESS_MAX    600u                /* Length of a server's address. */
+#define REPLICA_INDEX_MAX      (UINT64_C(1) << 60) /* Larger indexes and terms are invalid. */
+#define REPLICA_TERM_JUMP      (UINT64_C(1) << 32) /* Largest accepted term increase. */
+#define REPLICA_BATCH_MAX      4096u               /* Entries per AppendEntries. */
+#define REPLICA_FRAME_BYTES    (1024u * 1024u)     /* Entry bytes after which a frame is sent. */
+#define REPLICA_OUTBOX_MAX     4096u               /* Held frames; further ones are dropped. */
+#define REPLICA_READS_MAX      16384u              /* Pending reads; about 100 ms of load. */
+#define REPLICA_ENTRY_COMMANDS 8192u               /* Commands per entry. */
+#define REPLICA_DIGEST_EVERY   256u                /* Entries between two digests. */
+#define REPLICA_DIGESTS        64u                 /* Recent digests kept. */
+/* Longest batching delay for an acquire that must wait anyway. */
+#define REPLICA_PATIENT_NS    UINT64_C(1000000)
+#define REPLICA_APPLY_NS      (10u * UINT64_C(1000000)) /* Longest apply delay on a follower. */
+#define REPLICA_APPLY_ENTRIES 64u   /* Backlog at which a follower stops delaying. */
+#define REPLICA_APPLY_WORK    4096u /* Commands plus effects in one turn; see is_turn_spent(). */
+#define REPLICA_DIGEST_NS     (500u * UINT64_C(1000000))
+#define REPLICA_DISPUTE_NS    (3 * UINT64_C(1000000000))
+#define REPLICA_IMAGE_SEND_NS (300 * UINT64_C(1000000000)) /* Timeout for sending a snapshot. */
+/* Timeout for installing a delivered snapshot. */
+#define REPLICA_IMAGE_LOAD_NS (10 * UINT64_C(1000000000))
+/* Rejections are ignored this long after delivery. */
+#define REPLICA_IMAGE_GRACE_NS (1 * UINT64_C(1000000000))
+/* Retry delay after a failed transfer. */
+#define REPLICA_IMAGE_AGAIN_NS (200 * UINT64_C(1000000))
+/* Timeout for a new voter to acknowledge its promotion. */
+#define REPLICA_INFORM_NS         (10 * UINT64_C(1000000000))
 #define REPLICA_SNAPSHOT_RETRY_NS (1000 * UINT64_C(1000000))
 
-/* A write that was handed out and is not yet durable. */
+/* A write that was passed to the driver and is not yet durable. */
 struct pending_write {
     uint64_t ticket;
-    uint64_t report_index;   /* The core is told so far; 0 = nothing. */
-    struct log_chunk *chunk; /* Keeps the entries' bytes; may be NULL. */
+    uint64_t report_index;   /* Last index to report to libraft as persisted; 0 = none. */
+    struct log_chunk *chunk; /* Keeps the entry data alive; may be NULL. */
 };
 
 /* A frame that must not leave before `ticket` is durable. */
@@ -68,9 +73,9 @@ struct outbox_frame {
 struct queued_command {
     uint64_t request_id;
     uint64_t stamp_ns; /* Cluster time of its arrival. */
-    size_t size_bytes; /* In queue_bytes, in the same order. */
-    bool own;          /* A tick: nobody waits for its result. */
-    bool patient;      /* It has to stand in a lock's queue anyway. */
+    size_t size_bytes; /* Size of the command's data in queue_bytes, which has the same order. */
+    bool own;          /* Internal command, such as a tick; no result is reported. */
+    bool patient;      /* An acquire that will wait for the lock anyway, so it can be delayed. */
 };
 
 /* An entry that was proposed and is not yet applied. */
@@ -81,28 +86,28 @@ struct inflight_entry {
     bool *own;             /* Owned (same allocation). */
     unsigned n;
     bool term_start;
-    uint64_t proposed_ns; /* r->now_ns of then. */
+    uint64_t proposed_ns; /* Time of the proposal. */
 };
 
 struct read {
-    uint64_t id;          /* The driver's, or a follower's nonce. */
-    uint64_t from;        /* Follower that asks; 0 = the driver. */
+    uint64_t id;          /* The driver's read id, or a follower's nonce. */
+    uint64_t from;        /* Requesting follower; 0 = the local driver. */
     uint64_t deadline_ns; /* Same clock as now_ns. */
-    uint64_t index;       /* To be applied first. */
+    uint64_t index;       /* Index that must be applied before the read is served. */
 };
 
 struct read_list {
     struct read *list; /* Owned. */
     size_t n;
     size_t n_alloc;
-    uint64_t deadline_ns; /* No read of the list ends before this. */
+    uint64_t deadline_ns; /* Lower bound on the deadlines in the list. */
 };
 
 struct read_round {
     bool open;
     uint64_t nonce;
     uint64_t term;
-    uint64_t index; /* Commit index when it was sent. */
+    uint64_t index; /* Commit index at the start of the round. */
     uint64_t begin_ns;
     uint64_t sent_ns; /* Last (re)transmission. */
     uint64_t acks[REPLICA_MEMBERS_MAX];
@@ -115,37 +120,37 @@ struct digest_mark {
     struct lock_digest digest;
 };
 
-/* What is known of another node. */
+/* State kept for another node. */
 struct peer {
     uint64_t id;
-    uint64_t heard_ns;           /* As leader: last answer in our term; 0 = never. */
-    uint64_t commit_sent;        /* As leader: commit index that was told with AppendEntries. */
-    uint64_t image_index;        /* Image on its way there; 0 = none. */
-    uint64_t image_until_ns;     /* It counts as lost then. */
-    uint64_t image_delivered_ns; /* 0 = not yet. */
-    struct digest_mark digest;   /* The last that it told; index 0 = none. */
+    uint64_t heard_ns;           /* Leader: time of the last response in this term; 0 = never. */
+    uint64_t commit_sent;        /* Leader: commit index last sent in AppendEntries. */
+    uint64_t image_index;        /* Index of the snapshot in flight to the peer; 0 = none. */
+    uint64_t image_until_ns;     /* Deadline after which that snapshot counts as lost. */
+    uint64_t image_delivered_ns; /* Delivery time of the snapshot; 0 = not yet. */
+    struct digest_mark digest;   /* Last digest the peer reported; index 0 = none. */
     bool connected;
-    bool founds;      /* It asked for a vote and had nothing but the first entry. */
-    bool level_known; /* It is connected, and has told: */
+    bool founds;      /* The peer requested a vote with only the bootstrap entry in its log. */
+    bool level_known; /* The peer is connected and has reported level_held and level. */
     bool level_held;
     uint32_t level;
 };
 
 enum admin_kind {
     ADMIN_NONE,
-    ADMIN_CHANGE,   /* A configuration entry is under way. */
-    ADMIN_CATCH_UP, /* A standby gets the rest of the log before it is promoted. */
-    ADMIN_INFORM,   /* A new voter is to hear of its promotion. */
+    ADMIN_CHANGE,   /* A configuration entry is in flight. */
+    ADMIN_CATCH_UP, /* A standby is catching up before its promotion. */
+    ADMIN_INFORM,   /* Waiting for a new voter to receive its promotion. */
     ADMIN_TRANSFER,
 };
 
 struct admin {
     enum admin_kind kind;
     uint64_t request_id;
-    uint64_t id;    /* The node that it is about. */
-    bool promotion; /* CHANGE: of a standby to voter. */
-    uint64_t index; /* CHANGE: of the entry. */
-    uint64_t term;  /* Of its begin. */
+    uint64_t id;    /* Target node. */
+    bool promotion; /* ADMIN_CHANGE: the change promotes a standby to voter. */
+    uint64_t index; /* ADMIN_CHANGE: index of the configuration entry. */
+    uint64_t term;  /* Term in which the operation started. */
     uint64_t since_ns;
 };
 
@@ -154,105 +159,110 @@ struct replica {
     struct replica_config config; /* address is owned. */
     const struct replica_io *io;
     void *io_arg;
-    uint64_t now_ns;    /* Of the present call; never runs back. */
-    bool stopped;       /* fatal() was said: nothing happens any more. */
+    uint64_t now_ns;    /* Time of the current call; never decreases. */
+    bool stopped;       /* io->fatal() was called; all input is ignored. */
     uint64_t rules_off; /* Tests only: bits of enum replica_rule. */
 
     /* Log and writes. */
     struct replica_log log;
-    uint64_t ticket;         /* Last one given out. */
-    uint64_t ticket_durable; /* Highest one reported durable. */
-    uint64_t ticket_vote;    /* Last one that carried term or vote. */
+    uint64_t ticket;         /* Last write ticket issued. */
+    uint64_t ticket_durable; /* Highest ticket reported durable. */
+    uint64_t ticket_vote;    /* Ticket of the last write with term or vote. */
     struct pending_write *writes;
     size_t n_writes, n_writes_alloc;
-    bool rebuild_wanted; /* The core's configuration is wrong: restart it when all is durable. */
+    /* libraft's configuration is wrong; restart it once all writes are durable. */
+    bool rebuild_wanted;
 
     /* Messages. */
     struct outbox_frame *outbox;
     size_t n_outbox, n_outbox_alloc;
-    char rx_address[REPLICA_ADDRESS_MAX + 1]; /* Sender's: the core frees its configuration while
-                                                 it still reads the address. */
-    struct raft_entry *rx_entries;            /* Scratch of a received AppendEntries. */
+    /* Copy of the sender's address, because libraft can free its configuration while still reading
+     * the address. */
+    char rx_address[REPLICA_ADDRESS_MAX + 1];
+    struct raft_entry *rx_entries; /* Scratch array for a received AppendEntries. */
     size_t n_rx_alloc;
-    Hf__Entry *tx_entries; /* Scratch of a sent one. */
+    Hf__Entry *tx_entries; /* Scratch array for an outgoing AppendEntries. */
     Hf__Entry **tx_pointers;
     size_t n_tx_alloc;
     struct peer peers[REPLICA_MEMBERS_MAX];
     unsigned n_peers;
-    uint64_t nonce;      /* Last one used; begins at random. */
+    uint64_t nonce;      /* Last nonce used; starts at a random value. */
     uint64_t dropped_ns; /* When a dropped message was logged last; 0 = never. */
 
     /* Roles. */
-    enum raft_state state; /* As of the last step. */
+    enum raft_state state; /* Role after the last raft_step(). */
     uint64_t term, leader_id;
     bool ready;
     bool term_start_wanted;
     uint64_t timeout_fired_ns;
-    uint64_t listened_ns;                /* What had arrived by then was delivered. */
-    uint64_t followed_term, followed_id; /* Who led that term: one a term; 0 = nobody yet. */
-    struct buf conf_seen;                /* Encoded configuration that was told to the driver. */
+    uint64_t listened_ns; /* All input that arrived before this time has been delivered. */
+    uint64_t followed_term, followed_id; /* Last term followed and its leader; 0 = none yet. */
+    struct buf conf_seen;                /* Encoded configuration last reported to the driver. */
 
     /* Applying. */
     struct lock_table *table;
     struct arena arena; /* Unpacked commands. */
     uint64_t commit, applied;
-    uint64_t leader_commit; /* As the last AppendEntries told it, */
-    uint64_t led_ns;        /* and when that came; 0 = none has. */
+    uint64_t leader_commit; /* Commit index in the last AppendEntries. */
+    uint64_t led_ns;        /* Arrival time of the last AppendEntries; 0 = none. */
     bool applying;
-    uint64_t applied_stamp_ns, applied_at_ns; /* Cluster time seen, and when. */
-    uint64_t commit_known, commit_at_ns;      /* The newest commit index, and when it was heard. */
-    uint64_t apply_due_ns;                    /* When what waits is applied; 0 = nothing does. */
-    uint64_t apply_work;                      /* Commands and effects applied in this turn. */
-    uint64_t change_committed;                /* Index of the newest committed configuration. */
-    struct buf conf_applied;                  /* Newest applied configuration, encoded. */
+    /* Last applied cluster time, and the matching local time. */
+    uint64_t applied_stamp_ns, applied_at_ns;
+    uint64_t commit_known, commit_at_ns; /* Newest commit index, and when it was learned. */
+    uint64_t apply_due_ns;     /* Deadline for applying delayed entries; 0 = none are delayed. */
+    uint64_t apply_work;       /* Commands and effects applied in this turn. */
+    uint64_t change_committed; /* Index of the newest committed configuration. */
+    struct buf conf_applied;   /* Newest applied configuration, encoded. */
     uint64_t conf_applied_index;
 
     /* Cluster time and proposing (leader). */
     uint64_t base_stamp_ns, elected_at_ns;
-    uint64_t last_stamp_ns; /* Highest one given to a command. */
+    uint64_t last_stamp_ns; /* Highest timestamp assigned to a command. */
     bool tick_pending;      /* A tick is queued or in flight. */
     struct queued_command *queue;
-    size_t queue_head, n_queue, n_queue_alloc; /* Ring. */
+    size_t queue_head, n_queue, n_queue_alloc; /* Ring buffer indexes for `queue`. */
     struct buf queue_bytes;
     size_t queue_bytes_head;
-    size_t n_patient;        /* Of those queued. */
-    uint64_t patient_due_ns; /* They wait for company until then. */
+    size_t n_patient;        /* Number of queued commands that can be delayed. */
+    uint64_t patient_due_ns; /* End of the batching delay for those commands. */
     struct inflight_entry *inflight;
-    size_t inflight_head, n_inflight, n_inflight_alloc; /* Ring. */
+    size_t inflight_head, n_inflight, n_inflight_alloc; /* Ring buffer indexes for `inflight`. */
 
     /* Reads. */
     struct read_list reads_new, reads_waiting, reads_asked;
     struct read_round rounds[2];
-    uint64_t asked_nonce, asked_leader, asked_ns; /* ReadIndex under way; nonce 0 = none. */
-    uint64_t asked_first_ns;                      /* When it was asked first. */
+    uint64_t asked_nonce, asked_leader, asked_ns; /* ReadIndex request in flight; nonce 0 = none. */
+    uint64_t asked_first_ns;                      /* Time of the request's first transmission. */
     uint64_t ask_again_ns;
 
     /* Membership. */
     struct admin admin;
 
-    /* The cluster's level. */
-    bool level_held;         /* An operator told this node to keep it. */
-    bool quotas_checked;     /* This leader has compared its quotas with the table's. */
-    bool level_proposed;     /* As leader. */
-    uint64_t level_since_ns; /* As leader: since when all know a newer one; 0 = they don't. */
+    /* Feature level. */
+    bool level_held;     /* An operator has pinned the feature level on this node. */
+    bool quotas_checked; /* This leader has compared its quotas with the table's. */
+    bool level_proposed; /* Leader: a higher feature level has been proposed. */
+    /* Leader: time since which all members support a higher level; 0 = they do not. */
+    uint64_t level_since_ns;
 
     /* Snapshots. */
     uint64_t snapshot_index, snapshot_term, snapshot_conf_index;
     struct buf snapshot_conf;
-    uint64_t taking_index; /* Snapshot under way; 0 = none. */
+    uint64_t taking_index; /* Index of the snapshot being written; 0 = none. */
     uint64_t taking_term, taking_conf_index;
     struct buf taking_conf;
     uint64_t snapshot_retry_ns;
     bool snapshot_wanted;
-    bool snapshot_scales;                            /* By default: many locks wait for more log. */
-    uint64_t log_bytes_applied, log_entries_applied; /* Since the last snapshot. */
+    bool snapshot_scales; /* Snapshot thresholds grow with the number of locks (the default). */
+    uint64_t log_bytes_applied, log_entries_applied; /* Applied since the last snapshot. */
     bool installing;
     struct raft_snapshot_metadata install;
 
     /* Digests. */
     struct digest_mark digests[REPLICA_DIGESTS];
-    struct digest_mark dispute;                 /* Another node's that differs from ours. */
-    uint64_t dispute_since_ns, dispute_told_ns; /* 0 = none. */
+    struct digest_mark dispute; /* A peer's digest that differs from the local one. */
+    /* Start of the mismatch (0 = none), and its last broadcast. */
+    uint64_t dispute_since_ns, dispute_told_ns;
     uint64_t digest_newest, digest_sent, digest_sent_ns;
 
     uint64_t n_entries, n_commands, n_reads, n_rounds, n_elections, n_dropped;
@@ -283,11 +293,12 @@ static inline unsigned replica_election_ms(const struct replica *r)
 /* replica.c */
 void replica_log_line(const struct replica *r, int level, const char *msg, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-/* A message is dropped; may a line be written about it?  One a second, whatever is sent. */
+/* Count a dropped message. Return: true if it may be logged; the limit is one line per second. */
 bool replica_may_log_drop(struct replica *r);
 void replica_fatal(struct replica *r, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-struct peer *replica_peer(struct replica *r, uint64_t id); /* NULL when there is no room. */
+/* Finds or adds the peer; NULL if the array is full. */
+struct peer *replica_peer(struct replica *r, uint64_t id);
 const struct raft_server *replica_member(const struct replica *r, uint64_t id);
 unsigned replica_voters(const struct replica *r);
 bool replica_is_sole_voter(const struct replica *r);
@@ -301,15 +312,13 @@ int replica_create(const struct replica_config *config,
 
 /* replica_core.c */
 
-/* Drive the core with one event, and do all that follows but applying.
+/* Pass one event to libraft and process the resulting update, except for applying entries.
  *
- * @chunk: memory of the submitted entries (SUBMIT), else NULL.
- * Return: what raft_step() said. Errors other than the expected ones of SUBMIT and TRANSFER end
- * the replica. */
+ * @chunk: data of the submitted entries for RAFT_SUBMIT, otherwise NULL.
+ * Return: the result of raft_step(). Errors are fatal, except for RAFT_SUBMIT and RAFT_TRANSFER. */
 int core_step(struct replica *r, struct raft_event *event, struct log_chunk *chunk);
 
-/* Start (or restart) the core from the log in memory, which must be durable as far as the core
- * may believe. */
+/* Start or restart libraft from the in-memory log, which libraft assumes to be durable. */
 int core_start(struct replica *r, uint64_t term, uint64_t voted_for);
 void core_rebuild(struct replica *r, uint64_t term, uint64_t voted_for);
 void core_timeouts(struct replica *r);
@@ -322,34 +331,34 @@ void write_persist(struct replica *r,
                    struct replica_write *w,
                    uint64_t report_index,
                    struct log_chunk *chunk);
-void write_cap(struct replica *r, uint64_t index); /* Report nothing above. */
+/* Limit what writes in flight report as persisted to `index`. */
+void write_cap(struct replica *r, uint64_t index);
 uint64_t write_complete(struct replica *r,
                         uint64_t ticket); /* Return: highest index to report, or 0. */
 void write_free(struct replica *r);
 
 /* replica_codec.c */
 int codec_configuration_decode(struct bytes encoded, struct raft_configuration *ret);
-/* Can it be decoded?  The core frees memory twice at one that can't. */
+/* Return true if the configuration decodes. An invalid one causes a double free in libraft. */
 bool codec_configuration_sound(struct bytes encoded);
-/* Address text of a member, "?" for others; a copy that lives until the next call. */
+/* Return a member's address, or "?" for a non-member. The copy is valid until the next call. */
 const char *codec_address(struct replica *r, uint64_t id);
 void codec_configuration_encode(const struct raft_configuration *c, struct buf *ret);
 
-/* Frame to message.  Entries point into the frame, their array is the replica's scratch.
- *
- * Return: true; false: malformed or over a bound (*ret_why says what). */
+/* Convert a frame to a libraft message. Entry data points into the frame; the entry array is
+ * scratch memory of the replica.
+ * Return: false if the frame is malformed or out of range; *ret_why names the field. */
 bool codec_parse(struct replica *r,
                  uint64_t from,
                  const Hf__PeerFrame *frame,
                  struct raft_message *ret,
                  const char **ret_why);
 
-/* Is it a term that another node can have?  Terms can't be taken back: one false message must not
- * use them all up, after which nobody could be elected any more.  A node that knows nothing yet
- * takes what it is told. */
+/* Return true if `term` is plausible for a peer. Terms never decrease, so one bogus message must
+ * not exhaust them and prevent all future elections. A node in term 0 accepts any jump. */
 bool codec_term_valid(const struct replica *r, uint64_t term);
 
-/* Send a message of the core: fills in entries, splits what is too large. */
+/* Send a libraft message, filling in entry data and splitting large batches. */
 void codec_send(struct replica *r, const struct raft_message *m);
 
 /* replica_outbox.c */
@@ -359,9 +368,9 @@ void outbox_free(struct replica *r);
 
 /* replica_guard.c */
 enum guard_verdict {
-    GUARD_PASS,   /* To the core, perhaps rewritten. */
-    GUARD_DROP,   /* Not to the core. */
-    GUARD_ANSWER, /* Not to the core; send the answer. */
+    GUARD_PASS,   /* Pass the message to libraft, possibly rewritten. */
+    GUARD_DROP,   /* Drop the message. */
+    GUARD_ANSWER, /* Drop the message and send the prepared response. */
 };
 enum guard_verdict guard_message(struct replica *r,
                                  struct raft_message *m,
@@ -373,7 +382,7 @@ enum guard_verdict guard_image(struct replica *r,
                                const struct replica_image *image,
                                struct raft_append_entries_result *ret_answer,
                                const char **ret_why);
-/* Is the core's configuration the one that the log says? */
+/* Return true if libraft's configuration matches the newest one in the log. */
 bool guard_configuration(struct replica *r);
 
 /* replica_propose.c */
@@ -383,11 +392,12 @@ void propose_leader_end(struct replica *r);
 void propose_flush(struct replica *r);
 uint64_t propose_wake_ns(const struct replica *r);
 bool propose_possible(const struct replica *r);
-/* The in-flight record of an entry that is being applied, if it is ours; popped by the caller. */
+/* Return the in-flight record for an entry being applied, or NULL if this leader did not propose
+ * it. The caller pops the record. */
 struct inflight_entry *propose_inflight_front(struct replica *r, uint64_t index, uint64_t term);
 void propose_inflight_pop(struct replica *r);
 void propose_free(struct replica *r);
-/* A command whose result nobody waits for. */
+/* Queue an internal command, whose result is not reported. */
 void propose_add_own(struct replica *r, struct bytes command);
 
 /* replica_apply.c */
@@ -395,7 +405,7 @@ void apply_committed(struct replica *r);
 uint64_t apply_wake_ns(const struct replica *r);
 
 /* replica_read.c */
-size_t read_total(const struct replica *r); /* Reads that wait. */
+size_t read_total(const struct replica *r); /* Number of pending reads. */
 void read_role_changed(struct replica *r);
 void read_applied(struct replica *r);
 void read_flush(struct replica *r);
@@ -414,16 +424,16 @@ void member_role_changed(struct replica *r);
 
 /* replica_bootstrap.c */
 
-/* Has this node nothing, and not heard of every other founder yet? */
+/* Return true if this node is blank and still waits for other initial members. */
 bool found_waits(const struct replica *r);
 
-/* A vote is asked for.  Return: false: not to be given yet. */
+/* Record a vote request during bootstrap. Return: false if the vote must be withheld for now. */
 bool found_asked(struct replica *r, uint64_t from, const struct raft_request_vote *m);
 
 /* replica_level.c */
 void level_leader_begin(struct replica *r);
 
-/* The level that a new leader of a young cluster raises at once; 0 = it stays as it is. */
+/* Return the feature level that a new cluster's leader proposes immediately, or 0 for no change. */
 uint32_t level_first(struct replica *r);
 void level_flush(struct replica *r);
 uint64_t level_wake_ns(const struct replica *r);
@@ -433,7 +443,7 @@ void image_send(struct replica *r, const struct raft_message *m);
 void image_accepted(struct replica *r, const struct raft_update *u);
 void image_flush(struct replica *r);
 uint64_t image_wake_ns(const struct replica *r);
-/* An answer of a follower, in our term. */
+/* Update the snapshot transfer state from a follower's response in the current term. */
 void image_result(struct replica *r, uint64_t from, const struct raft_append_entries_result *m);
 void image_leader_begin(struct replica *r);
 bool image_is_inflight(struct replica *r, uint64_t to);

@@ -1,19 +1,17 @@
-/* The cluster's level (wire/level.h): the leader raises it when all members know a newer one.
+/* Raises the cluster's feature level (wire/level.h) once all members support a higher one.
  *
- *     level L --every member is connected and knows more, for level_wait_ms--> LEVEL is proposed
- *        ^                                |
- *        `--one leaves, is too old, or holds it--'
- *
- * The wait is the time in which an upgraded cluster can still go back to the version before.  A
- * cluster that is younger than that was founded with the new one, and need not wait. */
+ * The leader proposes the new level after every member has been connected and supported it for
+ * level_wait_ms. The wait restarts if a member disconnects, is too old or pins the level. During
+ * the wait, an upgraded cluster can still be rolled back. A cluster younger than level_wait_ms was
+ * bootstrapped with the new version and does not wait. */
 #include "raftstore/replica/replica_impl.h"
 
 #include "raftstore/lock/view.h"
 #include "raftstore/replica/translate.h"
 #include "raftstore/wire/codes.h"
 
-/* The newest level that every member knows and nobody holds; the present one if one of them is
- * away. */
+/* Return the highest feature level that all members support, or the current level if a member is
+ * disconnected or pins it. */
 static uint32_t level_common(const struct replica *r)
 {
     uint32_t now = lock_level(r->table), common = r->config.level_newest;
@@ -54,11 +52,11 @@ static uint64_t level_wait_ns(const struct replica *r)
 {
     uint64_t wait_ns = r->config.level_wait_ms * 1000000;
     bool is_young =
-        propose_cluster_now_ns(r, r->now_ns) < wait_ns; /* It counts from its founding. */
+        propose_cluster_now_ns(r, r->now_ns) < wait_ns; /* Cluster time starts at bootstrap. */
     return is_young ? 0 : wait_ns;
 }
 
-/* When it is to be raised; UINT64_MAX: not as things are. */
+/* Return the time at which to raise the feature level, or UINT64_MAX if no raise is pending. */
 static uint64_t level_rises_at_ns(const struct replica *r)
 {
     if (r->level_since_ns == 0 || r->level_proposed)
@@ -95,8 +93,8 @@ static void propose_level(struct replica *r, uint32_t level, Hf__Limits *limits)
     buf_deinit(&packed);
 }
 
-/* The leader's quotas apply.  They wait for the level, because below it they would limit the whole
- * cluster instead of each user. */
+/* Propose the leader's quotas if they differ from the table's. This needs LOCK_LEVEL_FAIRNESS;
+ * below it, quotas would limit the whole cluster instead of each user. */
 static void propose_quotas(struct replica *r)
 {
     if (r->quotas_checked || lock_level(r->table) < LOCK_LEVEL_FAIRNESS)

@@ -1,6 +1,8 @@
-/* Membership changes and leadership transfer, one at a time, by the rules that the core needs:
- * one server a change, order kept, never down to one voter, never the leader itself, and only
- * while a majority of what remains was heard of. */
+/* Membership changes and leadership transfer, one operation at a time.
+ *
+ * libraft needs these rules: change one server at a time, keep the server order, never shrink to
+ * one voter, never remove or demote the leader, and proceed only while a quorum of the remaining
+ * voters responds. */
 #include "raftstore/replica/replica_impl.h"
 
 #include <stdlib.h>
@@ -19,7 +21,7 @@ static enum replica_status refuse(struct replica *r, uint64_t request_id, const 
     return REPLICA_OK;
 }
 
-/* Why nothing can be changed now; NULL when it can. */
+/* Return the reason why no change can start now, or NULL if one can. */
 static const char *admin_obstacle(const struct replica *r)
 {
     if (!r->ready)
@@ -33,7 +35,7 @@ static const char *admin_obstacle(const struct replica *r)
     return NULL;
 }
 
-/* Was the node heard of within an election time-out? */
+/* Return true if the node has responded within the election timeout. */
 static bool member_is_live(const struct replica *r, uint64_t id)
 {
     if (id == r->config.id)
@@ -46,8 +48,8 @@ static bool member_is_live(const struct replica *r, uint64_t id)
     return false;
 }
 
-/* Does the node have the newest configuration?  One that was promoted denies its vote until it
- * has the entry that says so. */
+/* Return true if the node has the newest configuration. A promoted node denies votes until it has
+ * the entry that promotes it. */
 static bool member_is_informed(const struct replica *r, uint64_t id)
 {
     raft_index match = 0;
@@ -71,7 +73,7 @@ members_count(const struct replica *r, uint64_t without, unsigned *ret_voters, u
     *ret_live = live;
 }
 
-/* Would a majority of the voters without `without` answer, and vote? */
+/* Return true if a quorum of the voters other than `without` is live and able to vote. */
 static bool members_are_healthy(const struct replica *r, uint64_t without)
 {
     unsigned voters, live;
@@ -79,10 +81,10 @@ static bool members_are_healthy(const struct replica *r, uint64_t without)
     return live > voters / 2;
 }
 
-/* Do the voters of now suffice to elect one who knows of one more?  Else nobody could be elected
- * any more if the leader were lost when only it has the entry: the others would deny their votes to
- * those without it, and the new one, which has not heard of it, to everybody.  A sole voter has no
- * choice. */
+/* Return true if the live voters alone form a quorum of the enlarged configuration. Otherwise,
+ * losing the leader while only it has the new entry could block all elections: it would deny its
+ * vote to nodes without the entry, and the new voter, unaware of its promotion, would deny every
+ * vote. A sole voter is exempt, as it could never grow. */
 static bool members_suffice_for_one_more(const struct replica *r)
 {
     unsigned voters, live;
@@ -111,8 +113,8 @@ static bool change_submit(struct replica *r, const struct raft_configuration *c)
     return rv == 0;
 }
 
-/* The present configuration with one server added, changed (role, and address if there is one) or
- * left out. */
+/* Copy the current configuration with one server added, removed or changed. An empty `address`
+ * keeps the existing one. */
 static bool change_build(const struct replica *r,
                          uint64_t id,
                          const char *address,
@@ -185,8 +187,8 @@ enum replica_status replica_member_add(
     return change_begin(r, request_id, id, address, RAFT_STANDBY, /* remove= */ false);
 }
 
-/* A promoted server denies votes until it has the entry that promotes it, so it has to be up to
- * date and answering. */
+/* Start promoting a standby. It denies votes until it has the entry that promotes it, so it must be
+ * responsive and catch up first. */
 static enum replica_status promote(struct replica *r, uint64_t request_id, uint64_t id)
 {
     raft_index match = 0;
@@ -201,8 +203,8 @@ static enum replica_status promote(struct replica *r, uint64_t request_id, uint6
                               .term = r->core.current_term,
                               .since_ns = r->now_ns};
     if (raft_match_index(&r->core, id, &match) == 0 && match == log_last(&r->log))
-        return REPLICA_OK;            /* member_flush() goes on: nothing to catch up with. */
-    (void)core_step(r, &event, NULL); /* Failure is fatal inside. */
+        return REPLICA_OK;            /* Already caught up; member_flush() continues. */
+    (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
     return REPLICA_OK;
 }
 
@@ -235,8 +237,9 @@ enum replica_status replica_member_role(
     return change_begin(r, request_id, id, server->address, RAFT_STANDBY, /* remove= */ false);
 }
 
-/* With a wrong address a voter is lost: the others must be a majority without it, or nobody could
- * put it right.  A node that is the only voter has its own address for nobody but clients. */
+/* Return true if changing the server's address is safe. A wrong address makes a voter unreachable,
+ * so the other voters must form a quorum to correct it. A sole voter's address matters only to
+ * clients. */
 static bool members_can_spare(const struct replica *r, const struct raft_server *server)
 {
     unsigned voters = replica_voters(r), others, live;
@@ -292,7 +295,7 @@ replica_member_remove(struct replica *r, uint64_t now_ns, uint64_t request_id, u
     return change_begin(r, request_id, id, server->address, server->role, /* remove= */ true);
 }
 
-/* The live voter that has most of the log. */
+/* Return the live voter with the highest match index, or 0 if there is none. */
 static uint64_t transfer_choose(const struct replica *r)
 {
     uint64_t best = 0, best_match = 0;
@@ -310,7 +313,7 @@ static uint64_t transfer_choose(const struct replica *r)
     return best;
 }
 
-/* Return: false: the core refuses it. */
+/* Start the leadership transfer. Return: false if libraft rejects it. */
 static bool transfer_try(struct replica *r)
 {
     struct raft_event event = {.type = RAFT_TRANSFER};
@@ -350,7 +353,7 @@ replica_transfer(struct replica *r, uint64_t now_ns, uint64_t request_id, uint64
     return REPLICA_OK;
 }
 
-/* ---- Following up ------------------------------------------------------------------------ */
+/* ---- Operations in progress -------------------------------------------------------------- */
 
 void member_applied(struct replica *r, uint64_t index)
 {
@@ -362,7 +365,7 @@ void member_applied(struct replica *r, uint64_t index)
         admin_end(r, REPLICA_OK, "done");
 }
 
-/* A promotion is done when the new voter knows of it. */
+/* Complete a promotion once the new voter has the entry, or after a timeout. */
 static void inform_flush(struct replica *r)
 {
     if (member_is_informed(r, r->admin.id))
@@ -408,8 +411,8 @@ static void catch_up_flush(struct replica *r)
         promote_finish(r);
 }
 
-/* The core gives a node one election timeout to take over, which a busy machine may miss: it is asked
- * again.  What waited for the outcome has been proposed in between. */
+/* Finish or retry a leadership transfer. libraft allows the target one election timeout, which a
+ * busy host can miss. Commands queued during an attempt are proposed before the retry. */
 static void transfer_flush(struct replica *r)
 {
     uint64_t patience_ns = 4 * (uint64_t)replica_election_ms(r) * 1000000;

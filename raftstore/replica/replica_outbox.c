@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A message may claim a term or a vote only when a crash can't take it back (Raft section 5.1):
- * while such a write is under way everything waits, in order. */
+/* Holds outgoing frames, in order, while a write of the term or vote is in flight. A message may
+ * carry a term or vote only once it is durable (Raft, section 5.1). */
 void outbox_send(struct replica *r, uint64_t to, const Hf__PeerFrame *frame)
 {
     if (r->ticket_vote <= r->ticket_durable || !replica_rule(r, RULE_VOTE_FIRST)) {
@@ -12,7 +12,7 @@ void outbox_send(struct replica *r, uint64_t to, const Hf__PeerFrame *frame)
         return;
     }
     if (r->n_outbox == REPLICA_OUTBOX_MAX)
-        return; /* Loss is allowed; whoever needs an answer repeats. */
+        return; /* Raft tolerates loss; requests are retried. */
     if (r->n_outbox == r->n_outbox_alloc) {
         r->n_outbox_alloc = r->n_outbox_alloc == 0 ? 16 : r->n_outbox_alloc * 2;
         r->outbox = xrealloc(r->outbox, r->n_outbox_alloc * sizeof *r->outbox);

@@ -1,3 +1,4 @@
+/* The leader's write path: cluster time, the command queue and group commit. */
 #include "raftstore/lock/view.h"
 #include "raftstore/replica/replica_impl.h"
 #include "raftstore/replica/translate.h"
@@ -9,12 +10,12 @@
 #include <string.h>
 
 #define YEAR_US        (UINT64_C(365) * 86400 * 1000000)
-#define ERAS_AHEAD_MAX 100u /* Up to the year 2155 that stays below LOCK_TOKEN_EPOCH_LIMIT. */
+#define ERAS_AHEAD_MAX 100u /* Keeps tokens below LOCK_TOKEN_EPOCH_LIMIT until the year 2155. */
 
 /* ---- Cluster time ------------------------------------------------------------------------ */
 
-/* A leader's own clock since its election on top of the newest stamp in its log: it never runs
- * ahead of real time, and stands still while there is no leader. */
+/* Cluster time is the newest timestamp in the leader's log at its election, plus the time elapsed
+ * since. It never runs faster than real time, and pauses while there is no leader. */
 uint64_t propose_cluster_now_ns(const struct replica *r, uint64_t now_ns)
 {
     if (r->state == RAFT_LEADER) {
@@ -40,7 +41,7 @@ static uint64_t propose_newest_stamp(const struct replica *r)
     return stamp;
 }
 
-/* Stamps never run back, over leaders either. */
+/* Return the timestamp for a new command. Timestamps never decrease, even across leaders. */
 static uint64_t propose_stamp(struct replica *r)
 {
     uint64_t stamp = propose_cluster_now_ns(r, r->now_ns);
@@ -67,8 +68,8 @@ static void queue_grow(struct replica *r)
     r->queue_head = 0;
 }
 
-/* Is this a request for a lock that somebody else has for himself?  It is going to stand in that lock's
- * queue, whenever it gets there. */
+/* Return true for a blocking acquire of a lock that another owner holds exclusively. The request
+ * will wait anyway, so proposing it can be delayed. */
 static bool is_patient(const struct replica *r, struct bytes command)
 {
     const uint8_t *p = command.data;
@@ -115,9 +116,9 @@ static void queue_drop(struct replica *r, size_t n)
     }
 }
 
-/* Is there no room for one more?  A queue that is only long makes everybody wait for what nobody
- * waits for any more; so beside its length, its delay is bounded (as CoDel does, RFC 8289): what
- * the oldest has waited, the next one will wait at least. */
+/* Return true if a new command must be rejected. A long queue delays every client with requests
+ * that have already timed out, so queue delay is bounded as well as length (as in CoDel, RFC 8289).
+ * The age of the oldest command estimates the delay. */
 static bool queue_is_full(const struct replica *r, enum replica_urgency urgency, size_t size)
 {
     const struct replica_config *c = &r->config;
@@ -146,7 +147,8 @@ enum replica_status replica_submit(struct replica *r,
         return REPLICA_BAD;
     if (lock_level(r->table) < LEVEL_NEWEST && level_of_command(command) > lock_level(r->table))
         return r->ready ? REPLICA_TOO_NEW
-                        : REPLICA_BUSY; /* The level may rise until it is ready. */
+                        /* The feature level may still rise before the leader is ready. */
+                        : REPLICA_BUSY;
     if (queue_is_full(r, urgency, command.size))
         return REPLICA_BUSY;
     queue_add(r, request_id, command, /* own= */ false);
@@ -197,8 +199,8 @@ void propose_inflight_pop(struct replica *r)
 
 /* ---- Entries ----------------------------------------------------------------------------- */
 
-/* A transfer under way makes the core refuse entries; they wait in the queue (bounded), for this
- * leader when the transfer is given up, or to be told NOT_LEADER. */
+/* Return true if entries can be proposed. libraft rejects them during a leadership transfer;
+ * commands stay queued until the transfer is aborted, or fail with NOT_LEADER if it succeeds. */
 bool propose_possible(const struct replica *r)
 {
     return !r->stopped && r->core.state == RAFT_LEADER && raft_transferee(&r->core) == 0;
@@ -225,7 +227,7 @@ static bool propose_chunk(struct replica *r, struct log_chunk *chunk, struct inf
     return rv == 0;
 }
 
-/* How many queued commands go into the next entry, and its size. */
+/* Return how many queued commands fit into the next entry, and the entry's size. */
 static unsigned propose_measure(const struct replica *r, size_t *ret_size)
 {
     size_t size = ENTRY_HEAD_BYTES;
@@ -282,8 +284,8 @@ static bool propose_own(struct replica *r, const Hf__Command *command, uint64_t 
     return propose_chunk(r, chunk, f);
 }
 
-/* A cluster that was taken over from may go on all the same, and begin terms later than we do.  A year ahead,
- * our tokens stay above its own. */
+/* Return the lowest fencing token for this term. After a takeover, the old cluster may keep running
+ * and start later terms; one year per era keeps this cluster's tokens above the old cluster's. */
 static uint64_t first_token(const struct replica *r)
 {
     uint64_t era = replica_era(log_last(&r->log));
@@ -292,8 +294,8 @@ static uint64_t first_token(const struct replica *r)
     return r->config.epoch + (era < ERAS_AHEAD_MAX ? era : ERAS_AHEAD_MAX) * YEAR_US;
 }
 
-/* The first entry of a term is the leader's own: when it is applied the leader knows what is
- * committed, and may serve reads and change the membership. */
+/* Propose the first entry of a term. Once it is applied, the leader knows the commit index and may
+ * serve reads and change the membership. */
 static bool propose_term_start(struct replica *r)
 {
     Hf__Command command = HF__COMMAND__INIT;
@@ -305,7 +307,8 @@ static bool propose_term_start(struct replica *r)
     return propose_own(r, &command, r->base_stamp_ns);
 }
 
-/* Next to it, so that the first who opens a session in a new cluster finds it at its level. */
+/* Propose a new cluster's feature level directly after the term's first entry, so that the first
+ * session already sees it. */
 static bool propose_first_level(struct replica *r)
 {
     Hf__Command command = HF__COMMAND__INIT;
@@ -328,7 +331,7 @@ static uint64_t tick_due_ns(const struct replica *r)
 
 static void propose_tick(struct replica *r)
 {
-    static const uint8_t tick[] = {0x08, LOCK_OP_TICK}; /* A packed Command: op. */
+    static const uint8_t tick[] = {0x08, LOCK_OP_TICK}; /* A packed Command with only `op` set. */
     uint64_t due_ns = tick_due_ns(r);
     if (due_ns == LOCK_DEADLINE_NEVER || due_ns > propose_cluster_now_ns(r, r->now_ns))
         return;
@@ -341,8 +344,8 @@ void propose_add_own(struct replica *r, struct bytes command)
     queue_add(r, 0, command, /* own= */ true);
 }
 
-/* Do all who wait have time?  An entry of their own would be on the disks just when the lock's holder
- * releases it, and whom it is handed to would wait for two. */
+/* Return true if all queued commands can be delayed. Proposing them now could occupy the disks just
+ * as the holder releases the lock, and the handoff would wait for two writes. */
 static bool may_gather(const struct replica *r)
 {
     return r->n_queue > 0 && r->n_patient == r->n_queue && r->now_ns < r->patient_due_ns;

@@ -1,10 +1,10 @@
-/* Linearizable reads without the log (docs/design.md#reads).
+/* Linearizable reads with the ReadIndex protocol (docs/design.md#reads).
  *
- * As leader: when an entry of the own term is applied, note the commit index, ask every voter with
- * a nonce sent after the reads arrived whether its term is still ours, and serve when a majority
- * said so and the index is applied.  A later leader needs a majority whose terms were raised
- * before their votes left; the two majorities meet in a node that would have said no.  As
- * follower: ask the leader for the index. */
+ * Once the leader has applied an entry of its own term, it records the commit index and probes
+ * every voter with a nonce created after the reads arrived. It serves the reads when a quorum
+ * confirms its term and the index is applied. Any later leader was elected by a quorum that had
+ * already raised its term, so the two quorums would overlap in a node that does not confirm. A
+ * follower requests the index from the leader. */
 #include "raftstore/replica/replica_impl.h"
 
 #include <stdlib.h>
@@ -49,8 +49,8 @@ read_answer_follower(struct replica *r, uint64_t to, uint64_t nonce, uint64_t in
     outbox_send(r, to, &frame);
 }
 
-/* A follower that waits for this index should not have to wait for the next heartbeat to learn
- * that it is committed: an empty AppendEntries at what it is known to have says so now. */
+/* Send an empty AppendEntries at the follower's match index, so that its read does not wait for the
+ * next heartbeat to learn the commit index. */
 static void read_hint_commit(struct replica *r, uint64_t to)
 {
     struct peer *peer = replica_peer(r, to);
@@ -103,7 +103,7 @@ static void reads_expire(struct replica *r, struct read_list *l)
     l->n = kept;
 }
 
-/* The index is known: serve what is applied, let the rest wait. */
+/* Assign the confirmed index to the reads. Complete them if it is applied; otherwise queue them. */
 static void reads_confirm(struct replica *r, struct read_list *l, uint64_t index)
 {
     for (size_t i = 0; i < l->n; i++) {
@@ -130,7 +130,7 @@ void read_applied(struct replica *r)
     r->reads_waiting.n = kept;
 }
 
-/* ---- Rounds of the leader ---------------------------------------------------------------- */
+/* ---- Leader: confirmation rounds --------------------------------------------------------- */
 
 static void round_send(struct replica *r, struct read_round *round)
 {
@@ -197,7 +197,7 @@ void read_probe(struct replica *r, uint64_t from, const Hf__ReadProbe *m)
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
     Hf__ReadProbeResult result = HF__READ_PROBE_RESULT__INIT;
     if (m->term != r->core.current_term)
-        return; /* No answer is as good as "no". */
+        return; /* No response counts as a rejection. */
     result.term = r->core.current_term;
     result.nonce = m->nonce;
     frame.body_case = HF__PEER_FRAME__BODY_READ_PROBE_RESULT;
@@ -242,7 +242,7 @@ void read_index(struct replica *r, uint64_t from, const Hf__ReadIndex *m)
     reads_add(&r->reads_new, &read);
 }
 
-/* ---- Asking, as follower ----------------------------------------------------------------- */
+/* ---- Follower: ReadIndex requests -------------------------------------------------------- */
 
 static uint64_t read_step_ns(const struct replica *r)
 {
@@ -291,8 +291,8 @@ void read_index_result(struct replica *r, uint64_t from, const Hf__ReadIndexResu
     reads_confirm(r, &r->reads_asked, m->index);
 }
 
-/* A question that stays without answer is repeated under the same nonce: the leader may only be
- * far away, and what it says to the first one is as good. */
+/* Send or retry the ReadIndex request. A retry reuses the nonce, so a slow response to the first
+ * attempt is still accepted. */
 static void ask_flush(struct replica *r)
 {
     if (r->asked_nonce != 0 && (r->asked_leader != r->leader_id || r->reads_asked.n == 0))
@@ -304,7 +304,7 @@ static void ask_flush(struct replica *r)
         ask_begin(r);
 }
 
-/* ---- Turns ------------------------------------------------------------------------------- */
+/* ---- Entry points ------------------------------------------------------------------------ */
 
 enum replica_status
 replica_read(struct replica *r, uint64_t now_ns, uint64_t read_id, uint64_t deadline_ns)
@@ -320,7 +320,8 @@ replica_read(struct replica *r, uint64_t now_ns, uint64_t read_id, uint64_t dead
     return REPLICA_OK;
 }
 
-/* What was confirmed stays confirmed; the rest asks anew. Followers ask again themselves. */
+/* Restart unconfirmed reads after a role change; confirmed reads stay valid. A non-leader fails the
+ * reads of followers, which retry. */
 void read_role_changed(struct replica *r)
 {
     size_t kept = 0;

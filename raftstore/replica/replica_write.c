@@ -1,3 +1,4 @@
+/* Tracks the replica's writes from their submission to the store until they are durable. */
 #include "raftstore/replica/replica_impl.h"
 
 #include <assert.h>

@@ -1,5 +1,5 @@
-/* Between the wire and the lock table: Command -> struct lock_command, and lock results, effects
- * and views -> messages. */
+/* Converts protocol messages to lock table commands, and lock table results and effects to
+ * messages. */
 #ifndef HOLDFAST_REPLICA_TRANSLATE_H
 #define HOLDFAST_REPLICA_TRANSLATE_H
 
@@ -9,42 +9,39 @@
 
 #include "holdfast.pb-c.h"
 
-/* Fill `ret` from a message; its bytes are borrowed from the message. stamp_ns is left 0.
- *
- * Return: 0; -EINVAL for an unknown op or too many paths (everything else is judged
- * by lock_step()). */
+/* Convert a Command message. `ret` borrows bytes from the message; stamp_ns is left 0.
+ * Return: 0, or -EINVAL for an unknown op or too many paths. lock_step() validates the rest. */
 int translate_command(const Hf__Command *command, struct lock_command *ret);
 
-/* How many paths a command may have. */
+/* Return the maximum number of paths for a command with this op and flags. */
 unsigned translate_paths_max(uint32_t op, uint32_t flags);
 
 /* Initialize a message from the limits of a table. */
 void translate_limits_out(const struct lock_limits *in, Hf__Limits *ret);
 
-/* The same from a packed Command, and cheaply; its bytes are borrowed from `in` or from the arena.
- *
- * Return: 0; -EINVAL as above, or malformed; -ENOTSUP: it has a field that this program does not
- * know. */
+/* Parse a packed Command. `ret` borrows bytes from `in` or from the arena.
+ * Return: 0; -EINVAL if it is malformed, has an unknown op or too many paths; -ENOTSUP if it has an
+ * unknown field. */
 int translate_parse(struct arena *a, struct bytes in, struct lock_command *ret);
 
-/* Its fast way: only for what has nothing out of the ordinary in it.
- *
- * Return: false: the bytes must be judged by protobuf-c; `ret` is undefined. */
+/* Fast path of translate_parse(), for commands with only known scalar and byte fields.
+ * Return: false if protobuf-c must parse the bytes; `ret` is then undefined. */
 bool translate_parse_plain(struct bytes in, struct lock_command *ret);
 
-/* May a client send this op?  (TICK, TERM_START, NODE_INFO and EPOCH are the nodes' own.) */
+/* Return true if clients may send this op. TICK, TERM_START, NODE_INFO and EPOCH are internal. */
 bool translate_op_is_client(uint32_t op);
 
-/* Append the frame that answers a command.
+/* Append the response frame for a command to `out`.
  *
- * @index:    of its log entry; 0: it has none.
- * @frame_id: of the client's request. */
+ * @index: the command's log index; 0 if it has none.
+ * @frame_id: id of the client's request. */
 void translate_result(const struct lock_result *result,
                       uint64_t index,
                       uint64_t frame_id,
                       struct buf *out);
 
-/* Fill a message, which must be initialised (HF__EVENT__INIT); its bytes are borrowed. */
+/* Convert an effect to an Event, which the caller initializes with HF__EVENT__INIT. The event
+ * borrows the effect's bytes. */
 void translate_effect(const struct lock_effect *effect,
                       uint64_t index,
                       uint64_t stamp_ns,

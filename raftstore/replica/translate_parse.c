@@ -1,9 +1,9 @@
-/* A Command's bytes -> struct lock_command, without a message in between.
+/* Parses a packed Command directly into struct lock_command.
  *
- * Every command is decoded once by the listener and twice on each node (the table and its shadow).
- * protobuf-c allocates for each and copies its bytes; here they are borrowed.  What is the least
- * out of the ordinary (a field of a newer version, a submessage, a number too large) is left to
- * protobuf-c: it decides what is malformed. */
+ * Every command is decoded once by the listener and twice on each node (for the table and its
+ * shadow). protobuf-c allocates and copies; this parser borrows the bytes. Anything unusual (an
+ * unknown field, a submessage, an oversized number) falls back to protobuf-c, which decides what is
+ * malformed. */
 #include "raftstore/replica/translate.h"
 
 #include "raftstore/wire/varint.h"
@@ -12,7 +12,7 @@
 
 enum { WIRE_VARINT = 0, WIRE_BYTES = 2 };
 
-/* What becomes of a field, by its number. */
+/* Type of the struct lock_command member that a protobuf field maps to. */
 enum member_type { MEMBER_NONE, MEMBER_U64, MEMBER_U32, MEMBER_BYTES, MEMBER_PATH };
 
 #define MEMBER(type, member)                                                                       \
@@ -22,7 +22,7 @@ enum member_type { MEMBER_NONE, MEMBER_U64, MEMBER_U32, MEMBER_BYTES, MEMBER_PAT
 
 static const struct command_member {
     uint8_t type;
-    uint16_t at; /* Of the struct. */
+    uint16_t at; /* Offset in struct lock_command. */
 } members[36] = {
     [1] = MEMBER(U32, op),
     [2] = MEMBER(U32, flags),
@@ -35,7 +35,7 @@ static const struct command_member {
     [9] = MEMBER(U32, mode),
     [10] = MEMBER(U32, kind),
     [11] = MEMBER(U64, start),
-    [12] = MEMBER(U64, end), /* Inverted. */
+    [12] = MEMBER(U64, end), /* Sent as UINT64_MAX - end. */
     [13] = MEMBER(U64, ttl_ms),
     [14] = MEMBER(U64, wait_ms),
     [15] = MEMBER(U64, lock_delay_ms),
@@ -122,6 +122,6 @@ int translate_parse(struct arena *a, struct bytes in, struct lock_command *ret)
     const Hf__Command *message =
         (const Hf__Command *)(const void *)pack_parse(a, &hf__command__descriptor, in);
     if (message != NULL && message->base.n_unknown_fields > 0)
-        return -ENOTSUP; /* Without them it would be another command. */
+        return -ENOTSUP; /* Ignoring unknown fields would change the command's meaning. */
     return message == NULL ? -EINVAL : translate_command(message, ret);
 }

@@ -1,15 +1,15 @@
-/* What a command is answered: a NodeFrame with its Result.
+/* Encodes the response to a command: a NodeFrame that contains a Result.
  *
- * Each command has one, so it is packed without a message in between, as translate_parse.c reads
- * without one.  What is 0 or empty is left out. */
+ * This is a hot path, so it writes the bytes directly, without protobuf-c. Zero and empty fields
+ * are omitted. */
 #include "raftstore/replica/translate.h"
 
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/varint.h"
 
-#define NUMBER_BYTES_MAX 11u                      /* With its tag. */
-#define HEAD_BYTES_MAX   (2u * NUMBER_BYTES_MAX)  /* The frame's id; tag and size of the result. */
-#define RESULT_BYTES_MAX (16u * NUMBER_BYTES_MAX) /* Without the bytes of others' texts. */
+#define NUMBER_BYTES_MAX 11u                      /* Includes the tag. */
+#define HEAD_BYTES_MAX   (2u * NUMBER_BYTES_MAX)  /* Frame id, plus tag and length of the Result. */
+#define RESULT_BYTES_MAX (16u * NUMBER_BYTES_MAX) /* Excludes the contents of byte fields. */
 
 static uint8_t *put_number(uint8_t *p, unsigned field, uint64_t value)
 {
@@ -19,7 +19,7 @@ static uint8_t *put_number(uint8_t *p, unsigned field, uint64_t value)
     return varint_write(p, value);
 }
 
-/* The tag and size of bytes. */
+/* Write the tag and length of a length-delimited field. */
 static uint8_t *put_size(uint8_t *p, unsigned field, size_t size)
 {
     return varint_write(varint_write(p, field << 3 | 2), size);
@@ -62,7 +62,7 @@ void translate_result(const struct lock_result *result,
     size_t mark = frame_begin(out);
     uint8_t *p = buf_reserve(out, HEAD_BYTES_MAX + RESULT_BYTES_MAX + result->holder.size +
                                       result->holder_path.size + result->exceeded.user.size);
-    uint8_t *body = p + HEAD_BYTES_MAX; /* Until its size is known. */
+    uint8_t *body = p + HEAD_BYTES_MAX; /* Moved into place once its size is known. */
     size_t size = (size_t)(put_result(body, result, index) - body);
     p = put_size(put_number(p, 1, frame_id), 3, size);
     memmove(p, body, size);
