@@ -66,7 +66,7 @@ uint64_t image_meta_sum(struct image_meta *m, int version)
             le[j] = (uint8_t)(*values[i].value >> (8 * j));
         sum = (uint32_t)crc32(sum, le, sizeof le);
     }
-    if (m->image.conf.size > 0) /* crc32() starts anew when it is given NULL. */
+    if (m->image.conf.size > 0) /* crc32() resets the checksum when passed NULL. */
         sum = (uint32_t)crc32_z(sum, m->image.conf.data, m->image.conf.size);
     return sum;
 }
@@ -75,7 +75,7 @@ struct writer {
     sqlite3 *db;
     const char *path;
     const atomic_bool *stop;
-    int version; /* Of the format that is written. */
+    int version; /* Format version being written. */
     struct image_meta meta;
     struct image_cursor cursors[IMAGE_TABLES];
     char *sentence;
@@ -93,7 +93,7 @@ static int write_row(void *arg, const struct lock_row *row)
     unsigned i = 0;
     while (image_tables[i].type != row->type)
         i++;
-    /* Describing a row for writing only reads it. */
+    /* The cast is safe: a writing cursor does not modify the row. */
     image_row(&w->cursors[i], &image_tables[i], (struct lock_row *)(uintptr_t)row);
     return sql_run(w->cursors[i].stmt, w->path, "can't be written", &w->sentence);
 }
@@ -154,7 +154,7 @@ static int make_tables(struct writer *w)
     return error;
 }
 
-/* Everything but opening and closing. */
+/* Write the schema, rows and metadata to an open database. */
 static int write_database(struct writer *w, const struct lock_table *table, int64_t wall_offset_ns)
 {
     uint32_t level = lock_level(table);
@@ -173,7 +173,7 @@ static int write_database(struct writer *w, const struct lock_table *table, int6
         struct image_cursor *c = &w->cursors[i];
         w->meta.tables[i].n_rows = c->n_rows;
         w->meta.tables[i].sum = c->sum;
-        (void)sqlite3_finalize(c->stmt); /* Repeats a reported error. */
+        (void)sqlite3_finalize(c->stmt); /* Any error was already reported. */
         buf_deinit(&c->values);
         buf_deinit(&c->paths);
     }
@@ -204,7 +204,7 @@ int image_write_until(const char *path,
     if (error == 0)
         error = files_sync(path, &w.sentence);
     if (error != 0) {
-        char *ignored = NULL; /* The first error is the one to be told. */
+        char *ignored = NULL; /* Report only the first error. */
         (void)files_remove_database(path, &ignored);
         free(ignored);
         *ret_message = w.sentence;
@@ -236,7 +236,7 @@ int image_write_bytes(const struct lock_table *table,
     if (error == 0)
         *ret_bytes = bytes_of(xmemdup(data, (size_t)size), (size_t)size);
     sqlite3_free(data);
-    (void)sqlite3_close(w.db); /* Its content has been copied. */
+    (void)sqlite3_close(w.db); /* The contents have been copied. */
     free(w.sentence);
     return error;
 }

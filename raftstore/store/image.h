@@ -1,52 +1,56 @@
-/* Images: a lock table as a SQLite database, and back.
+/* Writes a snapshot of the lock table to a SQLite database and reads it back.
  *
- * Tables: lock(lock_id, owner_id, expires_at, version, mode, ...) with an index on expires_at;
- * waiter, session, result, directory, delay, node, meta. `PRAGMA user_version` is the format's
- * version: 2 has the column sem_limit (holders that a semaphore allows; 0 = none) in lock and
- * waiter; 3 has mtime_ns, file_token and twin (lock/table.h, struct hold_file) in lock; 4 has the
- * cluster's level in meta; 5 has the table file; 6 has the table token_alias and the columns of
- * file identity; 7 has the user of each object, for quotas, and the patience of waiters.
- * All are read; but no program of versions 1 and 2 ever made a hold that
- * is linked.  A table of level 0 is written as 3, so that programs of that level read it. expires_at, since,
- * renewed: for people, wall clock milliseconds computed from `wall_offset_ns`; what restores state
- * are the columns in cluster time. Each table ends with a row count and a checksum in meta; reading
- * verifies them, PRAGMA integrity_check's cheap part, and the lock table's own digest. Blocking:
- * call from a worker thread. */
+ * Tables: lock(lock_id, owner_id, expires_at, version, mode, ...), indexed by expires_at; waiter,
+ * session, result, directory, delay, node, meta. `PRAGMA user_version` is the format version:
+ *
+ *   2  adds sem_limit (a semaphore's holder limit; 0 = none) to lock and waiter
+ *   3  adds mtime_ns, file_token and twin (struct hold_file in lock/table.h) to lock
+ *   4  adds the feature level to meta
+ *   5  adds the table file
+ *   6  adds the table token_alias and the file identity columns
+ *   7  adds each object's user, for quotas, and the waiters' yield state
+ *
+ * All versions can be read; programs that wrote versions 1 and 2 never created linked holds. A
+ * table at feature level 0 is written as version 3, so that programs of that level can read it.
+ *
+ * The columns expires_at, since and renewed are informational wall-clock milliseconds, computed
+ * from `wall_offset_ns`; state is restored from the columns in cluster time. meta stores each
+ * table's row count and checksum. Reading verifies these, PRAGMA quick_check and the lock table's
+ * digest. All functions block: call them from a worker thread. */
 #ifndef HOLDFAST_STORE_IMAGE_H
 #define HOLDFAST_STORE_IMAGE_H
 
 #include "raftstore/lock/lock.h"
 #include "raftstore/replica/replica.h"
 
-#define IMAGE_FORMAT_VERSION 7 /* Newest one. */
+#define IMAGE_FORMAT_VERSION 7 /* Newest format version. */
 
-/* Write table and image identity to a new file (replaced if it exists), fsynced, without WAL files
- * left.
+/* Write the table and its Raft metadata to `path`, replacing any existing file. The file is fsynced
+ * and has no WAL.
  *
- * @wall_offset_ns: wall clock minus cluster time now, for the columns that people read.
- * @ret_message: on failure, malloc()ed, names the file.
- * Return: 0; negative errno. */
+ * @wall_offset_ns: wall clock minus cluster time, for the informational columns.
+ * @ret_message: on failure, a malloc()ed error message that names the file.
+ * Return: 0 or a negative errno. */
 int image_write(const char *path,
                 const struct lock_table *table,
                 const struct replica_image *image,
                 int64_t wall_offset_ns,
                 char **ret_message);
 
-/* Read a file that image_write() made.
- *
- * @ret_table: owned by the caller. @ret_image: its conf is malloc()ed (ret_image->conf.data), owned
- * by the caller. Return: 0; -EBADMSG damaged or a newer format; negative errno. */
+/* Read a file written by image_write(). The caller frees the returned table and the metadata's
+ * conf.data.
+ * Return: 0; -EBADMSG if the file is corrupt or has a newer format; another negative errno. */
 int image_read(const char *path,
                struct lock_table **ret_table,
                struct replica_image *ret_image,
                char **ret_message);
 
-/* Read a whole file, and see that it is the image which was told: same index, term and members.
- *
- * Return: 0; -EBADMSG damaged or another one; negative errno, with a malloc()ed sentence. */
+/* Verify a whole snapshot file, and that it has the expected index, term and configuration.
+ * Return: 0; -EBADMSG if it is corrupt or does not match; another negative errno. On failure
+ * *ret_message is a malloc()ed error message. */
 int image_check(const char *path, const struct replica_image *told, char **ret_message);
 
-/* The same as bytes in memory, for the simulator: malloc()ed, the caller frees. */
+/* In-memory variants of image_write() and image_read(). The caller frees the results. */
 int image_write_bytes(const struct lock_table *table,
                       const struct replica_image *image,
                       struct bytes *ret_bytes);

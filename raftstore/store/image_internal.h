@@ -1,4 +1,4 @@
-/* Internal: what writing and reading an image share. */
+/* Internal definitions shared by the snapshot file writer and reader. */
 #ifndef HOLDFAST_STORE_IMAGE_INTERNAL_H
 #define HOLDFAST_STORE_IMAGE_INTERNAL_H
 
@@ -9,8 +9,8 @@
 
 #define IMAGE_APPLICATION_ID 0x4866496d /* "HfIm". */
 
-/* The meta table: pairs of key and value. All but `conf` are numbers, in the order of
- * image_meta_values(). */
+/* Maximum number of numeric key-value rows in the meta table; image_meta_values() defines their
+ * order. */
 #define IMAGE_META_VALUES_MAX (21 + 2 * IMAGE_TABLES)
 
 struct image_meta {
@@ -26,7 +26,7 @@ struct image_meta_value {
     uint64_t *value;
 };
 
-/* Return: how many this version of the format has. */
+/* List the numeric meta rows of a format version. Return: their number. */
 unsigned image_meta_values(struct image_meta *m,
                            int version,
                            struct image_meta_value ret[IMAGE_META_VALUES_MAX]);
@@ -34,7 +34,7 @@ unsigned image_meta_values(struct image_meta *m,
 /* Checksum over all values and the configuration. */
 uint64_t image_meta_sum(struct image_meta *m, int version);
 
-/* image_write() that gives up with -ECANCELED when *stop becomes true; NULL = never. */
+/* Like image_write(), but fails with -ECANCELED once *stop is true. `stop` may be NULL. */
 int image_write_until(const char *path,
                       const struct lock_table *table,
                       const struct replica_image *image,

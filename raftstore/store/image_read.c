@@ -1,3 +1,4 @@
+/* Reads and verifies a snapshot file, and rebuilds the lock table from it. */
 #include "raftstore/store/image_internal.h"
 
 #include <errno.h>
@@ -10,15 +11,15 @@
 struct reader {
     sqlite3 *db;
     const char *path;
-    uint64_t size_bytes; /* Of the file. */
-    int version;         /* Of its format. */
+    uint64_t size_bytes; /* File size. */
+    int version;         /* Format version of the file. */
     struct lock_table *table;
     struct image_meta meta;
     const atomic_bool *stop; /* May be NULL. */
     char *sentence;
 };
 
-/* The file says what it is, and SQLite finds its structure whole. */
+/* Verify the file's size, application id, format version and SQLite structure. */
 static int check_file(struct reader *r)
 {
     int64_t application = 0, version = 0, n_pages = 0, page_bytes = 0;
@@ -54,7 +55,7 @@ static int check_file(struct reader *r)
     return 0;
 }
 
-/* The next row of the meta table, which must have this key. */
+/* Step to the next row of the meta table and check that it has this key. */
 static int step_meta(struct reader *r, sqlite3_stmt *stmt, const char *key)
 {
     int rc = sqlite3_step(stmt);
@@ -82,7 +83,7 @@ static int read_meta(struct reader *r)
         error = step_meta(r, stmt, "raft_conf");
     if (error == 0) {
         struct bytes conf = sql_bytes(stmt, 1);
-        /* malloc()ed even when it is empty: it becomes the caller's. */
+        /* Allocate even if empty; the caller takes ownership. */
         r->meta.image.conf = bytes_of(xmalloc(conf.size + 1), conf.size);
         if (conf.size > 0)
             memcpy((void *)(uintptr_t)r->meta.image.conf.data, conf.data, conf.size);
@@ -143,7 +144,7 @@ static int read_table(struct reader *r, unsigned i)
     if (error == 0 && (c.n_rows != r->meta.tables[i].n_rows || c.sum != r->meta.tables[i].sum))
         error = fail_damaged(&r->sentence, r->path, "its table %s does not match its checksum",
                              t->name);
-    (void)sqlite3_finalize(c.stmt); /* Repeats a reported error. */
+    (void)sqlite3_finalize(c.stmt); /* Any error was already reported. */
     buf_deinit(&c.values);
     return error;
 }
@@ -169,7 +170,7 @@ static int
 read_database(struct reader *r, struct lock_table **ret_table, struct replica_image *ret_image)
 {
     int error = read_all(r);
-    (void)sqlite3_close(r->db); /* Only read from. */
+    (void)sqlite3_close(r->db); /* Read-only, so errors do not matter. */
     if (error != 0) {
         lock_table_free(r->table);
         free((void *)(uintptr_t)r->meta.image.conf.data);
@@ -232,7 +233,7 @@ int image_read_bytes_until(struct bytes in,
                                      SQLITE_DESERIALIZE_READONLY);
         if (rc != SQLITE_OK) {
             error = sql_fail(r.db, rc, r.path, "can't be read", &r.sentence);
-            (void)sqlite3_close(r.db); /* Nothing in it. */
+            (void)sqlite3_close(r.db); /* The database is empty. */
         } else {
             error = read_database(&r, ret_table, ret_image);
         }

@@ -50,7 +50,7 @@ static void flag(struct image_cursor *c, bool *value)
     c->bad = c->bad || wide > 1;
 }
 
-/* Is it text that SQLite's shell and any program can show: UTF-8 without NUL? */
+/* Return true for valid UTF-8 without NUL, which can be stored as SQLite TEXT. */
 static bool is_text(struct bytes b)
 {
     const uint8_t *p = b.data;
@@ -89,7 +89,8 @@ static void bytes(struct image_cursor *c, struct bytes *b)
     add_sum_bytes(c, *b);
 }
 
-/* A number that is kept as a word; `words` ends with NULL, word i stands for first + i. */
+/* Bind or read an enum stored as text. `words` is NULL-terminated; words[i] names the value first +
+ * i. */
 static unsigned
 word(struct image_cursor *c, const char *const *words, unsigned first, unsigned value)
 {
@@ -97,7 +98,7 @@ word(struct image_cursor *c, const char *const *words, unsigned first, unsigned 
     unsigned n = 0;
     while (words[n] != NULL)
         n++;
-    if (c->writing) /* A number without a word is not made by the table. */
+    if (c->writing) /* The lock table never produces an unnamed value. */
         b = bytes_str(value >= first && value - first < n ? words[value - first] : "?");
     bytes(c, &b);
     if (c->writing)
@@ -122,7 +123,8 @@ static void kind(struct image_cursor *c, enum lock_kind *value)
     *value = (enum lock_kind)word(c, words, LOCK_KIND_API, *value);
 }
 
-/* For people: wall clock in milliseconds of an instant of cluster time; NULL for none. */
+/* Bind or read an informational column: a cluster time as wall-clock milliseconds, or NULL if
+ * unset. */
 static void wall(struct image_cursor *c, uint64_t cluster_ns)
 {
     bool none = cluster_ns == 0 || cluster_ns == LOCK_DEADLINE_NEVER;
@@ -202,7 +204,7 @@ static void row_hold(struct image_cursor *c, struct lock_row *r)
     bytes(c, &r->hold.note);
     u64(c, &r->hold.session_id);
     flag(c, &r->hold.session_bound);
-    bool linked = r->hold.twin != 0; /* For people. */
+    bool linked = r->hold.twin != 0; /* Informational column. */
     flag(c, &linked);
     u64(c, &r->hold.deadline_ns);
     u64(c, &r->hold.ttl_ms);
@@ -232,7 +234,8 @@ static void row_hold(struct image_cursor *c, struct lock_row *r)
     c->bad = c->bad || linked != (r->hold.twin != 0);
 }
 
-/* The first path is lock_id; the others stand in one column, parted by "//", which no path has. */
+/* A waiter's first path is stored in lock_id. The others share one column, separated by "//", which
+ * no path contains. */
 static void waiter_paths(struct image_cursor *c, struct lock_row *r)
 {
     bytes(c, &r->waiter.paths[0]);

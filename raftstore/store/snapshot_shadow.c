@@ -16,17 +16,18 @@
 #include "raftstore/store/store_sql.h"
 #include "raftstore/store/wakeup.h"
 
-#define BATCH_BYTES (256u * 1024u) /* Entries that gather before the thread runs. */
+#define BATCH_BYTES (256u * 1024u) /* Queued entry bytes that wake the thread. */
 
 enum shadow_job_type { JOB_APPLY, JOB_SNAPSHOT, JOB_LOAD };
 
-/* Work for the thread, in order; and, when done, its answer for the loop. */
+/* A job for the shadow thread. A finished SNAPSHOT or LOAD job carries its result back to the loop.
+ */
 struct job {
     STAILQ_ENTRY(job) link;
     enum shadow_job_type type;
     uint64_t index;
-    size_t size;                 /* APPLY: of data. */
-    size_t backlog_bytes;        /* What it adds to the shadow's backlog_bytes. */
+    size_t size;                 /* APPLY: size of `data`. */
+    size_t backlog_bytes;        /* This job's share of shadow.backlog_bytes. */
     struct replica_image image;  /* SNAPSHOT; conf.data is owned. */
     struct lock_digest expected; /* SNAPSHOT. */
     int64_t wall_offset_ns;      /* SNAPSHOT. */
@@ -40,19 +41,20 @@ STAILQ_HEAD(jobs, job);
 
 struct shadow {
     struct shadow_config config;
-    struct wakeup *wakeup; /* Of the loop, by the thread. */
+    struct wakeup *wakeup; /* Lets the shadow thread wake the event loop. */
     pthread_t thread;
-    struct lock_table *table; /* The thread's.  Mute, but while a snapshot is taken. */
-    struct bytes image;       /* The thread's: a mapped file that is to replace `table`. */
-    bool paused;              /* The loop's. */
-    struct arena arena;       /* The thread's. */
-    int broken;               /* The thread's: an entry could not be applied (negative errno). */
+    struct lock_table *table; /* Shadow thread only. Muted except while a snapshot is taken. */
+    struct bytes image; /* Shadow thread only: a mapped snapshot file that will replace `table`. */
+    bool paused;        /* Event loop only. */
+    struct arena arena; /* Shadow thread only. */
+    int broken; /* Shadow thread only: negative errno once loading or applying has failed. */
     atomic_bool stop;
     _Atomic uint64_t backlog_bytes;
-    pthread_mutex_t mutex; /* Of what follows. */
+    pthread_mutex_t mutex; /* Protects the fields below. */
     pthread_cond_t wake;
-    bool wanted; /* The thread is to run: nobody needs its state before a snapshot, so entries
-                    are left to gather, and a wake-up serves many. */
+    /* The thread should run. Its state is needed only for snapshots, so entries accumulate and one
+     * wake-up handles many. */
+    bool wanted;
     struct jobs jobs, answers;
 };
 
@@ -175,7 +177,7 @@ static int open_image(struct shadow *s,
     return 0;
 }
 
-/* Replace the shadow's table with the image from open_image(), if there is one. */
+/* Replace the shadow's table with the snapshot that open_image() mapped, if there is one. */
 static void read_own_table(struct shadow *s)
 {
     struct replica_image image = {0};
@@ -240,7 +242,7 @@ static void *thread_run(void *arg)
     return NULL;
 }
 
-/* On the loop. A callback must not stop the shadow. */
+/* Deliver finished jobs on the event loop. The callbacks must not stop the shadow. */
 static void on_wakeup(void *arg)
 {
     struct shadow *s = arg;
@@ -296,7 +298,7 @@ static struct shadow *shadow_new(const struct shadow_config *config)
     return s;
 }
 
-/* The handle and the thread. */
+/* Create the wake-up handle and the thread. */
 static int start(struct shadow *s, char **ret_message)
 {
     int error = wakeup_new(s->config.loop, on_wakeup, s, &s->wakeup);

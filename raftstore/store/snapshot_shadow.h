@@ -1,10 +1,10 @@
-/* The shadow: a second instance of the lock table, on a thread of its own, that snapshots are
- * written from, so that taking one never stalls the loop.
+/* The shadow: a second copy of the lock table on its own thread, from which snapshots are written
+ * without stalling the event loop.
  *
- * It applies the same entries in the same order. A snapshot request is a mark in that order: when
- * the thread comes to it, its state is exactly the one at the snapshot's index; it compares its
- * digest with the one given (a difference is a divergence and is reported), writes the image file,
- * and reports on the loop. */
+ * The shadow applies the same entries in the same order as the replica. A snapshot request goes
+ * through the same queue, so the thread reaches it with exactly the state at the snapshot's index.
+ * It checks its digest against the replica's (a mismatch is reported as divergence), writes the
+ * file and reports the result on the loop. */
 #ifndef HOLDFAST_STORE_SNAPSHOT_SHADOW_H
 #define HOLDFAST_STORE_SNAPSHOT_SHADOW_H
 
@@ -18,10 +18,11 @@ struct shadow_config {
     uv_loop_t *loop;
     /* Do no work until shadow_resume(), shadow_snapshot() or shadow_load() is called. */
     bool paused;
-    /* A snapshot file is finished and durable (status 0), or failed (negative errno, sentence). */
+    /* A snapshot file is durable (status 0), or writing failed (negative errno and error message).
+     */
     void (*on_snapshot)(
         void *arg, uint64_t index, const char *path, int status, const char *sentence);
-    /* A table was loaded for the loop's own use (shadow_load). Ownership passes. */
+    /* shadow_load() has finished. The callback takes ownership of `table`. */
     void (*on_loaded)(void *arg, struct lock_table *table, int status, const char *sentence);
     void *arg;
 };
@@ -41,7 +42,7 @@ int shadow_start(const struct shadow_config *config,
 /* End the pause that shadow_config.paused began.  Further calls have no effect. */
 void shadow_resume(struct shadow *s);
 
-/* Queue an applied LogEntry (bytes are copied or referenced until applied: copied). */
+/* Queue a copy of an applied LogEntry. */
 void shadow_apply(struct shadow *s, uint64_t index, struct bytes entry);
 
 /* Queue a snapshot of the state after everything queued before. */
@@ -51,17 +52,18 @@ void shadow_snapshot(struct shadow *s,
                      struct lock_digest expected,
                      int64_t wall_offset_ns);
 
-/* Throw the state away and load this image instead; on_loaded gets a second copy for the loop. */
+/* Replace the shadow's state with a snapshot file. on_loaded receives a second copy of the table.
+ */
 void shadow_load(struct shadow *s, const char *image_path);
 
 /* Bytes queued and not yet applied (backpressure and statistics).  Entries that were queued during
  * the pause do not count: replaying the stored log must not cause backpressure. */
 uint64_t shadow_backlog_bytes(const struct shadow *s);
 
-/* Stop the thread (a running image is given up) and free. NULL is accepted. */
+/* Stop the thread, cancel any snapshot in progress and free the shadow. NULL is accepted. */
 void shadow_stop(struct shadow *s);
 
-/* The same, but do not free the table.  For a process that is about to exit. */
+/* Like shadow_stop(), but does not free the table. For a process that is about to exit. */
 void shadow_abandon(struct shadow *s);
 
 #endif

@@ -42,7 +42,7 @@ void store_fail(struct store *s, char *sentence)
         free(sentence);
 }
 
-/* On the loop: a snapshot is in place. */
+/* On the event loop, record a committed snapshot as current and run its callback. */
 static void take_done(struct store *s, struct store_done *d)
 {
     struct snapshot_request *r = d->snapshot;
@@ -57,8 +57,8 @@ static void take_done(struct store *s, struct store_done *d)
     snapshot_request_free(r);
 }
 
-/* On the loop: deliver what the threads have reported. A callback must not close the store; it may
- * do anything else. */
+/* On the event loop, deliver the threads' results. The callbacks may do anything except close the
+ * store. */
 static void on_wakeup(void *arg)
 {
     struct store *s = arg;
@@ -105,7 +105,7 @@ static struct store *store_new(const struct store_config *config)
     return s;
 }
 
-/* Free everything; the threads are gone. */
+/* Free the store. The threads must have exited. */
 static void store_free(struct store *s)
 {
     store_loaded_free(s);
@@ -126,7 +126,7 @@ static void store_free(struct store *s)
     free(s->failure);
     wakeup_free(s->wakeup);
     if (s->lock_fd >= 0)
-        (void)close(s->lock_fd); /* Gives the lock up. */
+        (void)close(s->lock_fd); /* Releases the directory lock. */
     pthread_cond_destroy(&s->writer_reply);
     pthread_cond_destroy(&s->keeper_wake);
     pthread_cond_destroy(&s->writer_wake);
@@ -210,7 +210,7 @@ bool store_flush(struct store *s, bool may_block)
     bool wake = !here && !s->writer_busy && !STAILQ_EMPTY(&s->items);
     s->writer_busy |= here;
     pthread_mutex_unlock(&s->mutex);
-    if (wake) /* Not under the mutex, or it would wake only to wait for that. */
+    if (wake) /* Signal outside the mutex, or the writer would wake only to block on it. */
         pthread_cond_signal(&s->writer_wake);
     if (!here)
         return false;
@@ -357,7 +357,7 @@ void store_figures(struct store *s, struct store_figures *ret)
     pthread_mutex_unlock(&s->mutex);
 }
 
-/* Let both threads finish what is queued, the writer first: it makes work for the keeper. */
+/* Drain and join both threads. The writer goes first, because it queues maintenance jobs. */
 static void stop_threads(struct store *s)
 {
     pthread_mutex_lock(&s->mutex);
@@ -372,7 +372,7 @@ static void stop_threads(struct store *s)
     (void)pthread_join(s->keeper, NULL);
 }
 
-/* Without the threads what is theirs may be used here. */
+/* Stop the threads so that the caller can use their state. Return: -EIO if the store has failed. */
 static int end_threads(struct store *s, char **ret_message)
 {
     stop_threads(s);
@@ -400,7 +400,8 @@ int store_found(struct store *s,
         error = files_sync(s->directory, ret_message);
     if (error != 0)
         return error;
-    /* In one transaction: before it the directory is a fresh one, to which the file is garbage. */
+    /* One transaction: until it commits, the directory is fresh and the snapshot file is garbage.
+     */
     meta_set_image(&s->meta, image);
     s->meta.base_term = image->term;
     s->meta.node_id = node_id;
@@ -415,7 +416,7 @@ int store_initialise(struct store *s,
                      unsigned n_entries,
                      char **ret_message)
 {
-    int error = end_threads(s, ret_message); /* They are started anew. */
+    int error = end_threads(s, ret_message); /* The threads are restarted below. */
     if (error != 0)
         return error;
     if (n_entries > 0) {
@@ -429,7 +430,7 @@ int store_initialise(struct store *s,
             error = log_commit(f, ret_message);
         s->next_index = f->last_index + 1;
     }
-    /* Only now does the directory belong to somebody: a crash before this begins again. */
+    /* Set the node id last, so that after an earlier crash the directory is still fresh. */
     s->meta.node_id = s->loaded.node_id = node_id;
     s->meta.cluster_id = s->loaded.cluster_id = cluster_id;
     if (error == 0)
@@ -445,12 +446,12 @@ void store_close(struct store *s)
         return;
     if (s->threads_run)
         stop_threads(s);
-    /* A sealed file has nothing that could be mistaken for a torn write. */
+    /* Seal the log file, so that later corruption cannot be mistaken for a torn write. */
     if (s->failure == NULL && s->current != NULL && s->current->head.first_index != 0) {
         struct log_file *f = s->current;
         char *sentence = NULL;
         s->current = NULL;
-        (void)keeper_seal(s, f, &sentence); /* What is not sealed is recovered at open. */
+        (void)keeper_seal(s, f, &sentence); /* On failure, the next open recovers the file. */
         free(sentence);
     }
     store_free(s);

@@ -104,7 +104,7 @@ static int write_zeros(int fd, size_t size)
     return fdatasync(fd) != 0 ? -errno : 0;
 }
 
-/* Is there a spare file of this size to be used again? */
+/* Return true if a spare WAL of this size is available for reuse. */
 static bool spare_fits(const char *spare, size_t size)
 {
     struct stat st;
@@ -120,8 +120,8 @@ int files_make_wal(const char *path, const char *spare, size_t size_bytes, char 
         open(made, reuse ? O_WRONLY | O_CLOEXEC : O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return fail_with(-errno, made, "can't be opened", ret_message);
-    /* Without its header SQLite takes a WAL for empty. It must be gone for good before the file
-     * stands beside another database, or its old pages would be replayed into that one. */
+    /* SQLite treats a WAL with a zeroed header as empty. The zeros must be durable before the
+     * rename, or the old pages could be replayed into the new database. */
     int error = write_zeros(fd, reuse ? WAL_HEADER_BYTES : size_bytes);
     if (close(fd) != 0 && error == 0)
         error = -errno;
@@ -142,7 +142,8 @@ uint64_t files_size(const char *path)
     return lstat(path, &st) == 0 ? (uint64_t)st.st_size : 0;
 }
 
-/* PREFIX, a number, SUFFIX: then the number, and what stands behind the suffix. */
+/* Match PREFIX, a number and SUFFIX. Return: the text after the suffix, or NULL if there is no
+ * match. */
 static const char *
 match(const char *name, const char *prefix, const char *suffix, uint64_t *ret_number)
 {
@@ -199,6 +200,6 @@ int files_visit(const char *directory,
         if (error != 0)
             break;
     }
-    (void)closedir(d); /* Only read from. */
+    (void)closedir(d); /* Read-only, so errors do not matter. */
     return error;
 }

@@ -1,4 +1,4 @@
-/* Internal: the files of the data directory, below SQLite. */
+/* File system operations on a node's data directory, for use inside the store. */
 #ifndef HOLDFAST_STORE_STORE_FILES_H
 #define HOLDFAST_STORE_STORE_FILES_H
 
@@ -11,10 +11,10 @@ char *files_path(const char *directory, const char *name);
 char *files_log_path(const char *directory, uint64_t seq);
 char *files_snapshot_path(const char *directory, uint64_t index);
 
-/* Make the directory if it is missing, and take its lock file.
+/* Create the data directory if it is missing, and lock it.
  *
  * @ret_fd: holds the lock until it is closed.
- * Return: 0; -EBUSY; negative errno. */
+ * Return: 0; -EBUSY if another process holds the lock; another negative errno. */
 int files_lock_directory(const char *directory, int *ret_fd, char **ret_message);
 
 /* fsync a file or a directory. */
@@ -22,32 +22,32 @@ int files_sync(const char *path, char **ret_message);
 
 int files_rename(const char *from, const char *to, char **ret_message);
 
-/* Remove one file; a missing one is no error. */
+/* Remove a file. A missing file is not an error. */
 int files_remove(const char *path, char **ret_message);
 
 /* Remove a database with its -wal, -shm and -journal. */
 int files_remove_database(const char *path, char **ret_message);
 
-/* Put a write-ahead log of zeros, `size_bytes` long, at `path`: really written, so that later
- * writes into it change no metadata and their fdatasync is the cheap kind.  `spare`, if such a file
- * of the right size exists, is made into it (its header is zeroed, which makes it empty).  The
- * directory is not synced. */
+/* Create a zero-filled WAL of `size_bytes` at `path`. The blocks are written, not just allocated,
+ * so later fdatasync() calls need no metadata update. If `spare` exists with the right size, it is
+ * reused by zeroing its header. The directory is not synced. */
 int files_make_wal(const char *path, const char *spare, size_t size_bytes, char **ret_message);
 
 bool files_exist(const char *path);
-uint64_t files_size(const char *path); /* 0 when it is missing. */
+uint64_t files_size(const char *path); /* 0 if the file is missing. */
 
-/* What a name in the directory is. */
+/* Kind of file in the data directory, determined by its name. */
 enum files_kind {
     FILES_OTHER,
     FILES_META,      /* meta.db */
     FILES_LOG,       /* log-N.db */
     FILES_SNAPSHOT,  /* snapshot-N.db */
-    FILES_TEMPORARY, /* incoming-N.db, image-N.db, meta-new.db and what SQLite puts beside them. */
-    FILES_BESIDE,    /* log-N.db-wal, ...: belongs to a database. */
+    FILES_TEMPORARY, /* incoming-N.db, image-N.db, meta-new.db and their SQLite auxiliary files. */
+    FILES_BESIDE,    /* Auxiliary SQLite file, such as log-N.db-wal. */
 };
 
-/* Visit every name. Return: 0; what the visitor returned if not 0; negative errno. */
+/* Call `visit` for each directory entry. Return: 0, the first nonzero result of `visit`, or a
+ * negative errno. */
 int files_visit(const char *directory,
                 int (*visit)(void *arg, enum files_kind kind, const char *name, uint64_t number),
                 void *arg,

@@ -1,9 +1,9 @@
-/* Internal: the parts of struct store and who owns them.
+/* Internal state of the on-disk store, and the thread that owns each part.
  *
- * Three threads: the loop calls the functions of store.h; the writer owns the current log file and
- * commits; the keeper owns meta.db and does what is long (prepares, seals and removes log files,
- * puts snapshots into place).  They hand work over in two queues, loop -> writer -> keeper, under
- * one mutex that is never held across I/O. */
+ * The event loop calls the functions in store.h. The writer thread owns the current log file and
+ * commits writes. The maintenance thread owns meta.db; it prepares, seals and removes log files and
+ * commits snapshots. Work passes through two queues (loop -> writer -> maintenance) under one
+ * mutex, which is never held during I/O. */
 #ifndef HOLDFAST_STORE_STORE_INTERNAL_H
 #define HOLDFAST_STORE_STORE_INTERNAL_H
 
@@ -15,7 +15,7 @@
 #include <pthread.h>
 #include <sys/queue.h>
 
-/* Work for the writer, in order. */
+/* Types of work queued for the writer thread. */
 enum item_type { ITEM_WRITE, ITEM_SNAPSHOT, ITEM_CLUSTER, ITEM_PEER };
 
 struct snapshot_request {
@@ -36,20 +36,22 @@ struct store_item {
     uint64_t truncate_from;
     uint64_t drop_to;
     struct snapshot_request *snapshot; /* ITEM_SNAPSHOT: owned. */
-    uint64_t number, value; /* ITEM_CLUSTER: value; ITEM_PEER: number is the node's id. */
-    unsigned frames;        /* WAL frames that it needs at most. */
+    /* ITEM_CLUSTER: value is the cluster id. ITEM_PEER: node id and incarnation. */
+    uint64_t number, value;
+    unsigned frames; /* Upper bound on the WAL frames the write needs. */
     unsigned n_entries;
-    struct replica_entry entries[]; /* Their data stands behind the array. */
+    struct replica_entry entries[]; /* The entries' data follows the array. */
 };
 STAILQ_HEAD(store_items, store_item);
 
-/* Work for the keeper, in order. */
+/* Types of work queued for the maintenance thread. */
 enum job_type {
-    JOB_PREPARE,  /* The next log file. */
-    JOB_SEAL,     /* `file`, which is owned. */
+    JOB_PREPARE,  /* Prepare the next log file. */
+    JOB_SEAL,     /* Seal `file`, which the job owns. */
     JOB_DROP,     /* Remove files whose entries are at or below `number`. */
-    JOB_SNAPSHOT, /* Put it into place. */
-    JOB_INSTALL,  /* The same, and drop all log files before seq `number`; the writer waits. */
+    JOB_SNAPSHOT, /* Make a snapshot file current. */
+    /* Like JOB_SNAPSHOT, but also drop log files before seq `number`. The writer waits. */
+    JOB_INSTALL,
     JOB_CLUSTER,
     JOB_PEER,
 };
@@ -57,19 +59,20 @@ enum job_type {
 struct store_job {
     STAILQ_ENTRY(store_job) link;
     enum job_type type;
-    struct log_file *file; /* JOB_SEAL; JOB_INSTALL: to be thrown away, or NULL. */
+    /* JOB_SEAL: the file to seal. JOB_INSTALL: a file to discard, or NULL. */
+    struct log_file *file;
     struct snapshot_request *snapshot;
     uint64_t number, value;
-    bool current_begun;       /* JOB_DROP: younger than all sealed files is a begun one. */
-    uint64_t term, voted_for; /* JOB_INSTALL: the new base. */
+    bool current_begun; /* JOB_DROP: the current, unsealed file already holds term and vote. */
+    uint64_t term, voted_for; /* JOB_INSTALL: the new base term and vote. */
 };
 STAILQ_HEAD(store_jobs, store_job);
 
-/* A snapshot that is in place, on its way to the loop. */
+/* A committed snapshot, queued for reporting on the event loop. */
 struct store_done {
     STAILQ_ENTRY(store_done) link;
     struct snapshot_request *snapshot;
-    char *path; /* Where it is now; owned. */
+    char *path; /* Final path of the snapshot; owned. */
 };
 STAILQ_HEAD(store_dones, store_done);
 
@@ -78,79 +81,82 @@ STAILQ_HEAD(store_dones, store_done);
 struct store {
     /* Fixed after open. */
     struct store_config config;
-    char *directory; /* Owned; config.directory is this. */
+    char *directory; /* Owned; config.directory points here. */
     char *spare;     /* Path of the spare WAL; owned. */
     int lock_fd;
     uint64_t incarnation;
     size_t wal_bytes;
-    struct wakeup *wakeup; /* Of the loop, by the threads. */
+    struct wakeup *wakeup; /* Lets the threads wake the event loop. */
 
-    /* The loop's. */
+    /* Event loop only. */
     struct store_loaded loaded;
-    struct replica_entry *entries; /* Of loaded; owned, with their data. */
+    struct replica_entry *entries; /* Backs loaded.entries; the array and data are owned. */
     struct replica_image image;    /* The current snapshot; conf.data is owned. */
     char *image_path;              /* NULL = none; owned. */
     struct meta_peer *peers;       /* Owned. */
     unsigned n_peers;
     uint64_t ticket_reported;
-    bool posted;  /* There are items that the writer may not know of. */
-    bool by_loop; /* It does the writer's work at this moment, and needs no wake-up. */
+    bool posted;  /* Items were queued since the last store_flush(). */
+    bool by_loop; /* The loop is committing a write itself and needs no wake-up. */
     bool failure_reported;
 
-    /* The writer's. */
+    /* Writer thread only. */
     pthread_t writer;
     struct log_file *current;
-    uint64_t next_index; /* Of the next entry. */
+    uint64_t next_index; /* Index of the next log entry. */
     uint64_t term, voted_for;
 
-    /* The keeper's (the loop's before the threads run). */
+    /* Maintenance thread only; the loop uses these while the threads are stopped. */
     pthread_t keeper;
     struct meta_db meta_db;
     struct meta meta;
 
-    /* All below: under `mutex`. */
+    /* The fields below are protected by `mutex`. */
     pthread_mutex_t mutex;
-    pthread_cond_t writer_wake;  /* Items, or stopping. */
-    pthread_cond_t keeper_wake;  /* Jobs, or stopping. */
-    pthread_cond_t writer_reply; /* `prepared` or `installed` is set, or failed. */
+    pthread_cond_t writer_wake;  /* Signaled for new items and on stop. */
+    pthread_cond_t keeper_wake;  /* Signaled for new jobs and on stop. */
+    pthread_cond_t writer_reply; /* Signaled when `prepared`, `installed` or `failure` is set. */
     bool threads_run;
     bool writer_stop, keeper_stop;
-    bool writer_busy;       /* The writer's work is being done, by it or by the loop. */
-    unsigned n_quick;       /* So many commits in a row were quick. */
-    uint64_t quick_from_ns; /* Before that the loop commits nothing. */
-    uint64_t n_by_loop;     /* What it has committed. */
+    bool writer_busy;       /* The writer thread or the loop is processing items. */
+    unsigned n_quick;       /* Number of consecutive fast commits. */
+    uint64_t quick_from_ns; /* The loop does not commit before this time. */
+    uint64_t n_by_loop;     /* Transactions committed by the loop. */
     struct store_items items;
     struct store_jobs jobs;
     struct store_dones dones;
-    struct log_file *prepared; /* The next file. */
+    struct log_file *prepared; /* The next log file, once it is ready. */
     bool installed;            /* The JOB_INSTALL that the writer waits for is done. */
     uint64_t ticket_durable;
-    char *failure; /* Not NULL: failed; owned. */
+    char *failure; /* First error message, or NULL; owned. */
     uint64_t n_transactions, n_writes, n_bytes;
     struct buckets commit;
-    uint32_t commit_us[STORE_SAMPLES]; /* Ring of the latest. */
+    uint32_t commit_us[STORE_SAMPLES]; /* Ring buffer of recent commit latencies. */
 };
 
-/* Record a failure (takes ownership of the sentence), wake everybody; only the first one counts. */
+/* Record a fatal error and wake the writer and the loop. Takes ownership of the message; only the
+ * first error is kept. */
 void store_fail(struct store *s, char *sentence);
 
 void store_item_free(struct store_item *item);
 void snapshot_request_free(struct snapshot_request *r);
 
-/* Is what waits so little, and the disk so fast, that the loop may do it?  Under the mutex. */
+/* Return true if the queued write is small and the disk fast enough for the loop to commit it. The
+ * caller holds the mutex. */
 bool writer_is_quick(const struct store *s);
-void writer_turn(struct store *s); /* All that waits; `writer_busy` was set by the caller. */
+/* Process all queued items. The caller sets `writer_busy` first. */
+void writer_turn(struct store *s);
 
-void *store_writer_run(void *arg); /* Thread bodies; arg is the store. */
+void *store_writer_run(void *arg); /* Thread entry points; `arg` is the store. */
 void *store_keeper_run(void *arg);
 void store_job_post(struct store *s, struct store_job job);
 
-/* Parts of the keeper's work that open and close do too. */
+/* Maintenance operations that opening and closing the store also use. */
 int keeper_prepare(struct store *s, struct log_file **ret_file, char **ret_message);
 int keeper_seal(struct store *s, struct log_file *f, char **ret_message); /* Closes f. */
 
-/* Everything between the lock file and the threads: load, verify, clean up, start a new log file.
- * Fills s->meta, loaded, current, ... */
+/* Load and verify the locked directory, remove leftovers and start a new log file, before the
+ * threads run. Fills s->meta, s->loaded and s->current. */
 int store_load(struct store *s, char **ret_message);
 
 #endif

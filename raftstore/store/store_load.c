@@ -1,5 +1,5 @@
-/* Opening the directory: what is found is verified in full before anything of it is believed, and
- * nothing is changed before that but what a crash left over. */
+/* Loads the data directory at startup. All data is verified before use; until then, only crash
+ * recovery modifies files. */
 #include "raftstore/store/store_internal.h"
 
 #include <errno.h>
@@ -12,14 +12,14 @@
 #include "raftstore/store/store_files.h"
 #include "raftstore/store/store_wal.h"
 
-/* The log as it is being put together. */
+/* State of assembling the log from its files. */
 struct load {
     struct store *s;
     unsigned n, n_alloc;
     char **ret_message;
     bool any_ours;      /* A log or snapshot file exists. */
-    char foreign[64];   /* Name of one. */
-    struct buf garbage; /* Names to be removed, each with its NUL. */
+    char foreign[64];   /* Name of one such file, for the error message. */
+    struct buf garbage; /* NUL-terminated names of files to remove. */
 };
 
 static void pop_from(struct load *l, uint64_t from)
@@ -50,7 +50,7 @@ static int visit_first(void *arg, enum files_kind kind, const char *name, uint64
     return 0;
 }
 
-/* meta.db: open it, or make it in an empty directory. */
+/* Open meta.db, or create it if the directory holds no data. */
 static int load_meta(struct load *l)
 {
     struct store *s = l->s;
@@ -73,7 +73,7 @@ static int load_meta(struct load *l)
     return error;
 }
 
-/* Add what one file holds to the log, and take term and vote from its head. */
+/* Append a file's entries to the log, and take term and vote from its header. */
 static int load_file(struct load *l, struct log_file *f, const struct meta_file *sealed)
 {
     struct store *s = l->s;
@@ -98,8 +98,8 @@ static int load_file(struct load *l, struct log_file *f, const struct meta_file 
     return error;
 }
 
-/* Read all files, the oldest first. Those that are not sealed become so, or, when nothing was ever
- * written to them, vanish. */
+/* Read all log files, oldest first, and seal the unsealed ones. Files that were never begun are
+ * removed later. */
 static int load_log(struct load *l)
 {
     struct store *s = l->s;
@@ -124,7 +124,7 @@ static int load_log(struct load *l)
     return error;
 }
 
-/* The log and the snapshot must meet. */
+/* Check that the snapshot file exists and that no gap separates it from the log. */
 static int check_log(struct load *l)
 {
     struct store *s = l->s;
@@ -145,8 +145,8 @@ static int check_log(struct load *l)
     return 0;
 }
 
-/* A file that meta.db does not know yet can only be one that was being prepared. If it has been
- * begun, meta.db is not the one that belongs to it. */
+/* Check a log file that meta.db does not list yet. It can only be a file that was being prepared;
+ * if it has been begun, meta.db is stale. */
 static int check_unknown(struct load *l, uint64_t seq)
 {
     struct store *s = l->s;
@@ -158,7 +158,7 @@ static int check_unknown(struct load *l, uint64_t seq)
         sentence = NULL;
         error = log_open_sealed(s->directory, seq, s->incarnation, &f, &sentence);
     }
-    free(sentence); /* Half made: as a crash leaves it. */
+    free(sentence); /* A crash can leave a partly created file. */
     if (error == 0 && f->head.first_index != 0)
         error = fail_damaged(l->ret_message, s->directory,
                              "meta.db is older than log file %" PRIu64, seq);
@@ -186,7 +186,7 @@ static int visit_garbage(void *arg, enum files_kind kind, const char *name, uint
     return 0;
 }
 
-/* Remove what crashes left: temporary files, and what meta.db does not know. */
+/* Remove crash leftovers: temporary files and files that meta.db does not list. */
 static int remove_garbage(struct load *l)
 {
     int error = files_visit(l->s->directory, visit_garbage, l, l->ret_message);
@@ -201,9 +201,9 @@ static int remove_garbage(struct load *l)
     return error;
 }
 
-/* Forget files: those never begun; and all of them when the log does not count.
+/* Remove the files that were never begun from the list in s->meta.
  *
- * @all: term and vote move to the base, in the same transaction. */
+ * @all: remove every file instead, and keep term and vote as the base values. */
 static void forget_files(struct store *s, bool all)
 {
     if (all) {
@@ -250,9 +250,9 @@ int store_load(struct store *s, char **ret_message)
     s->loaded.n_entries = l.n; /* For store_loaded_free(), also after a failure. */
     if (error != 0)
         return error;
-    /* A log that ends before the snapshot is of no use (docs/engine.md#starting-the-core): what it
-     * lacks up to the snapshot was never stored here. And a directory that was not initialised to
-     * the end belongs to nobody yet. */
+    /* Discard a log that ends before the snapshot (docs/engine.md#starting-the-core): the entries
+     * in between were never stored here. Also discard the log if initialization did not complete.
+     */
     bool all = s->meta.node_id == 0 || (s->next_index <= s->meta.image.index);
     if (s->meta.node_id == 0)
         s->term = s->voted_for = 0;

@@ -12,7 +12,7 @@
 #include "raftstore/store/store_meta.h"
 #include "raftstore/store/store_wal.h"
 
-#define EMPTY_PAGES 3u /* Of the database as it is made: schema, head, entries. */
+#define EMPTY_PAGES 3u /* Pages in a new database: schema, head, entry. */
 
 static uint8_t *put_u64(uint8_t *p, uint64_t value)
 {
@@ -27,7 +27,7 @@ static uint32_t entry_sum(const struct replica_entry *e)
     uint8_t fixed[24];
     (void)put_u64(put_u64(put_u64(fixed, e->index), e->term), e->type);
     uint32_t sum = (uint32_t)crc32(0, fixed, sizeof fixed);
-    if (e->data.size > 0) /* crc32() starts anew when it is given NULL. */
+    if (e->data.size > 0) /* crc32() resets the checksum when passed NULL. */
         sum = (uint32_t)crc32_z(sum, e->data.data, e->data.size);
     return sum;
 }
@@ -40,8 +40,8 @@ static uint32_t head_sum(const struct log_head *h)
     return (uint32_t)crc32(0, b, sizeof b);
 }
 
-/* Called by SQLite after each commit with the number of frames in the WAL. That a hook is set keeps
- * SQLite from checkpointing by itself. */
+/* WAL hook: record the frame count after each commit. Setting a hook also disables SQLite's
+ * automatic checkpoints. */
 static int on_wal(void *arg, sqlite3 *db, const char *name, int n_frames)
 {
     (void)db;
@@ -68,13 +68,13 @@ void log_close(struct log_file *f)
         return;
     sqlite3_stmt *const stmts[] = {f->begin, f->commit, f->insert, f->truncate, f->write_head};
     for (size_t i = 0; i < sizeof stmts / sizeof *stmts; i++)
-        (void)sqlite3_finalize(stmts[i]); /* Repeats a reported error. */
-    (void)sqlite3_close(f->db);           /* Everything that counts is durable. */
+        (void)sqlite3_finalize(stmts[i]); /* Any error was already reported. */
+    (void)sqlite3_close(f->db);           /* All committed data is already durable. */
     free(f->path);
     free(f);
 }
 
-/* The empty database, durable; in WAL mode, but without a WAL. */
+/* Create a durable, empty database in WAL mode, without a WAL file. */
 static int make_database(const char *path, char **ret_message)
 {
     SQL_DB *db = NULL;
@@ -109,8 +109,8 @@ static int open_for_writing(struct log_file *f, char **ret_message)
         return error;
     (void)sqlite3_db_config(f->db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
     (void)sqlite3_wal_hook(f->db, on_wal, f);
-    /* Exclusive: no shared memory file. No spill: a transaction's frames are written once, by its
-     * COMMIT, and the audit relies on that. */
+    /* Exclusive mode avoids the shared memory file. With cache_spill off, frames are written only
+     * by COMMIT, which the WAL audit relies on. */
     return sql_exec(f->db, f->path,
                     "PRAGMA locking_mode=EXCLUSIVE; PRAGMA synchronous=FULL;"
                     "PRAGMA cache_size=-256; PRAGMA cache_spill=OFF; PRAGMA temp_store=MEMORY;",
@@ -135,7 +135,7 @@ static int prepare_statements(struct log_file *f, char **ret_message)
     return error;
 }
 
-/* The first transaction: an unbegun head. */
+/* Commit the file's first transaction: a header with first_index 0 (not begun). */
 static int write_birth(struct log_file *f, char **ret_message)
 {
     f->head_dirty = true;
@@ -225,7 +225,7 @@ int log_commit(struct log_file *f, char **ret_message)
 
 unsigned log_frames_of(size_t data_bytes)
 {
-    /* Its overflow pages, its share of a leaf, and now and then a page of the tree above. */
+    /* Overflow pages, a share of a leaf page, and occasionally an interior page. */
     return (unsigned)(data_bytes / (LOG_PAGE_BYTES - 4)) + 3;
 }
 
@@ -240,7 +240,7 @@ int log_checkpoint(struct log_file *f, char **ret_message)
     return 0;
 }
 
-/* Read the head and check that the file is what its name says. */
+/* Read the header and check that it matches the file's name and directory. */
 static int read_head(struct log_file *f, char **ret_message)
 {
     int64_t version = 0;
@@ -274,7 +274,7 @@ static int read_head(struct log_file *f, char **ret_message)
     return 0;
 }
 
-/* Is what SQLite found in the WAL what the audit found? */
+/* Check that SQLite recovered as many WAL frames as the audit found. */
 static int compare_with_audit(struct log_file *f, const struct wal_audit *a, char **ret_message)
 {
     int n_frames = -1, n_done = -1;
@@ -337,7 +337,7 @@ int log_open_sealed(const char *directory,
     int error = 0;
     if (!files_exist(f->path))
         error = fail_damaged(ret_message, f->path, "the file is missing");
-    if (error == 0) /* Of a crash between sealing and taking it away; the database has it all. */
+    if (error == 0) /* A crash after sealing can leave the WAL; the database has all its data. */
         error = files_remove(wal, ret_message);
     free(wal);
     if (error == 0)

@@ -1,3 +1,5 @@
+/* The store's maintenance thread: prepares, seals and removes log files, commits snapshots and
+ * updates meta.db. */
 #include "raftstore/store/store_internal.h"
 
 #include <errno.h>
@@ -7,7 +9,7 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/store/store_files.h"
 
-/* Make the file after the youngest one and enter it in meta.db; only then may it be written to. */
+/* Create the next log file and list it in meta.db, which must precede any write to it. */
 int keeper_prepare(struct store *s, struct log_file **ret_file, char **ret_message)
 {
     uint64_t seq = s->meta.next_seq;
@@ -27,7 +29,7 @@ int keeper_prepare(struct store *s, struct log_file **ret_file, char **ret_messa
     return 0;
 }
 
-/* Take a WAL away that means nothing any more: keep it as the spare, or remove it. */
+/* Keep an obsolete WAL as the spare, or remove it. */
 static int put_away_wal(struct store *s, const char *wal, char **ret_message)
 {
     if (!files_exist(s->spare) && files_size(wal) == s->wal_bytes)
@@ -55,7 +57,7 @@ int keeper_seal(struct store *s, struct log_file *f, char **ret_message)
     return error;
 }
 
-/* Remove the n oldest files: from the list first. */
+/* Remove the n oldest log files, updating meta.db before unlinking them. */
 static int remove_oldest(struct store *s, unsigned n, char **ret_message)
 {
     if (n == 0)
@@ -79,13 +81,13 @@ static int do_drop(struct store *s, const struct store_job *job, char **ret_mess
     unsigned n_sealed = 0;
     while (n_sealed < s->meta.n_files && s->meta.files[n_sealed].sealed)
         n_sealed++;
-    /* The youngest begun file has term and vote. */
+    /* Keep the newest begun file, which holds term and vote. */
     unsigned n_may = job->current_begun || n_sealed == 0 ? n_sealed : n_sealed - 1;
-    /* Never beyond the snapshot that is durable here, whatever is asked for. */
+    /* Never drop entries beyond the durable snapshot. */
     uint64_t to = job->number < s->meta.image.index ? job->number : s->meta.image.index;
-    uint64_t cut = UINT64_MAX; /* Entries from here on are cut off by a younger file. */
+    uint64_t cut = UINT64_MAX; /* A newer file supersedes the entries from this index on. */
     unsigned n = n_sealed;
-    for (; n > 0; n--) { /* An older file ends no later than a younger one. */
+    for (; n > 0; n--) { /* An older file effectively ends no later than a newer one. */
         const struct meta_file *f = &s->meta.files[n - 1];
         uint64_t last = f->last_index < cut ? f->last_index : cut - 1;
         if (n <= n_may && last <= to)
@@ -95,7 +97,7 @@ static int do_drop(struct store *s, const struct store_job *job, char **ret_mess
     return remove_oldest(s, n, ret_message);
 }
 
-/* Rename into place; durable. */
+/* Durably rename a snapshot file to its final path. */
 static int place(struct store *s, const struct snapshot_request *r, char *to, char **ret_message)
 {
     int error = strcmp(r->path, to) == 0 ? 0 : files_rename(r->path, to, ret_message);
@@ -119,7 +121,7 @@ static int do_snapshot(struct store *s, struct store_job *job, char **ret_messag
         }
         meta_set_image(&s->meta, &r->image);
         if (n_before > 0)
-            error = remove_oldest(s, n_before, ret_message); /* Saves the image as well. */
+            error = remove_oldest(s, n_before, ret_message); /* Also saves the snapshot metadata. */
         else
             error = meta_save(&s->meta_db, &s->meta, ret_message);
     }
@@ -139,8 +141,8 @@ static int do_snapshot(struct store *s, struct store_job *job, char **ret_messag
     job->snapshot = NULL;
     pthread_mutex_lock(&s->mutex);
     STAILQ_INSERT_TAIL(&s->dones, done, link);
-    /* The writer may be waiting for an image already that is queued behind a plain snapshot. Were
-     * it let go by that, its new file would count beside the log that the image replaces. */
+    /* Only JOB_INSTALL may wake the writer. It may already be waiting for an install queued after
+     * this snapshot; resuming early would append to the log that the install replaces. */
     if (job->type == JOB_INSTALL) {
         s->installed = true;
         pthread_cond_broadcast(&s->writer_reply);

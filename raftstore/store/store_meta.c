@@ -64,7 +64,7 @@ void meta_set_peer(struct meta *m, uint64_t node_id, uint64_t incarnation)
     m->peers[m->n_peers++] = (struct meta_peer){node_id, incarnation};
 }
 
-/* A checksum that takes values one by one. */
+/* Add a little-endian 64-bit value to a CRC-32. */
 static void sum_u64(uint32_t *sum, uint64_t value)
 {
     uint8_t le[8];
@@ -82,7 +82,7 @@ static uint32_t meta_sum(const struct meta *m)
                               m->image.conf.size, m->n_files,        m->n_peers};
     for (size_t i = 0; i < sizeof fixed / sizeof *fixed; i++)
         sum_u64(&sum, fixed[i]);
-    if (m->image.conf.size > 0) /* crc32() starts anew when it is given NULL. */
+    if (m->image.conf.size > 0) /* crc32() resets the checksum when passed NULL. */
         sum = (uint32_t)crc32_z(sum, m->image.conf.data, m->image.conf.size);
     for (unsigned i = 0; i < m->n_files; i++) {
         const struct meta_file *f = &m->files[i];
@@ -196,13 +196,13 @@ int meta_create(const char *directory, const struct meta *m, char **ret_message)
     }
     if (error == 0)
         error = meta_save(&made, m, ret_message);
-    (void)sqlite3_close(made.db); /* Committed; what a close could still fail at is not needed. */
+    (void)sqlite3_close(made.db); /* The data is committed, so a close error is harmless. */
     if (error == 0)
         error = files_sync(temporary, ret_message);
     if (error == 0)
         error = files_rename(temporary, path, ret_message);
     if (error == 0)
-        error = files_remove_database(temporary, ret_message); /* Its journal. */
+        error = files_remove_database(temporary, ret_message); /* Removes the leftover journal. */
     if (error == 0)
         error = files_sync(directory, ret_message);
     free(temporary);
@@ -210,7 +210,7 @@ int meta_create(const char *directory, const struct meta *m, char **ret_message)
     return error;
 }
 
-/* Step over the rows of a query. */
+/* Call `row` for each result row of a query, and count the rows. */
 static int each_row(struct meta_db *db,
                     const char *sql,
                     void (*row)(struct meta *m, sqlite3_stmt *stmt),
@@ -286,7 +286,7 @@ static int load(struct meta_db *db, struct meta *m, char **ret_message)
     return error;
 }
 
-/* The structure of the file, unused parts included: it is going to be written to. */
+/* Check the structure of the whole file, including free pages, since it will be written to. */
 static int check(struct meta_db *db, char **ret_message)
 {
     SQL_STMT *stmt = NULL;
@@ -326,7 +326,7 @@ int meta_open(const char *directory,
 
 void meta_close(struct meta_db *db)
 {
-    (void)sqlite3_close(db->db); /* Nothing is under way. */
+    (void)sqlite3_close(db->db); /* No transaction is in progress. */
     free(db->path);
     *db = (struct meta_db){0};
 }

@@ -1,9 +1,9 @@
-/* Internal: meta.db, what the store knows about itself: identity, the current snapshot, which log
- * files there are, the other nodes' incarnations.
+/* Access to meta.db, which holds the node's identity, the current snapshot's metadata, the list of
+ * log files and the peers' incarnations.
  *
- * Rarely written, so every save rewrites all of it in one transaction, together with a checksum
- * over every row: a flipped bit or a lost row is found at load.  Journal kept (PERSIST),
- * synchronous=FULL.  One thread at a time. */
+ * Saves are rare, so each rewrites all rows in one transaction, with a checksum that detects
+ * flipped bits and lost rows at load. Uses journal_mode=PERSIST and synchronous=FULL. Not
+ * thread-safe. */
 #ifndef HOLDFAST_STORE_STORE_META_H
 #define HOLDFAST_STORE_STORE_META_H
 
@@ -14,14 +14,14 @@
 #define STORE_FORMAT_VERSION 1
 #define STORE_APPLICATION_ID 0x48664c67 /* "HfLg". */
 
-/* A log file that exists. Files are in ascending order of seq, the oldest first. */
+/* Record of one log file. Records are sorted by ascending seq. */
 struct meta_file {
     uint64_t seq;
-    bool sealed;          /* Checkpointed: everything is in the database, its WAL means nothing. */
-    bool begun;           /* Sealed: has a head, see store_log.h. */
-    uint64_t first_index; /* Sealed and begun. */
-    uint64_t last_index;  /* Sealed and begun: of its rows; first_index - 1 = none. */
-    uint64_t wal_bytes;   /* Not sealed: its WAL is at least this long. */
+    bool sealed;          /* Fully checkpointed; the WAL is obsolete. */
+    bool begun;           /* If sealed: the header has a first index; see store_log.h. */
+    uint64_t first_index; /* Valid if sealed and begun. */
+    uint64_t last_index;  /* Valid if sealed and begun; first_index - 1 if there are no entries. */
+    uint64_t wal_bytes;   /* If not sealed: minimum size of the WAL. */
 };
 
 struct meta_peer {
@@ -33,9 +33,9 @@ struct meta {
     uint64_t incarnation;
     uint64_t cluster_id;
     uint64_t node_id;
-    uint64_t base_term; /* Term and vote where no log file has been begun. */
+    uint64_t base_term; /* Term and vote to use if no log file has been begun. */
     uint64_t base_voted_for;
-    uint64_t next_seq;          /* Of the next log file; no file at or above it was ever begun. */
+    uint64_t next_seq; /* Number of the next log file; no file at or above it was ever begun. */
     struct replica_image image; /* index 0 = none; conf.data is owned. */
     struct meta_file *files;    /* Owned. */
     unsigned n_files;
@@ -55,10 +55,11 @@ struct meta_db {
     char *path; /* Owned. */
 };
 
-/* Make DIRECTORY/meta.db with this content; whole or not at all. */
+/* Atomically create DIRECTORY/meta.db with the contents of `m`. */
 int meta_create(const char *directory, const struct meta *m, char **ret_message);
 
-/* Open and verify it. Return: 0; -EBADMSG damaged; -ENOTSUP of a newer format; negative errno. */
+/* Open and verify meta.db. Return: 0; -EBADMSG if corrupt; -ENOTSUP for a newer format; another
+ * negative errno. */
 int meta_open(const char *directory,
               struct meta_db *ret_db,
               struct meta *ret_meta,

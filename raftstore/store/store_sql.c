@@ -64,7 +64,7 @@ int fail_damaged(char **ret_message, const char *path, const char *format, ...)
     return -EBADMSG;
 }
 
-/* SQLite's result as a negative errno, never 0. */
+/* Map a SQLite error code to a negative errno; never returns 0. */
 static int sql_errno(sqlite3 *db, int rc)
 {
     int system = db != NULL ? sqlite3_system_errno(db) : 0;
@@ -74,7 +74,7 @@ static int sql_errno(sqlite3 *db, int rc)
     case SQLITE_CORRUPT:
     case SQLITE_NOTADB:
     case SQLITE_FORMAT:
-    case SQLITE_ERROR: /* Our statements are right: the schema they meet is not. */
+    case SQLITE_ERROR: /* The statements are fixed, so the file's schema must be wrong. */
     case SQLITE_MISMATCH:
         return -EBADMSG;
     case SQLITE_NOMEM:
@@ -105,7 +105,8 @@ int sql_fail(sqlite3 *db, int rc, const char *path, const char *what, char **ret
 
 static void configure_once(void)
 {
-    (void)sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0); /* Refused once SQLite is in use: harmless. */
+    /* Fails harmlessly if SQLite is already in use. */
+    (void)sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
     (void)sqlite3_initialize();
 }
 
@@ -163,7 +164,7 @@ int sql_run(sqlite3_stmt *stmt, const char *path, const char *what, char **ret_m
     int error = 0;
     if (rc != SQLITE_DONE)
         error = sql_fail(sqlite3_db_handle(stmt), rc, path, what, ret_message);
-    (void)sqlite3_reset(stmt); /* Repeats the error of the step. */
+    (void)sqlite3_reset(stmt); /* Returns the step's error again. */
     return error;
 }
 

@@ -1,7 +1,7 @@
-/* Internal: what store and image share of SQLite, and how their errors become sentences.
+/* SQLite helpers and error messages shared by the store and the snapshot files.
  *
- * A function here that fails returns a negative errno and sets *ret_message (malloc()ed) to what
- * is wrong with which file and what to do.  One thread at a time per connection. */
+ * On failure, a function returns a negative errno and sets *ret_message to a malloc()ed message
+ * with the file, the cause and the remedy. Only one thread at a time may use a connection. */
 #ifndef HOLDFAST_STORE_STORE_SQL_H
 #define HOLDFAST_STORE_STORE_SQL_H
 
@@ -10,28 +10,29 @@
 #include <sqlite3.h>
 #include <stdint.h>
 
-/* "PATH: WHAT: text of error; advice for that error", malloc()ed. */
+/* Return the malloc()ed message "PATH: WHAT: error text; remedy". */
 char *sentence_of(int error, const char *path, const char *what);
 
 /* Set *ret_message and return `error` (negative errno). */
 int fail_with(int error, const char *path, const char *what, char **ret_message);
 
-/* A damaged file: -EBADMSG and a sentence that names it and what is wrong (a printf format). */
+/* Report a corrupt file: set *ret_message from the path and a printf format, and return -EBADMSG.
+ */
 int fail_damaged(char **ret_message, const char *path, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* The outcome of an SQLite call that failed with `rc`. */
+/* Set *ret_message for a SQLite call that failed with `rc`, and return a negative errno. */
 int sql_fail(sqlite3 *db, int rc, const char *path, const char *what, char **ret_message);
 
 /* Turn off SQLite's global memory statistics (a mutex on every allocation); once, before any
  * connection is opened. */
 void sql_configure(void);
 
-/* Open with SQLITE_OPEN_... flags, without SQLite's own mutex: the caller sees to it that one
- * thread at a time uses the connection. */
+/* Open a database with SQLITE_OPEN_* flags. SQLite's mutex is disabled, so the caller must
+ * serialize use of the connection. */
 int sql_open(const char *path, int flags, sqlite3 **ret_db, char **ret_message);
 
-/* Open to read only a database that nobody changes: no locks, and no WAL is looked at. */
+/* Open an immutable database read-only, without locking and ignoring any WAL. */
 int sql_open_immutable(const char *path, sqlite3 **ret_db, char **ret_message);
 
 int sql_exec(sqlite3 *db, const char *path, const char *sql, char **ret_message);
@@ -62,10 +63,10 @@ static inline struct bytes sql_bytes(sqlite3_stmt *stmt, int column)
     return bytes_of(data, (size_t)sqlite3_column_bytes(stmt, column));
 }
 
-/* Statements and connections that clean up after themselves. */
+/* Cleanup handlers for SQL_STMT and SQL_DB variables. */
 static inline void sql_finalize_p(sqlite3_stmt **stmt)
 {
-    (void)sqlite3_finalize(*stmt); /* Repeats the error of the last step, which was reported. */
+    (void)sqlite3_finalize(*stmt); /* Any error was already reported by the last step. */
 }
 
 static inline void sql_close_p(sqlite3 **db)

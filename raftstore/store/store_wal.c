@@ -12,7 +12,7 @@
 #include "raftstore/store/store_sql.h"
 
 /* The format: https://www.sqlite.org/fileformat2.html#the_write_ahead_log */
-#define WAL_MAGIC   UINT32_C(0x377f0682) /* The lowest bit set: checksums of big-endian words. */
+#define WAL_MAGIC   UINT32_C(0x377f0682) /* With the low bit set, checksums use big-endian words. */
 #define WAL_VERSION UINT32_C(3007000)
 
 struct wal {
@@ -20,7 +20,7 @@ struct wal {
     size_t size;
     bool big_endian;
     uint32_t page_bytes;
-    uint64_t n_frames; /* Whole frames that fit the file. */
+    uint64_t n_frames; /* Number of complete frames in the file. */
 };
 
 struct wal_sum {
@@ -62,8 +62,8 @@ static bool is_commit(const uint8_t *frame)
     return be32(frame + 4) != 0;
 }
 
-/* SQLite's walDecodeFrame(): salts, a page number, and the checksum that runs on from the frame
- * before. */
+/* Validate a frame as SQLite's walDecodeFrame() does: salts, page number and cumulative checksum.
+ */
 static bool
 frame_valid(const struct wal *w, const uint8_t *frame, struct wal_sum before, struct wal_sum *after)
 {
@@ -74,8 +74,8 @@ frame_valid(const struct wal *w, const uint8_t *frame, struct wal_sum before, st
     return after->a == be32(frame + 16) && after->b == be32(frame + 20);
 }
 
-/* Does the transaction of frame i, whose header is `frame`, have all its frames? (A crash may have
- * come before the last one was written; then it was never durable.) */
+/* Return true if the transaction of frame i, whose header is `frame`, reaches a commit frame. If a
+ * crash prevented that, the transaction was never durable. */
 static bool transaction_complete(const struct wal *w, uint64_t i, const uint8_t *frame)
 {
     while (!is_commit(frame)) {
@@ -86,9 +86,9 @@ static bool transaction_complete(const struct wal *w, uint64_t i, const uint8_t 
     return true;
 }
 
-/* Would frame i be valid with one of its bits flipped back, in a transaction that is all there?
- * (A recycled WAL's old page may by chance differ in one bit from the one that was to be written:
- * the count of pages in page 1.) */
+/* Return true if flipping one bit makes frame i valid and its transaction is complete. Completeness
+ * matters because a stale page in a recycled WAL can differ from the new one by a single bit, as
+ * the page count in page 1 does. */
 static bool one_bit_repairs(const struct wal *w, uint64_t i, struct wal_sum before)
 {
     const uint8_t *frame = frame_at(w, i);
@@ -97,10 +97,10 @@ static bool one_bit_repairs(const struct wal *w, uint64_t i, struct wal_sum befo
     for (int k = 0; k < 8; k++)
         salt_bits += __builtin_popcount((unsigned)(frame[8 + k] ^ w->data[16 + k]));
     if (salt_bits > 1)
-        return false; /* Of an earlier use of the file: the usual end of a WAL. */
+        return false; /* A frame from an earlier use of the file: the normal end of a WAL. */
     uint8_t *copy = xmemdup(frame, size);
     bool found = false;
-    struct wal_sum running = before; /* Over the bytes before the bit: they don't change. */
+    struct wal_sum running = before; /* Checksum of the unchanged bytes before the flipped bit. */
     for (size_t at = 0; at < size && !found; at++) {
         for (int bit = 0; bit < 8 && !found; bit++) {
             struct wal_sum after;
@@ -124,7 +124,7 @@ static bool one_bit_repairs(const struct wal *w, uint64_t i, struct wal_sum befo
     return found;
 }
 
-/* Is there a transaction behind the one that the bad frame belongs to? */
+/* Return true if another transaction follows the one that contains the bad frame. */
 static bool later_transaction(const struct wal *w, uint64_t bad)
 {
     bool committed = false;
@@ -181,7 +181,7 @@ audit_bytes(struct wal *w, const char *path, struct wal_audit *ret_audit, char *
     return audit_frames(w, path, ret_audit, ret_message);
 }
 
-/* The whole file; read, not mapped, so that a bad sector is an error and not a signal. */
+/* Read the whole file. With mmap(), a bad sector would raise a signal instead of an error. */
 static int read_all(int fd, uint8_t **ret_data, size_t *ret_size)
 {
     struct stat st;
@@ -215,7 +215,7 @@ int wal_audit(const char *path, struct wal_audit *ret_audit, char **ret_message)
     uint8_t *data = NULL;
     size_t size = 0;
     int error = read_all(fd, &data, &size);
-    (void)close(fd); /* Only read from. */
+    (void)close(fd); /* Read-only, so errors do not matter. */
     if (error != 0)
         return fail_with(error, path, "can't be read", ret_message);
     struct wal w = {.data = data, .size = size};

@@ -1,24 +1,22 @@
-/* Internal: an audit of a write-ahead log before SQLite opens it.
+/* Checks a write-ahead log (WAL) for corruption before SQLite opens it.
  *
- * SQLite ends a WAL silently at the first frame that does not verify, because a crash leaves one
- * there; a flipped bit looks the same to it and would cost every entry behind it.  The audit tells
- * the two apart:
+ * SQLite silently ends a WAL at the first invalid frame, because a crash leaves one there. A
+ * flipped bit looks the same and would lose all later entries. The audit reports corruption in two
+ * cases:
  *
- *  - The writer commits with synchronous=FULL: a transaction's frames are written only when the
- *    transaction before is durable.  So a crash can tear the last transaction only.  If behind the
- *    first bad frame there is a commit frame of the same generation (same salts), and behind that
- *    yet another frame of the generation, then the bad frame belongs to a transaction that was
- *    durable: damage.
- *  - If the bad frame verifies after one bit of it is flipped, and the frames behind it go on to a
- *    commit frame, it was written whole and then changed: damage, in whichever transaction it is.
- *    (A torn write differs from the frame by sectors.  In a recycled file a sector's old bytes may
- *    differ from the new ones by a bit, as page 1 does in its count of pages; but a crash or a full
- *    disk that leaves them there leaves no commit frame behind them either, unless the power
- *    failed and the disk had reordered its writes: that is taken for damage, the safe side.)
+ * First, the bad frame is followed by a commit frame with the same salts, and then by another such
+ * frame. With synchronous=FULL, a transaction is written only after the previous one is durable, so
+ * a crash can tear only the last transaction.
  *
- * What can't be told apart from a torn write is damage of more than one bit inside the very last
- * transaction of a file that was not closed cleanly: to this node it is as if it had crashed just
- * before that commit.  A clean close checkpoints the file, so it leaves no such transaction. */
+ * Second, flipping one bit makes the bad frame valid, and a commit frame follows. The frame was
+ * then written completely and changed later; a torn write differs by whole sectors. A stale sector
+ * in a recycled file can also differ by one bit (the page count in page 1), but then no commit
+ * frame follows, unless power failed after the disk reordered writes. That case is conservatively
+ * reported as corruption.
+ *
+ * Multi-bit corruption in the last transaction of an uncleanly closed file is indistinguishable
+ * from a torn write: the node behaves as if it had crashed just before that commit. A clean close
+ * checkpoints the file and leaves no such transaction. */
 #ifndef HOLDFAST_STORE_STORE_WAL_H
 #define HOLDFAST_STORE_STORE_WAL_H
 
@@ -32,9 +30,8 @@ struct wal_audit {
     uint64_t size_bytes;       /* Size of the file. */
 };
 
-/* Read the file and judge it.
- *
- * Return: 0; -EBADMSG damaged (also: no valid header); negative errno. */
+/* Read and check a WAL file.
+ * Return: 0; -EBADMSG if it is corrupt, missing or has no valid header; another negative errno. */
 int wal_audit(const char *path, struct wal_audit *ret_audit, char **ret_message);
 
 #endif

@@ -1,3 +1,4 @@
+/* The store's writer thread: commits queued writes to the current log file in batches. */
 #include "raftstore/store/store_internal.h"
 
 #include <assert.h>
@@ -6,21 +7,21 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
 
-/* Frames of one transaction: beyond, what waits is split into several, so that a long queue is
- * neither one huge transaction in memory nor larger than a log file's WAL. */
+/* Frame limit per transaction. A long queue is split, so that a transaction neither uses much
+ * memory nor outgrows the WAL. */
 #define TRANSACTION_FRAMES_MAX 512u
 
-/* The loop may commit by itself what is small, after so many commits in a row that took no longer.  If
- * one of its own takes long, it leaves them to the writer for a minute: so a disk that hangs now and
- * then seldom blocks it. */
+/* The event loop may commit a write of up to QUICK_FRAMES itself after QUICK_COMMITS consecutive
+ * commits within QUICK_US each. If such a commit exceeds QUICK_LONG_NS, the loop leaves commits to
+ * the writer for QUICK_REST_NS, so a disk that hangs occasionally rarely blocks it. */
 #define QUICK_US      500u
 #define QUICK_COMMITS 100u
 #define QUICK_FRAMES  8u
 #define QUICK_LONG_NS (10 * NS_PER_MS)
 #define QUICK_REST_NS (60 * NS_PER_S)
 
-/* Take the next prepared file as the current one. Return: the old one; NULL when the store failed
- * while waiting. */
+/* Switch to the next prepared log file. Return: the previous file, or NULL if the store failed
+ * during the wait. */
 static struct log_file *next_file(struct store *s)
 {
     pthread_mutex_lock(&s->mutex);
@@ -37,8 +38,8 @@ static struct log_file *next_file(struct store *s)
     return old;
 }
 
-/* See to it that the current file has room for so many frames. A file that holds nothing yet takes
- * anything: its WAL then grows beyond what was prepared. */
+/* Switch to a new log file unless the current one has room for `frames`. An empty file accepts any
+ * write; its WAL then grows beyond the preallocated size. */
 static bool make_room(struct store *s, unsigned frames)
 {
     struct log_file *f = s->current;
@@ -47,13 +48,13 @@ static bool make_room(struct store *s, unsigned frames)
     struct log_file *old = next_file(s);
     if (old == NULL)
         return false;
-    /* Sealing gives a WAL back that the preparation uses again. */
+    /* Seal first, so that the next file can reuse the freed WAL. */
     store_job_post(s, (struct store_job){.type = JOB_SEAL, .file = old});
     store_job_post(s, (struct store_job){.type = JOB_PREPARE});
     return true;
 }
 
-/* Give an unbegun file its head: where it starts, and term and vote. */
+/* Set first index, term and vote in the current file's header, unless it is already begun. */
 static void begin_file(struct store *s)
 {
     struct log_file *f = s->current;
@@ -72,7 +73,7 @@ static int do_truncate(struct store *s, uint64_t from, char **ret_message)
     if (from >= s->next_index)
         return 0;
     s->next_index = from;
-    if (from < f->head.first_index) { /* Cuts off the rest in the older files, see store_log.h. */
+    if (from < f->head.first_index) { /* Supersedes the entries in older files; see store_log.h. */
         f->head.first_index = from;
         f->head_dirty = true;
     }
@@ -99,7 +100,7 @@ static int do_write(struct store *s, const struct store_item *item, char **ret_m
     return error;
 }
 
-/* Does the disk seem to be fast?  Under the mutex. */
+/* Update the disk speed estimate after a commit. The caller holds the mutex. */
 static void judge_disk(struct store *s, uint64_t now_ns, uint64_t took_ns)
 {
     s->n_quick = took_ns <= QUICK_US * NS_PER_US ? s->n_quick + 1 : 0;
@@ -127,15 +128,14 @@ static void publish(struct store *s, uint64_t ticket, unsigned n, uint64_t bytes
         wakeup_send(s->wakeup);
 }
 
-/* Does this write change anything that is stored at once? */
+/* Return true if the write changes neither vote nor entries, and so needs no transaction. */
 static bool is_empty(const struct store_item *item)
 {
     return !item->set_vote && item->truncate_from == 0 && item->n_entries == 0;
 }
 
-/* One transaction of as many writes from the front of the list as fit.
- *
- * Return: false when the store failed. */
+/* Commit as many writes from the front of the list as fit in one transaction.
+ * Return: false if the store failed. */
 static bool commit_some(struct store *s, struct store_items *items)
 {
     struct store_item *first = STAILQ_FIRST(items);
@@ -182,9 +182,10 @@ static bool commit_some(struct store *s, struct store_items *items)
     return true;
 }
 
-/* An image replaces the log: begin a new file, and let the keeper make image, list of files and
- * base one transaction of meta.db. Before it, the old log counts and the new file has no head;
- * after it, the old files do not exist for anybody. */
+/* Replace the log with a received snapshot. Switch to a new file, then wait while the maintenance
+ * thread commits the snapshot, file list and base term in one meta.db transaction. Before that
+ * commit the old log is valid and the new file is not begun; after it the old files are
+ * unreferenced. */
 static bool install(struct store *s, struct snapshot_request *r)
 {
     struct log_file *old = NULL;
@@ -237,7 +238,8 @@ static bool disk_is_quick(const struct store *s)
            (s->n_quick >= QUICK_COMMITS && clock_mono_ns(clock_system()) >= s->quick_from_ns);
 }
 
-/* A truncation may have many rows to delete, and a full file has to wait for the next one. */
+/* Truncations are excluded because they may delete many rows, and so are writes that would wait for
+ * a new log file. */
 bool writer_is_quick(const struct store *s)
 {
     const struct store_item *item = STAILQ_FIRST(&s->items);

@@ -12,7 +12,7 @@
 struct wakeup {
     uv_poll_t poll;
     int fd;
-    atomic_bool sent; /* And the loop has not begun to deal with it. */
+    atomic_bool sent; /* A wake-up is pending, and the loop has not started handling it. */
     void (*cb)(void *arg);
     void *arg;
 };
@@ -24,9 +24,9 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     (void)status; /* An eventfd has no error states. */
     (void)events;
     if (read(w->fd, &n, sizeof n) < 0)
-        return; /* EAGAIN, EINTR: the poll will tell again. */
-    /* Before the callback looks at what there is: who adds to it from here on writes anew. */
-    (void)atomic_exchange(&w->sent, false); /* Sees what was done before the last send. */
+        return; /* EAGAIN or EINTR; the poll will fire again. */
+    /* Clear the flag before the callback runs, so that a later send writes to the eventfd again. */
+    (void)atomic_exchange(&w->sent, false); /* Synchronizes with the last send. */
     w->cb(w->arg);
 }
 
@@ -56,7 +56,7 @@ void wakeup_send(struct wakeup *w)
     if (atomic_exchange(&w->sent, true))
         return;
     ssize_t n = write(w->fd, &one, sizeof one);
-    assert(n == sizeof one); /* It can't be full: one is written for each that was read. */
+    assert(n == sizeof one); /* The counter cannot overflow: there is one write per read. */
 }
 
 static void on_closed(uv_handle_t *handle)

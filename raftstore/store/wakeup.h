@@ -1,9 +1,8 @@
-/* A way for other threads to wake the loop.
+/* Wakes a libuv event loop from another thread.
  *
- * What uv_async_t is for, without its wait: when the loop comes to a uv_async_t while the sender is
- * between marking it and having written (and the write is what wakes the loop, often on the
- * sender's own CPU), libuv spins, about 50 us, and then yields the CPU, until the sender has run.
- */
+ * This replaces uv_async_t, which can busy-wait: if the loop handles it while the sender is between
+ * setting the flag and finishing the write, libuv spins for about 50 us and then yields until the
+ * sender runs. That is common, because the write often wakes the loop on the sender's CPU. */
 #ifndef HOLDFAST_STORE_WAKEUP_H
 #define HOLDFAST_STORE_WAKEUP_H
 
@@ -11,16 +10,17 @@
 
 struct wakeup;
 
-/* @cb: called on the loop after one or more wakeup_send(), which happened before it.
+/* Create a wake-up handle.
  *
- * Return: 0; a negative errno. */
+ * @cb: called on the loop after one or more wakeup_send() calls, whose prior writes it sees.
+ * Return: 0 or a negative errno. */
 int wakeup_new(uv_loop_t *loop, void (*cb)(void *arg), void *arg, struct wakeup **ret_wakeup);
 
-/* Any thread, until wakeup_free() is called. */
+/* Wake the loop. Safe from any thread until wakeup_free() is called. */
 void wakeup_send(struct wakeup *w);
 
-/* On the loop; cb is not called any more. The memory goes when the loop has let go of it. NULL is
- * fine. */
+/* Close the handle from the loop's thread. No callback follows; the memory is freed when the loop
+ * runs again. NULL is accepted. */
 void wakeup_free(struct wakeup *w);
 
 #endif

@@ -18,17 +18,17 @@
 #include <gnutls/crypto.h>
 #include <gnutls/x509.h>
 
-#define SKEW_S 3600 /* Certificates begin that much earlier: clocks differ. */
+#define SKEW_S 3600 /* Certificates are backdated by this much to tolerate clock skew. */
 
-/* What is under way, so that one exit frees it all. */
+/* Resources of one CA operation, all released by work_deinit(). */
 struct work {
     gnutls_x509_privkey_t ca_key;
     gnutls_x509_crt_t ca;
-    gnutls_x509_privkey_t key; /* Of the new certificate, if it is made here; or */
-    gnutls_x509_crq_t request; /* the request of who has it. */
+    gnutls_x509_privkey_t key; /* Key of the new certificate, if generated locally. */
+    gnutls_x509_crq_t request; /* Signing request, if the key stays with the requester. */
     gnutls_x509_crt_t crt;
-    struct buf text; /* A file on its way. */
-    char *made[3];   /* Files made so far, to be taken away again when the rest fails. */
+    struct buf text; /* Contents of the file being read or written. */
+    char *made[3];   /* Files created so far; removed if a later step fails. */
     unsigned n_made;
     char **ret_message;
 };
@@ -47,12 +47,12 @@ static void work_deinit(struct work *w)
         free(w->made[i]);
 }
 
-/* A part of what belongs together is of no use, and would be in the way the next time. */
+/* Remove the files created so far. An incomplete set is useless and would block a retry. */
 static void take_back(struct work *w)
 {
     while (w->n_made > 0) {
         char *path = w->made[--w->n_made];
-        (void)unlink(path); /* If that fails too, the user has been told enough. */
+        (void)unlink(path); /* Best effort; the original error is reported. */
         free(path);
     }
 }
@@ -67,7 +67,7 @@ static int fail(struct work *w, int error, const char *what, const char *why)
     return error;
 }
 
-/* GnuTLS's answer as ours. */
+/* Convert a GnuTLS result to 0, or to -EIO with an error message. */
 static int must(struct work *w, int rv, const char *what)
 {
     return rv >= 0 ? 0 : fail(w, -EIO, what, gnutls_strerror(rv));
@@ -152,7 +152,7 @@ static int set_key(const struct work *w)
     return rv;
 }
 
-/* What every certificate has. */
+/* Create a certificate with the common fields: serial, validity, key, CN and key id. */
 static int begin_crt(struct work *w, const char *cn, unsigned days)
 {
     uint8_t serial[16], id[64];
@@ -211,7 +211,7 @@ static int create(struct work *w, const char *dir, unsigned days)
 {
     char cn[64];
     uint64_t number = random_system();
-    /* Its own name, so that two of them can be trusted at once while one replaces the other. */
+    /* A unique name lets the old and new CA be trusted together during rotation. */
     (void)snprintf(cn, sizeof cn, "Holdfast private authority %08x", (unsigned)(uint32_t)number);
     int rv = make_dir(w, dir);
     if (rv == 0)
@@ -333,7 +333,8 @@ static int issue(struct work *w,
     if (rv == 0)
         rv = put_key(w, w->key);
     if (rv == 0)
-        rv = file_write(w, out, "tls.key", 0600); /* First: it is the one that tells EEXIST. */
+        /* Written first, so that EEXIST precedes any other write. */
+        rv = file_write(w, out, "tls.key", 0600);
     if (rv == 0)
         rv = put_crt(w, w->crt);
     if (rv == 0)
@@ -359,7 +360,7 @@ int authority_issue(const char *dir,
     return rv;
 }
 
-/* ---- For machines that keep their keys to themselves ------------------------------------------------ */
+/* ---- Certificate signing requests -------------------------------------------------------- */
 
 static int load_request(struct work *w, struct bytes text)
 {
@@ -369,17 +370,16 @@ static int load_request(struct work *w, struct bytes text)
     if (rv >= 0)
         rv = gnutls_x509_crq_import(w->request, &d, GNUTLS_X509_FMT_PEM);
     if (rv >= 0)
-        rv = gnutls_x509_crq_verify(w->request, 0); /* Who asks has the key. */
+        rv = gnutls_x509_crq_verify(w->request, 0); /* Proves possession of the private key. */
     if (rv >= 0 &&
         (gnutls_x509_crq_get_pk_algorithm(w->request, &bits) != GNUTLS_PK_ECDSA || bits != 256))
         return fail(w, -EINVAL, "the request", "its key is not one of EC P-256");
     return must(w, rv, "the request");
 }
 
-/* Is there a certificate in DIR/tls.crt?  Then it is read to w->text.
- *
- * Return: 1 for the key of the request; 0 there is none; -EEXIST for another key, without a sentence;
- * other negative errno. */
+/* Read DIR/tls.crt, if it exists, into w->text.
+ * Return: 1 if it is for the request's key; 0 if it is missing; -EEXIST, without a message, if it
+ * is for another key; another negative errno. */
 static int find_issued(struct work *w, const char *dir)
 {
     uint8_t a[32], b[32];
@@ -495,7 +495,7 @@ int authority_request(const char *key_path, struct buf *ret_request, char **ret_
     char *dir = xstrdup(key_path), *name = strrchr(dir, '/');
     gnutls_datum_t d = {NULL, 0};
     *ret_message = NULL;
-    *name++ = '\0'; /* NULL is none of ours: the path of a file in a directory is wanted. */
+    *name++ = '\0'; /* key_path must contain a slash, so `name` is not NULL. */
     int rv = 0;
     if (access(key_path, F_OK) == 0) {
         rv = file_read(&w, dir, name, PEM_KEY);

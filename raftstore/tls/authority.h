@@ -1,24 +1,22 @@
-/* A private certificate authority in a directory, for trial clusters and small ones.
+/* A private certificate authority (CA) in a directory, for test clusters and small deployments.
  *
- * DIR/ca.crt and DIR/ca.key (keep it away from the nodes); each certificate with its key and a copy
- * of ca.crt in a directory of its own, ready to be given to --tls.  Keys are EC P-256 and readable
- * by their owner only.  Nothing that is there is ever overwritten. */
+ * The CA consists of DIR/ca.crt and DIR/ca.key; keep the key off the nodes. Each issued certificate
+ * gets its own directory, with its key and a copy of ca.crt, for use with --tls. Keys are EC P-256
+ * and readable only by their owner. Existing files are never overwritten. */
 #ifndef HOLDFAST_TLS_AUTHORITY_H
 #define HOLDFAST_TLS_AUTHORITY_H
 
 #include "raftstore/base/buf.h"
 #include "raftstore/tls/identity.h"
 
-/* Make the authority unless it is there.
- *
- * Return: 1 it was made; 0 it was there; negative errno, and *ret_message (the caller's). */
+/* Create the CA unless it exists.
+ * Return: 1 if created; 0 if it exists; a negative errno, with a message that the caller frees. */
 int authority_create(const char *dir, unsigned days, char **ret_message);
 
-/* Issue a certificate into `out`, a directory that is made.
+/* Issue a certificate and key into the directory `out`, which is created if missing.
  *
- * @names: DNS names and IP addresses that it is for as well (for HTTPS clients); NULL-terminated;
- *         may be NULL.
- * Return: 0; -EEXIST there is one already; other negative errno; *ret_message says more. */
+ * @names: additional DNS names and IP addresses, for HTTPS clients; NULL-terminated; may be NULL.
+ * Return: 0; -EEXIST if a certificate exists; another negative errno. Failure sets *ret_message. */
 int authority_issue(const char *dir,
                     const struct identity *identity,
                     const char *const *names,
@@ -26,21 +24,21 @@ int authority_issue(const char *dir,
                     const char *out,
                     char **ret_message);
 
-/* ---- For machines that keep their keys to themselves -------------------------------------------
- *
- * They send a request (PKCS#10, PEM).  Of it the public key counts, and nothing else that it says. */
+/* The functions below serve hosts that keep their private key and send a certificate signing
+ * request (PKCS#10, PEM). Only the request's public key is used. */
 
-/* Make a request for the key in a file, which is made if it is missing.  Blocks.
+/* Create a signing request for the key in `key_path`, generating the key if it is missing. Blocks.
  *
- * @key_path: with a directory, which is there.
- * Return: 0; negative errno, and *ret_message (the caller's). */
+ * @key_path: must include a directory, which must exist.
+ * Return: 0, or a negative errno with a message that the caller frees. */
 int authority_request(const char *key_path, struct buf *ret_request, char **ret_message);
 
-/* Issue a certificate for who sends the request, and keep it as DIR/KIND-NAME/tls.crt: with the same key one
- * gets the same certificate again.
+/* Sign a request and save the certificate as DIR/KIND-NAME/tls.crt. A retry with the same key
+ * returns the same certificate.
  *
- * @ret_crt: PEM, appended.
- * Return: 0; -EEXIST: that name belongs to another key; other negative errno; *ret_message says more. */
+ * @ret_crt: the PEM certificate is appended.
+ * Return: 0; -EEXIST if the name was issued for another key; another negative errno. Failure sets
+ * *ret_message. */
 int authority_sign(const char *dir,
                    const struct identity *identity,
                    struct bytes request,
@@ -48,10 +46,12 @@ int authority_sign(const char *dir,
                    struct buf *ret_crt,
                    char **ret_message);
 
-/* Append the certificate of the authority (PEM).  Return: 0; negative errno, and *ret_message. */
+/* Append the CA certificate (PEM) to `ret_crt`. Return: 0, or a negative errno with *ret_message.
+ */
 int authority_read(const char *dir, struct buf *ret_crt, char **ret_message);
 
-/* For whom did authority_sign() issue a certificate of that kind for this key?  Return: 0; -ENOENT: nobody. */
+/* Find the identity of this kind that authority_sign() issued for the request's key. Return: 0, or
+ * -ENOENT if there is none. */
 int authority_find(const char *dir,
                    enum identity_kind kind,
                    struct bytes request,

@@ -1,3 +1,5 @@
+/* Loads a TLS context (certificate, key, trusted CAs and CRLs) and verifies certificates against
+ * it. */
 #include "raftstore/tls/pem.h"
 #include "raftstore/tls/tls_impl.h"
 
@@ -33,7 +35,7 @@ int tls_certificate_identity(gnutls_x509_crt_t crt, struct identity *ret)
         if (type == GNUTLS_E_REQUESTED_DATA_NOT_AVAILABLE)
             break;
         if (type == GNUTLS_E_SHORT_MEMORY_BUFFER)
-            continue; /* Longer than any name of ours. */
+            continue; /* Too long to be a Holdfast identity. */
         if (type < 0)
             return -EINVAL;
         if (type != GNUTLS_SAN_URI)
@@ -52,7 +54,7 @@ int tls_certificate_identity(gnutls_x509_crt_t crt, struct identity *ret)
     return -ENOENT;
 }
 
-/* What our own certificate says. */
+/* Read the validity period and identity from this process's certificate. */
 static int
 load_own(struct tls_context *c, gnutls_x509_crt_t crt, const char *dir, char **ret_message)
 {
@@ -111,7 +113,7 @@ int tls_context_load(const char *dir, struct tls_context **ret, char **ret_messa
         return tls_fail(ret_message, dir, "", -ENOMEM, NULL);
     }
     rv = gnutls_priority_init(&c->priorities, PRIORITIES, NULL);
-    if (rv < 0) /* This machine's policy for all of GnuTLS forbids it. */
+    if (rv < 0) /* The system-wide GnuTLS policy forbids TLS 1.3. */
         rv = tls_fail(ret_message, dir, "TLS 1.3", -EINVAL, gnutls_strerror(rv));
     if (rv == 0)
         rv = load(c, dir, &ca, ret_message);

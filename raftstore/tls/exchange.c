@@ -19,15 +19,15 @@ struct exchange {
     gnutls_session_t gnutls;
     gnutls_certificate_credentials_t credentials;
     uint64_t end_mono_ns;
-    const uint8_t *fingerprint; /* Of a client: what it was told. */
-    struct buf *authority;      /* Likewise: where it goes, once it is known to be the right one. */
-    const char *refusal;        /* Why the server's certificate is refused; NULL = it is not. */
+    const uint8_t *fingerprint; /* Client: expected fingerprint of the CA. */
+    struct buf *authority;      /* Client: receives the CA certificate once it is verified. */
+    const char *refusal;        /* Reason for rejecting the server's certificate, or NULL. */
 };
 
 void exchange_digest(struct bytes data, uint8_t ret_digest[32])
 {
     if (gnutls_hash_fast(GNUTLS_DIG_SHA256, data.data, data.size, ret_digest) < 0)
-        abort(); /* GnuTLS does not work without it. */
+        abort(); /* GnuTLS always provides SHA-256. */
 }
 
 static bool is_authority(const gnutls_datum_t *der, const uint8_t fingerprint[FINGERPRINT_BYTES])
@@ -66,7 +66,7 @@ int exchange_fingerprint(const char *path,
     if (rv < 0)
         return rv;
     if (gnutls_x509_crt_export2(crt, GNUTLS_X509_FMT_DER, &der) < 0)
-        abort(); /* It was read a moment ago. */
+        abort(); /* A certificate that was just parsed can be exported. */
     exchange_digest(bytes_of(der.data, der.size), digest);
     memcpy(ret_fingerprint, digest, FINGERPRINT_BYTES);
     gnutls_free(der.data);
@@ -90,9 +90,8 @@ static void set_deadline(struct exchange *x, unsigned timeout_ms)
     x->end_mono_ns = clock_mono_ns(clock_system()) + timeout_ms * NS_PER_MS;
 }
 
-/* GnuTLS has said that it must wait, or what went wrong.
- *
- * Return: 0: try again; negative errno, and a sentence. */
+/* Handle a GnuTLS error, waiting for the socket if it is GNUTLS_E_AGAIN.
+ * Return: 0 to retry, or a negative errno with an error message. */
 static int wait_on(struct exchange *x, int error, char **ret_message)
 {
     uint64_t now = clock_mono_ns(clock_system());
@@ -132,7 +131,8 @@ static int begin(struct exchange *x, unsigned role, char **ret_message)
     }
     gnutls_session_set_ptr(x->gnutls, x);
     gnutls_transport_set_int(x->gnutls, x->fd);
-    gnutls_handshake_set_timeout(x->gnutls, GNUTLS_INDEFINITE_TIMEOUT); /* We have our own. */
+    /* wait_on() enforces the deadline. */
+    gnutls_handshake_set_timeout(x->gnutls, GNUTLS_INDEFINITE_TIMEOUT);
     for (;;) {
         rv = gnutls_handshake(x->gnutls);
         if (rv == GNUTLS_E_SUCCESS)
@@ -186,7 +186,7 @@ static int receive_text(struct exchange *x, size_t bytes_max, struct buf *ret, c
 
 /* ---- The client --------------------------------------------------------------------------------- */
 
-/* Was the certificate made by this authority, for a node? */
+/* Return true if the certificate is a node certificate issued by this CA. */
 static bool is_node_of(const gnutls_datum_t *der, const gnutls_datum_t *authority_der)
 {
     gnutls_x509_crt_t crt = NULL, authority = NULL;
@@ -254,7 +254,7 @@ int exchange_ask(int fd,
 
 /* ---- The server --------------------------------------------------------------------------------- */
 
-/* The node's certificate, and behind it its authority's. */
+/* Load the server's chain: the node certificate followed by the CA certificate. */
 static int
 load_chain(struct exchange *x, const char *node_dir, const char *authority, char **ret_message)
 {

@@ -1,24 +1,23 @@
-/* One question and one answer over TLS 1.3, for a machine that has no certificate yet.
+/* One request and response over TLS 1.3, for a joining host that has no certificate yet.
  *
- * The server shows a node's certificate with that of its authority.  The client knows that authority by a
- * fingerprint, and trusts no other; the server knows nothing of its client, so the question must say who may
- * ask.  Times of certificates are not looked at: the clock of a new machine may be wrong, which is better told
- * in words.
+ * The server presents a node certificate and its CA certificate. The client trusts only the CA with
+ * a known fingerprint. TLS does not authenticate the client, so the request must carry credentials.
+ * Validity periods are not checked: a new host's clock may be wrong, and the caller can report that
+ * more clearly.
  *
- * Each side ends its text by closing its half of the session, so a text that was cut off is none.  All of it
- * blocks, up to a deadline.  The protocol name (ALPN) keeps these sessions apart from the cluster's own. */
+ * Each side ends its message with close_notify, so truncation is detected. All calls block, up to a
+ * deadline. A separate ALPN name distinguishes these sessions from cluster traffic. */
 #ifndef HOLDFAST_TLS_EXCHANGE_H
 #define HOLDFAST_TLS_EXCHANGE_H
 
 #include "raftstore/base/buf.h"
 
-#define FINGERPRINT_BYTES  16u /* Of a SHA-256; nobody makes another authority with the same ones. */
+#define FINGERPRINT_BYTES  16u /* Prefix of a SHA-256 digest, long enough to resist forgery. */
 #define QUESTION_BYTES_MAX 65536u
 #define ANSWER_BYTES_MAX   (4u * 1024u * 1024u)
 
-/* The fingerprint of the authority in a file; of its first certificate.
- *
- * Return: 0; negative errno, and *ret_message (the caller's). */
+/* Compute the fingerprint of the first CA certificate in a file.
+ * Return: 0, or a negative errno with a message that the caller frees. */
 int exchange_fingerprint(const char *path,
                          uint8_t ret_fingerprint[FINGERPRINT_BYTES],
                          char **ret_message);
@@ -26,11 +25,12 @@ int exchange_fingerprint(const char *path,
 /* SHA-256. */
 void exchange_digest(struct bytes data, uint8_t ret_digest[32]);
 
-/* Ask.
+/* Send a request and receive the response. The response and the CA certificate (PEM) are appended
+ * to the two output buffers.
  *
- * @fd: a connected socket; it stays the caller's.
- * @ret_answer: appended.  @ret_authority: the authority's certificate (PEM), appended.
- * Return: 0; -EACCES: the server has another authority; -ETIMEDOUT; -EPROTO; and *ret_message. */
+ * @fd: a connected socket; the caller keeps ownership.
+ * Return: 0; -EACCES if the server is not a node of the expected CA; -ETIMEDOUT; -EPROTO. Failure
+ * sets *ret_message. */
 int exchange_ask(int fd,
                  const uint8_t fingerprint[FINGERPRINT_BYTES],
                  struct bytes question,
@@ -39,13 +39,14 @@ int exchange_ask(int fd,
                  struct buf *ret_authority,
                  char **ret_message);
 
-struct exchange; /* A client that was accepted. */
+struct exchange; /* Server side of an accepted exchange. */
 
-/* Read a question.
+/* Complete the server's handshake and read the request.
  *
- * @node_dir: the node's certificate and key: tls.crt, tls.key.  @authority: the path of its authority's ca.crt.
- * @ret: to be ended by exchange_answer(); only on success.
- * Return: as exchange_ask(). */
+ * @node_dir: directory with the node's tls.crt and tls.key.
+ * @authority: path of the CA certificate.
+ * @ret: set on success; finish the exchange with exchange_answer().
+ * Return: 0, or a negative errno with *ret_message. */
 int exchange_accept(int fd,
                     const char *node_dir,
                     const char *authority,
@@ -54,7 +55,8 @@ int exchange_accept(int fd,
                     struct buf *ret_question,
                     char **ret_message);
 
-/* Answer it, and be done with it.  Return: 0; negative errno: the client may not have got it. */
+/* Send the response and free the exchange. Return: 0, or a negative errno if the client may not
+ * have received it. */
 int exchange_answer(struct exchange *x, struct bytes answer, unsigned timeout_ms);
 
 #endif

@@ -29,7 +29,7 @@ static bool name_valid(const char *p, size_t size)
     return true;
 }
 
-/* A decimal number above 0, without leading zeros. */
+/* Parse a positive decimal number without leading zeros. */
 static bool parse_id(const char *p, size_t size, uint64_t *ret)
 {
     uint64_t id = 0;

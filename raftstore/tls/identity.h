@@ -1,14 +1,12 @@
-/* Who a certificate speaks for.
+/* Parses and formats the Holdfast identity in a certificate, which is one subjectAltName URI:
  *
- * A certificate of a Holdfast cluster names its bearer in one subjectAltName URI:
+ *   holdfast:node/ID       a node; may take part in Raft traffic
+ *   holdfast:mount/HOST    a mount; may act as HOST or any HOST:SUFFIX, so that one certificate
+ *                          covers short-lived hosts
+ *   holdfast:gateway/NAME  an HTTP gateway
+ *   holdfast:client/NAME   a user or program (the CLI)
  *
- *     holdfast:node/ID          a node: may take part in the cluster's own traffic
- *     holdfast:mount/HOST       a mount: may speak for that host, and for each HOST:ANYTHING, so that one certificate does
- *                               for hosts that come and go
- *     holdfast:gateway/NAME     an HTTP gateway
- *     holdfast:client/NAME      a person or program (the CLI)
- *
- * Other names in it are ignored; a certificate with none or several of these speaks for nobody. */
+ * Other names are ignored. A certificate with none or several of these URIs has no identity. */
 #ifndef HOLDFAST_TLS_IDENTITY_H
 #define HOLDFAST_TLS_IDENTITY_H
 
@@ -30,13 +28,13 @@ enum identity_kind {
 
 struct identity {
     enum identity_kind kind;
-    uint64_t node_id;                       /* NODE. */
-    char name[IDENTITY_NAME_BYTES_MAX + 1]; /* The part behind the slash. */
+    uint64_t node_id;                       /* Set only for IDENTITY_NODE. */
+    char name[IDENTITY_NAME_BYTES_MAX + 1]; /* The part of the URI after the slash. */
 };
 
-/* Parse one URI.  NAME: letters, digits, '.', '_', '-', ':', '@'; ID: a number above 0.
- *
- * Return: 0; -ENOENT it is no URI of ours; -EINVAL it is one, with a bad name. */
+/* Parse an identity URI. NAME consists of letters, digits and ".", "_", "-", ":", "@"; ID is a
+ * positive number.
+ * Return: 0; -ENOENT if the scheme is not "holdfast:"; -EINVAL if the kind or name is invalid. */
 int identity_parse(struct bytes uri, struct identity *ret);
 
 /* The URI as a string in `out`, which has room for IDENTITY_URI_BYTES_MAX + 1.
@@ -44,7 +42,7 @@ int identity_parse(struct bytes uri, struct identity *ret);
  * Return: out. */
 char *identity_format(const struct identity *identity, char *out);
 
-/* May a mount with this certificate say that it is on this host? */
+/* Return true if a mount with this identity may use `host` as its host name. */
 bool identity_speaks_for(const struct identity *mount, struct bytes host);
 
 /* "node", "mount", ...; "none". */

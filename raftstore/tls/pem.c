@@ -32,7 +32,7 @@ int pem_read(const char *path, enum pem_kind kind, struct buf *ret_text, char **
     const char *why = rv == -EFBIG ? "longer than 1 MiB" : NULL;
     if (rv == 0 && file.size == 0)
         why = "empty";
-    /* Binary formats are told before they are taken for damaged texts. */
+    /* Identify binary formats first, so that they are not reported as corrupt text. */
     const char *other = rv == 0 && why == NULL ? pem_explain(&file, kind) : NULL;
     if (rv == 0 && why == NULL)
         why = text_file_clean(&file);
@@ -44,7 +44,7 @@ int pem_read(const char *path, enum pem_kind kind, struct buf *ret_text, char **
     return rv == 0 && why == NULL ? 0 : fail(ret_message, path, rv < 0 ? rv : -EINVAL, why);
 }
 
-/* Its text has what is wanted, but GnuTLS can't read that. */
+/* Report a PEM block that has the right type but that GnuTLS cannot parse. */
 static int fail_damaged(char **ret_message, const char *path, const char *what, int error)
 {
     *ret_message = xasprintf("%s: %s can't be read (%s): is a part of the file missing?", path,
@@ -80,7 +80,7 @@ void pem_warn_of_authorities(const char *path)
     free(why);
 }
 
-/* Is that the certificate of this key? */
+/* Return true if the certificate matches the private key. */
 static bool belongs(gnutls_x509_crt_t crt, gnutls_x509_privkey_t key)
 {
     uint8_t a[64], b[64];
@@ -97,8 +97,9 @@ static void swap(gnutls_x509_crt_t *a, gnutls_x509_crt_t *b)
     *b = old;
 }
 
-/* Our own first, behind each one its issuer, and last what has nothing to do with them.
- * Return: false: none is the key's. */
+/* Order the chain: the key's certificate first, each certificate followed by its issuer, unrelated
+ * ones last.
+ * Return: false if no certificate matches the key. */
 static bool sort(struct pem_pair *p)
 {
     unsigned own = 0;
@@ -147,7 +148,7 @@ int pem_pair_load(const char *crt_path,
         if (error < 0)
             rv = fail_damaged(ret_message, crt_path, "a certificate", error);
     }
-    wipe(&text); /* The key may stand in the same file. */
+    wipe(&text); /* The file may also contain the private key. */
     if (rv == 0)
         rv = load_key(ret, key_path, ret_message);
     if (rv == 0 && !sort(ret))

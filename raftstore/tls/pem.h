@@ -1,7 +1,8 @@
-/* Certificates, keys and lists of revoked certificates in files, as people have them from their authorities.
+/* Reads certificates, private keys and certificate revocation lists (CRLs) from PEM files.
  *
- * PEM is read, however the file was saved (raftstore/base/text_file.h).  Whoever gives another file, or
- * another format, is told what it is and what to do with it. */
+ * Common text encodings and line endings are accepted (raftstore/base/text_file.h). For the wrong
+ * kind of file or another format, the error message identifies it and explains how to convert it.
+ */
 #ifndef HOLDFAST_TLS_PEM_H
 #define HOLDFAST_TLS_PEM_H
 
@@ -9,33 +10,32 @@
 
 #include <gnutls/x509.h>
 
-#define PEM_BYTES_MAX (1024u * 1024u) /* Of a file: some thousand authorities. */
+#define PEM_BYTES_MAX (1024u * 1024u) /* File size limit; enough for a large CA bundle. */
 
 enum pem_kind { PEM_CERTIFICATE, PEM_KEY, PEM_CRL };
 
-/* Read a file that holds at least one such thing, going by its text.  Blocks.
+/* Read a file and check that it has at least one PEM block of this kind. Blocks.
  *
- * @ret_text: what is in it is appended.  Whoever reads a key wipes it.
- * Return: 0; negative errno, and *ret_message (the caller's) begins with the path. */
+ * @ret_text: the contents are appended. The caller must wipe key material.
+ * Return: 0, or a negative errno with a message that starts with the path; the caller frees it. */
 int pem_read(const char *path, enum pem_kind kind, struct buf *ret_text, char **ret_message);
 
-/* Certificates of authorities that another library is going to read: is the file good for it?
- * Return: as pem_read(). */
+/* Validate a CA bundle that another library will load. Return: as pem_read(). */
 int pem_check_authorities(const char *path, char **ret_message);
 
-/* Log it if not: that library only says that it trusts nobody.  NULL is accepted. */
+/* Log a warning if a CA bundle is invalid; other libraries only report untrusted peers. NULL is
+ * accepted. */
 void pem_warn_of_authorities(const char *path);
 
-/* A certificate, those of the authorities between it and a root, and its key. */
+/* A certificate, its intermediate CA certificates and its private key. */
 struct pem_pair {
-    gnutls_x509_crt_t *chain; /* Our own first, then each one's issuer; owned. */
+    gnutls_x509_crt_t *chain; /* Leaf first, then each issuer; owned. */
     unsigned n_chain;
     gnutls_x509_privkey_t key; /* Owned. */
 };
 
-/* Load a pair.  The certificates may stand in any order.  Times are not looked at.
- *
- * Return: as pem_read(); then there is nothing to free. */
+/* Load a certificate chain, in any order, and its key. Validity periods are not checked.
+ * Return: as pem_read(). On failure there is nothing to free. */
 int pem_pair_load(const char *crt_path,
                   const char *key_path,
                   struct pem_pair *ret,

@@ -60,7 +60,8 @@ static bool is_pkcs7(const gnutls_datum_t *der)
     return is;
 }
 
-/* All these begin as a sequence of ASN.1, which no text does. */
+/* Identify a DER file. All DER formats start with an ASN.1 SEQUENCE tag, which PEM text does not.
+ */
 static const char *explain_binary(const struct buf *file)
 {
     const gnutls_datum_t der = {file->data, (unsigned)file->size};

@@ -8,22 +8,23 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#define WAITS   30u /* 5 minutes. */
+#define WAITS   30u /* Polls between reload attempts: 5 minutes. */
 #define N_NAMES 4u
 #define N_FILES 2u
 
 static const char *const names[N_NAMES] = {"ca.crt", "ca.crl", "tls.crt", "tls.key"};
 
-/* It may outlive its owner, and so has its own paths. */
+/* One poll of the files. It can outlive its owner, so it has its own copies of the paths. */
 struct renewal_look {
     uv_work_t work;
-    struct renewal *owner; /* NULL: it has ended. */
+    struct renewal *owner; /* NULL after renewal_deinit(). */
     char *paths[N_NAMES + N_FILES];
     unsigned n_paths;
     uint64_t found;
 };
 
-/* A file that was replaced, written or made readable has another inode or time; a missing one has none. */
+/* Add a file's inode, size and ctime to the hash. Replacing, writing, chmod and removal all change
+ * the result. */
 static uint64_t add_file(uint64_t hash, const char *path)
 {
     struct stat st;
@@ -79,7 +80,7 @@ void renewal_end(struct renewal *r)
     r->n_waits = 0;
 }
 
-/* Return: read them now. */
+/* Record the hash from a poll. Return: true if the files should be reloaded now. */
 static bool judge(struct renewal *r, uint64_t found)
 {
     bool settled = found == r->seen;
@@ -120,7 +121,8 @@ void renewal_look(struct renewal *r, uv_loop_t *loop)
         return;
     r->look = look_new(r);
     r->look->work.data = r->look;
-    (void)uv_queue_work(loop, &r->look->work, on_work, on_looked); /* Fails only without on_work. */
+    /* Fails only if the work callback is NULL. */
+    (void)uv_queue_work(loop, &r->look->work, on_work, on_looked);
 }
 
 void renewal_deinit(struct renewal *r)
@@ -128,6 +130,6 @@ void renewal_deinit(struct renewal *r)
     if (r->look == NULL)
         return;
     r->look->owner = NULL;
-    (void)uv_cancel((uv_req_t *)&r->look->work); /* Fails if it has begun. */
+    (void)uv_cancel((uv_req_t *)&r->look->work); /* Fails if the work has already started. */
     r->look = NULL;
 }

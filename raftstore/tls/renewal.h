@@ -1,15 +1,14 @@
-/* Have a certificate's files been renewed?
+/* Detects renewed certificate files by polling.
  *
- * Whoever shows a certificate looks at its files now and then, so that nobody need tell it: Kubernetes, ACME clients
- * and the like put new ones there and know no signal.  Files that are written one after the other count when two looks
- * in a row have found the same.  Files that could not be used are tried again after a while, as a certificate may not
- * be good yet.
+ * Kubernetes and ACME clients replace the files without sending a signal. The files may be written
+ * one by one, so a change counts only after two consecutive polls agree. Files that failed to load
+ * are retried later, since a certificate may not be valid yet.
  *
- *     renewal_begin()  before the files are read
- *     renewal_end()    when they are in use
- *     renewal_look()   every RENEWAL_LOOK_MS: calls `on_renewed` if they are to be read
+ *   renewal_begin()  call before reading the files
+ *   renewal_end()    call once they are in use
+ *   renewal_look()   call every RENEWAL_LOOK_MS; invokes `on_renewed` if a reload is due
  *
- * Threading: one loop.  A look is made by a worker, as the files may be on a network file system that hangs. */
+ * Use from one event loop. Polls run on a worker thread, as a network file system may hang. */
 #ifndef HOLDFAST_TLS_RENEWAL_H
 #define HOLDFAST_TLS_RENEWAL_H
 
@@ -20,24 +19,25 @@
 
 struct renewal_look;
 
-/* Zeroed but for what the owner sets: nothing is in use. */
+/* Watcher state. Zero-initialize it, then set dir, file, on_renewed and arg. */
 struct renewal {
-    const char *dir;     /* ca.crt, ca.crl, tls.crt and tls.key in it; NULL = none.  Not owned. */
-    const char *file[2]; /* Further ones; NULL = none.  Not owned. */
+    const char *dir;     /* Directory of ca.crt, ca.crl, tls.crt and tls.key, or NULL. Not owned. */
+    const char *file[2]; /* Additional files to watch, or NULL. Not owned. */
     void (*on_renewed)(void *arg);
     void *arg;
-    uint64_t reading;          /* What the files looked like at renewal_begin(), */
-    uint64_t used;             /* when those in use were read, */
-    uint64_t seen;             /* and at the last look. */
-    unsigned n_waits;          /* Looks until what could not be used is tried again. */
-    struct renewal_look *look; /* Under way; NULL = none. */
+    uint64_t reading;          /* Hash of the files' metadata at renewal_begin(). */
+    uint64_t used;             /* Metadata hash of the files in use. */
+    uint64_t seen;             /* Metadata hash at the last poll. */
+    unsigned n_waits;          /* Polls until a failed reload is retried. */
+    struct renewal_look *look; /* Poll in progress, or NULL. */
 };
 
 void renewal_begin(struct renewal *r);
 void renewal_end(struct renewal *r);
-void renewal_look(struct renewal *r, uv_loop_t *loop); /* Does nothing while a look is under way. */
+/* Does nothing while a poll is in progress. */
+void renewal_look(struct renewal *r, uv_loop_t *loop);
 
-/* No callback comes any more.  The loop must run on until a look that is under way has ended. */
+/* Stop all callbacks. The loop must keep running until any poll in progress has finished. */
 void renewal_deinit(struct renewal *r);
 
 #endif

@@ -1,5 +1,5 @@
-/* DIR/ca.crl.  GnuTLS believes in any list that it is given, whoever made it and however old it is; so
- * both is looked at here, and its end again with each certificate that is judged by it. */
+/* Loads certificate revocation lists (CRLs) from DIR/ca.crl. GnuTLS accepts any CRL regardless of
+ * issuer and age, so both are checked here. Expiry is checked again at each handshake. */
 #include "raftstore/tls/pem.h"
 #include "raftstore/tls/tls_impl.h"
 
@@ -10,7 +10,8 @@
 
 #define FILE_NAME "ca.crl"
 
-/* Times are no matter here: a list of a machine whose clock is a little ahead is good. */
+/* CRL verification failures, ignoring time: a CRL from a host whose clock is slightly ahead is
+ * valid. */
 #define BAD_STATUS                                                                                 \
     ~(unsigned)(GNUTLS_CERT_INVALID | GNUTLS_CERT_REVOCATION_DATA_ISSUED_IN_FUTURE |               \
                 GNUTLS_CERT_REVOCATION_DATA_SUPERSEDED)
@@ -27,7 +28,7 @@ struct revocation {
     unsigned n_lists;
 };
 
-/* Return: NULL: an authority of ca.crt has signed it; or why it is refused. */
+/* Return NULL if a CA in ca.crt signed the CRL, otherwise the reason for rejecting it. */
 static const char *judge_signature(const struct revocation *r, gnutls_x509_crl_t list)
 {
     unsigned status = 0;
@@ -50,7 +51,7 @@ static int judge(struct tls_context *c, const struct revocation *r, const char *
         if (next_s >= 0 && next_s < now_s)
             return tls_fail(ret, dir, FILE_NAME, -EKEYEXPIRED,
                             "is past its next update: have the authority make a new list");
-        if (next_s >= 0 && next_s < c->lists_end_s) /* A list need not have an end. */
+        if (next_s >= 0 && next_s < c->lists_end_s) /* nextUpdate is optional. */
             c->lists_end_s = next_s;
     }
     return 0;
@@ -86,7 +87,7 @@ int tls_revoked_load(struct tls_context *c,
     char *path = xasprintf("%s/" FILE_NAME, dir);
     int rv = pem_read(path, PEM_CRL, &crl, ret_message);
     free(path);
-    if (rv == -ENOENT) { /* It need not be there. */
+    if (rv == -ENOENT) { /* The CRL file is optional. */
         free(*ret_message);
         *ret_message = NULL;
         return 0;

@@ -1,3 +1,4 @@
+/* A mutually authenticated TLS session that reads from and writes to memory buffers. */
 #include "raftstore/tls/tls_impl.h"
 
 #include "raftstore/base/clock.h"
@@ -6,20 +7,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define ALPN                "holdfast/1"
-#define PLAIN_BYTES         (16u * 1024u + 512u) /* Of one record, at most. */
-#define HANDSHAKE_BYTES_MAX (64u * 1024u)        /* Of the other side; most are certificates. */
+#define ALPN        "holdfast/1"
+#define PLAIN_BYTES (16u * 1024u + 512u) /* Maximum plaintext size of one record. */
+/* Limit on handshake bytes from the peer, mostly certificates. */
+#define HANDSHAKE_BYTES_MAX (64u * 1024u)
 
 struct tls_session {
-    struct tls_context *context; /* With a reference. */
+    struct tls_context *context; /* The session holds a reference. */
     gnutls_session_t gnutls;
-    struct bytes in; /* Not yet taken by GnuTLS; the caller's of tls_input(). */
+    /* Input not yet consumed by GnuTLS; borrowed from the caller of tls_input(). */
+    struct bytes in;
     struct buf out;
-    size_t n_handshake_bytes; /* Taken before it was done. */
+    size_t n_handshake_bytes; /* Bytes received during the handshake. */
     struct identity peer;
-    gnutls_alert_description_t refusal; /* What to tell of a certificate that is refused. */
+    gnutls_alert_description_t refusal; /* Alert to send for a rejected certificate. */
     bool refused;
-    bool starved; /* GnuTLS has asked for more than `in` has. */
+    bool starved; /* GnuTLS tried to read beyond `in`. */
     bool open;
     bool over;
     char error[200];
@@ -43,7 +46,8 @@ static ssize_t pull(gnutls_transport_ptr_t ptr, void *to, size_t size)
         return -1;
     }
     if (!s->open && (s->n_handshake_bytes += n) > HANDSHAKE_BYTES_MAX) {
-        note(s, "the other side's handshake has no end", ""); /* GnuTLS keeps up to 16 MiB of it. */
+        /* GnuTLS would buffer up to 16 MiB. */
+        note(s, "the other side's handshake has no end", "");
         gnutls_transport_set_errno(s->gnutls, EMSGSIZE);
         return -1;
     }
@@ -55,7 +59,7 @@ static ssize_t pull(gnutls_transport_ptr_t ptr, void *to, size_t size)
 static int pull_timeout(gnutls_transport_ptr_t ptr, unsigned ms)
 {
     const struct tls_session *s = ptr;
-    (void)ms; /* Nothing comes while we are in here. */
+    (void)ms; /* No input can arrive during this call. */
     return s->in.size > 0;
 }
 
@@ -66,7 +70,7 @@ static ssize_t push(gnutls_transport_ptr_t ptr, const void *from, size_t size)
     return (ssize_t)size;
 }
 
-/* The other side's certificate is refused.  Return: -1. */
+/* Record that the peer's certificate is rejected. Return: -1. */
 static int
 refuse(struct tls_session *s, gnutls_alert_description_t alert, const char *what, const char *why)
 {
@@ -76,7 +80,7 @@ refuse(struct tls_session *s, gnutls_alert_description_t alert, const char *what
     return -1;
 }
 
-/* So that the other side can tell its people what is wrong with its certificate. */
+/* Choose the TLS alert that tells the peer why its certificate was rejected. */
 static gnutls_alert_description_t alert_of(unsigned status)
 {
     const unsigned untimely = GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED; /* RFC 8446, 6.2. */
@@ -97,7 +101,8 @@ static int refuse_status(struct tls_session *s, unsigned status)
     return -1;
 }
 
-/* Return: 0 it is good, with *ret; else what is wrong is noted. */
+/* Verify the peer's certificate. Return: 0 with its identity in *ret, or -1 with the reason
+ * recorded in the session. */
 static int judge(struct tls_session *s, struct identity *ret)
 {
     unsigned status = 0, n = 0;
@@ -130,7 +135,7 @@ int tls_verify_peer(gnutls_session_t gnutls)
     return judge(s, &s->peer);
 }
 
-/* None of these fails with good arguments, out of memory aside. */
+/* Abort if a GnuTLS setup call fails; with valid arguments, only lack of memory causes that. */
 static void check(int rv)
 {
     if (rv >= 0)
@@ -153,14 +158,15 @@ struct tls_session *tls_session_new(struct tls_context *context, enum tls_role r
     gnutls_session_set_ptr(s->gnutls, s);
     if (role == TLS_SERVER)
         gnutls_certificate_server_set_request(s->gnutls, GNUTLS_CERT_REQUIRE);
-    gnutls_handshake_set_timeout(s->gnutls, GNUTLS_INDEFINITE_TIMEOUT); /* The caller has one. */
+    /* The caller enforces the timeout. */
+    gnutls_handshake_set_timeout(s->gnutls, GNUTLS_INDEFINITE_TIMEOUT);
     gnutls_transport_set_ptr(s->gnutls, s);
     gnutls_transport_set_pull_function(s->gnutls, pull);
     gnutls_transport_set_pull_timeout_function(s->gnutls, pull_timeout);
     gnutls_transport_set_push_function(s->gnutls, push);
     if (role == TLS_CLIENT) {
         struct buf none = BUF_INIT;
-        (void)tls_input(s, bytes_of(NULL, 0), &none); /* Makes the first message. */
+        (void)tls_input(s, bytes_of(NULL, 0), &none); /* Generates the ClientHello. */
         buf_deinit(&none);
     }
     return s;
@@ -176,7 +182,7 @@ void tls_session_free(struct tls_session *s)
     free(s);
 }
 
-/* Does the other side say by this alert that it won't have our certificate? */
+/* Return true if the alert means that the peer rejected the local certificate. */
 static bool alert_refuses(gnutls_alert_description_t alert)
 {
     switch (alert) {
@@ -189,12 +195,12 @@ static bool alert_refuses(gnutls_alert_description_t alert)
     case GNUTLS_A_UNKNOWN_CA:
     case GNUTLS_A_ACCESS_DENIED:
         return true;
-    default: /* Also for what happened to bytes on their way: it is no verdict on us. */
+    default: /* Includes data corrupted in transit, which says nothing about the certificate. */
         return false;
     }
 }
 
-/* Is our certificate good now, whatever the other side says? */
+/* Return true if the local certificate is within its validity period by the local clock. */
 static bool is_timely(const struct tls_session *s)
 {
     char *sentence;
@@ -204,7 +210,8 @@ static bool is_timely(const struct tls_session *s)
     return rv == 0;
 }
 
-/* The session is over by this error of GnuTLS.  Return: what tls_input() answers. */
+/* End the session after a fatal GnuTLS error. Return: -EACCES if a certificate was rejected,
+ * otherwise -EPROTO. */
 static int over(struct tls_session *s, int error)
 {
     if (error == GNUTLS_E_FATAL_ALERT_RECEIVED) {
@@ -216,27 +223,27 @@ static int over(struct tls_session *s, int error)
         s->refused = alert_refuses(alert);
         note(s, s->refused ? "the other side refuses our certificate" : "the other side gives up",
              name != NULL ? name : "");
-    } else if (s->refused) { /* Noted by judge(). */
+    } else if (s->refused) { /* refuse() has recorded the reason. */
         (void)gnutls_alert_send(s->gnutls, GNUTLS_AL_FATAL, s->refusal);
     } else {
         s->refused =
             error == GNUTLS_E_CERTIFICATE_REQUIRED || error == GNUTLS_E_NO_CERTIFICATE_FOUND;
         note(s, "TLS", gnutls_strerror(error));
-        (void)gnutls_alert_send_appropriate(s->gnutls, error); /* As far as it can be told. */
+        (void)gnutls_alert_send_appropriate(s->gnutls, error); /* Best effort. */
     }
     s->over = true;
     return s->refused ? -EACCES : -EPROTO;
 }
 
-/* Did GnuTLS's last call stop because it has taken all that came?  Between two messages it also
- * stops with this error, after a change of keys, with bytes left that nobody would come back for.
- */
+/* Return true if GnuTLS stopped because it consumed all input. It also returns GNUTLS_E_AGAIN after
+ * a key update with input remaining, which must still be processed. */
 static bool is_fed_up(const struct tls_session *s, int error)
 {
     return error == GNUTLS_E_AGAIN && s->starved;
 }
 
-/* Return: 0 it is done, or waits for more bytes; or what ends the session. */
+/* Advance the handshake. Return: 0 if it is complete or needs more input; otherwise a negative
+ * errno. */
 static int handshake(struct tls_session *s)
 {
     while (!s->open) {
@@ -246,7 +253,8 @@ static int handshake(struct tls_session *s)
             return 0;
         if (rv < 0 && gnutls_error_is_fatal(rv) != 0)
             return over(s, rv);
-        if (rv == 0 && s->peer.kind == IDENTITY_NONE) { /* Never: it would be a way in. */
+        /* Defensive: never accept an unverified peer. */
+        if (rv == 0 && s->peer.kind == IDENTITY_NONE) {
             (void)refuse(s, GNUTLS_A_CERTIFICATE_REQUIRED, "nobody has looked at the certificate",
                          "");
             return over(s, GNUTLS_E_CERTIFICATE_ERROR);
@@ -277,7 +285,7 @@ int tls_input(struct tls_session *s, struct bytes wire, struct buf *plain)
         if (n > 0)
             plain->size += (size_t)n;
         if (n > 0 && s->in.size == 0 && gnutls_record_check_pending(s->gnutls) == 0)
-            return 0; /* As a further call would say, at a price. */
+            return 0; /* Saves a call that would only return GNUTLS_E_AGAIN. */
     }
     return rv;
 }
@@ -287,7 +295,7 @@ int tls_output(struct tls_session *s, struct bytes plain)
     const uint8_t *p = plain.data;
     size_t left = plain.size;
     while (left > 0 && !s->over) {
-        ssize_t n = gnutls_record_send(s->gnutls, p, left); /* push() takes all of it. */
+        ssize_t n = gnutls_record_send(s->gnutls, p, left); /* push() accepts all bytes. */
         if (n < 0 && gnutls_error_is_fatal((int)n) != 0)
             return over(s, (int)n);
         if (n > 0) {
@@ -317,7 +325,7 @@ const struct identity *tls_session_peer(const struct tls_session *s)
 void tls_session_close(struct tls_session *s)
 {
     if (tls_session_open(s))
-        (void)gnutls_bye(s->gnutls, GNUTLS_SHUT_WR); /* push() can't refuse it. */
+        (void)gnutls_bye(s->gnutls, GNUTLS_SHUT_WR); /* push() cannot fail. */
 }
 
 int tls_session_recheck(struct tls_session *s, struct tls_context *context, char **ret_message)

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #define CHAIN_MAX 8
-#define DOUBT_S   (14 * 86400) /* As long as running programs warn. */
+#define DOUBT_S   (14 * 86400) /* Same expiry warning period as in the running programs. */
 
 static int64_t wall_s(void)
 {
@@ -25,7 +25,8 @@ static void doubt_end(const char *name, const char *path, int64_t expires_s)
                      (long long)(left_s / 86400));
 }
 
-/* The others trust the same authorities, mostly. */
+/* Warn if the certificate does not verify against its own ca.crt, since peers usually trust the
+ * same CAs. */
 static void doubt_authority(const char *name, const char *directory, const struct tls_context *c)
 {
     gnutls_datum_t chain[CHAIN_MAX];
@@ -46,7 +47,8 @@ struct tls_context *tls_check_directory(const char *name, const char *directory)
     char *ca = xasprintf("%s/ca.crt", directory), *key = xasprintf("%s/tls.key", directory);
     struct pem_pair pair;
     int ca_rv = pem_check_authorities(ca, &sentence), rv;
-    if (ca_rv < 0) { /* Loading ends here, and says nothing of the others. */
+    /* tls_context_load() would stop at this error, so check the other files separately. */
+    if (ca_rv < 0) {
         option_check_result(name, ca_rv, &sentence);
         rv = pem_pair_load(crt, key, &pair, &sentence);
         if (rv == 0)

@@ -1,4 +1,4 @@
-/* What context.c and session.c share. */
+/* Internal definitions shared by the TLS context, session and CRL code. */
 #ifndef HOLDFAST_TLS_TLS_IMPL_H
 #define HOLDFAST_TLS_TLS_IMPL_H
 
@@ -13,32 +13,33 @@ struct tls_context {
     gnutls_priority_t priorities;
     struct identity own;
     int64_t begins_s, expires_s;
-    int64_t
-        lists_end_s; /* The next update of the lists of revoked certificates; INT64_MAX = never. */
+    int64_t lists_end_s; /* Earliest nextUpdate of the CRLs; INT64_MAX = never. */
 };
 
-/* Write a sentence about DIR/NAME; `why` may be NULL, then it is what the error means.
- * Return: error. */
+/* Set *ret_message to "DIR/NAME: WHY", using strerror() if `why` is NULL. Return: error. */
 int tls_fail(char **ret_message, const char *dir, const char *name, int error, const char *why);
 
-/* Load DIR/ca.crl, if there is one, which an authority of `ca` (PEM) must have made.
- * Return: 0; negative errno, and a sentence. */
+/* Load the optional DIR/ca.crl, which a CA in `ca` (PEM) must have signed.
+ * Return: 0, or a negative errno with an error message. */
 int tls_revoked_load(struct tls_context *c,
                      const char *dir,
                      const struct buf *ca,
                      char **ret_message);
 
-/* Is a list past its next update?  It may lack whoever was revoked since, so nobody is let in. */
+/* Return true if a CRL is past its next update. It may miss recent revocations, so all peers are
+ * then rejected. */
 bool tls_revoked_outdated(const struct tls_context *c);
 
-/* Whom a certificate names.  Return: 0; -ENOENT nobody, or several; -EINVAL a malformed name. */
+/* Extract a certificate's identity. Return: 0; -ENOENT if it has none or several; -EINVAL if one is
+ * malformed. */
 int tls_certificate_identity(gnutls_x509_crt_t crt, struct identity *ret);
 
-/* GnuTLS asks, within the handshake: is the other side's certificate good?  (0 or -1) */
+/* GnuTLS handshake callback that verifies the peer's certificate. Return: 0 to accept, -1 to
+ * reject. */
 int tls_verify_peer(gnutls_session_t gnutls);
 
-/* Is this chain good but for its times?  Return: 0 with *ret_status (0: it is), or GnuTLS's error.
- */
+/* Verify a chain, ignoring validity periods. Return: 0 with *ret_status (0 = valid), or a GnuTLS
+ * error. */
 int tls_context_verify(const struct tls_context *c,
                        const gnutls_datum_t *chain,
                        unsigned n,
