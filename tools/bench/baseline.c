@@ -25,26 +25,26 @@
 #define FDS_MAX         128
 #define ELECTION_MS_MAX 15000u
 
-/* What parent and nodes share. */
+/* Memory shared between the parent and the node processes. */
 struct baseline_shared {
-    _Atomic int done;             /* The leader has measured. */
+    _Atomic int done;             /* Set when the leader has finished measuring. */
     struct bench_figures figures; /* Written by the leader. */
 };
 
 struct baseline_node {
     uv_loop_t loop;
-    uv_timer_t timer;                   /* Looks whether we lead; ends the measurement. */
-    struct raft_uv_transport transport; /* TCP, of libraft. */
-    struct raft_io io;                  /* Disk, of libraft. */
-    struct raft_fsm fsm;                /* Keeps nothing. */
+    uv_timer_t timer;                   /* Polls for leadership and ends the measurement. */
+    struct raft_uv_transport transport; /* libraft's TCP transport. */
+    struct raft_io io;                  /* libraft's disk backend. */
+    struct raft_fsm fsm;                /* A state machine that stores nothing. */
     struct raft raft;
     struct baseline_shared *shared;
-    unsigned in_flight;  /* Entries outstanding while we lead. */
-    bool tuned;          /* See the header. */
-    bool running;        /* Proposing. */
-    uint64_t begin_ns;   /* The window. */
-    uint64_t end_ns;     /* 0 = not begun. */
-    uint64_t seconds_ns; /* Its length. */
+    unsigned in_flight;  /* Entries the leader keeps in flight. */
+    bool tuned;          /* Use the tuned settings described in baseline.h. */
+    bool running;        /* The node is proposing entries. */
+    uint64_t begin_ns;   /* Start of the measurement window. */
+    uint64_t end_ns;     /* End of the window; 0 = not started. */
+    uint64_t seconds_ns; /* Length of the window. */
 };
 
 struct proposal {
@@ -123,12 +123,13 @@ static void propose(struct proposal *p)
     }
 }
 
-/* libraft offers no way to its sockets, so look for them. */
+/* Set TCP_NODELAY on every descriptor, since libraft does not expose its sockets. */
 static void set_nodelay(void)
 {
     for (int fd = 3; fd < FDS_MAX; fd++) {
         int on = 1;
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on); /* Not all are sockets. */
+        /* Fails harmlessly on non-sockets. */
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     }
 }
 
@@ -201,7 +202,7 @@ static int node_start(struct baseline_node *n,
     return r == 0 ? raft_start(&n->raft) : r;
 }
 
-/* A node's process; killed by its parent. */
+/* Main function of a node process, which runs until the parent kills it. */
 static _Noreturn void node_main(struct baseline_node *n,
                                 unsigned id,
                                 const char *directory,
@@ -209,7 +210,7 @@ static _Noreturn void node_main(struct baseline_node *n,
                                 unsigned nodes)
 {
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-    (void)signal(SIGPIPE, SIG_IGN); /* Else a node that ends kills the others. */
+    (void)signal(SIGPIPE, SIG_IGN); /* Otherwise one node's exit would kill the others. */
     int r = node_start(n, id, directory, ports, nodes);
     if (r != 0) {
         (void)fprintf(stderr, "holdfast-bench: baseline node %u: %s\n", id, raft_errmsg(&n->raft));
@@ -222,7 +223,7 @@ static _Noreturn void node_main(struct baseline_node *n,
     _exit(1);
 }
 
-/* A port of the loopback interface that is free now. */
+/* Return a currently free loopback port, or 0 on failure. */
 static uint16_t free_port(void)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -247,20 +248,20 @@ static int remove_one(const char *path, const struct stat *st, int type, struct 
     return remove(path);
 }
 
-/* Wait for the leader's figures.  Return: 0; -ECHILD a node died; -ETIMEDOUT. */
+/* Wait for the leader's results. Return: 0; -ECHILD if a node died; -ETIMEDOUT. */
 static int
 wait_for_figures(struct baseline_shared *shared, pid_t *pids, unsigned nodes, uint64_t until)
 {
     while (atomic_load(&shared->done) == 0) {
         for (unsigned i = 0; i < nodes; i++) {
             if (waitpid(pids[i], NULL, WNOHANG) != 0) {
-                pids[i] = 0; /* Gone: no longer ours to kill. */
+                pids[i] = 0; /* Already reaped; the pid may be reused. */
                 return -ECHILD;
             }
         }
         if (now_ns() > until)
             return -ETIMEDOUT;
-        (void)usleep(10000); /* Nothing to be woken by: the nodes are measured, not we. */
+        (void)usleep(10000); /* Poll, so that the measured nodes need not signal. */
     }
     return 0;
 }
@@ -311,10 +312,10 @@ int baseline_run(const struct bench_options *o,
     for (unsigned i = 0; i < n_started; i++) {
         if (pids[i] == 0)
             continue;
-        (void)kill(pids[i], SIGKILL); /* May have ended by itself. */
+        (void)kill(pids[i], SIGKILL); /* The node may have exited already. */
         (void)waitpid(pids[i], NULL, 0);
     }
-    (void)nftw(directory, remove_one, 16, FTW_DEPTH | FTW_PHYS); /* What stays is only litter. */
+    (void)nftw(directory, remove_one, 16, FTW_DEPTH | FTW_PHYS); /* Best-effort cleanup. */
     if (r != 0)
         (void)fprintf(stderr, "holdfast-bench: baseline: %s\n", strerror(-r));
     else

@@ -1,9 +1,8 @@
-/* The baseline: bare libraft, as it comes, on as many nodes.
+/* Benchmarks plain libraft as a baseline for Holdfast.
  *
- * Each node is a process of its own with libraft's raft_apply() and its own disk and network code
- * (raft_uv: O_DIRECT segments, TCP on loopback); the leader proposes entries of 64 bytes.  This
- * is what a program gets from libraft out of the box; "tuned" sets TCP_NODELAY on its sockets,
- * turns its tracer off and takes no snapshot while it is measured. */
+ * Each node is a process that uses raft_apply() and libraft's own disk and network code (raft_uv:
+ * O_DIRECT segments, loopback TCP). The leader proposes 64-byte entries. The "tuned" variant sets
+ * TCP_NODELAY and disables tracing and snapshots; the other uses libraft's defaults. */
 #ifndef HOLDFAST_BENCH_BASELINE_H
 #define HOLDFAST_BENCH_BASELINE_H
 
@@ -11,10 +10,11 @@
 
 #define BASELINE_NODES_MAX 7u
 
-/* Run it: fork, elect, measure with `in_flight` entries outstanding, end the processes.
+/* Fork the nodes, wait for a leader, measure with `in_flight` entries outstanding, and kill the
+ * nodes.
  *
  * @nodes: 1..BASELINE_NODES_MAX.
- * Return: 0; negative errno and a sentence on stderr. */
+ * Return: 0, or a negative errno after printing an error to stderr. */
 int baseline_run(const struct bench_options *o,
                  unsigned nodes,
                  unsigned in_flight,

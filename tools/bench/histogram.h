@@ -1,7 +1,7 @@
-/* A log-linear histogram of durations: exact below 64, within 1/32 above.
+/* A log-linear histogram of durations: exact below 64 ns, accurate to 1/32 above.
  *
- * Plain memory without pointers, so that it may live in memory shared between processes.  One
- * writer at a time; readers after it has ended. */
+ * It contains no pointers, so it can live in shared memory. Use one writer at a time, and read only
+ * after the writer has finished. */
 #ifndef HOLDFAST_BENCH_HISTOGRAM_H
 #define HOLDFAST_BENCH_HISTOGRAM_H
 
@@ -12,9 +12,9 @@
 
 struct histogram {
     uint64_t n;                          /* Values recorded. */
-    uint64_t max_ns;                     /* The largest one. */
-    uint64_t sum_ns;                     /* Of all of them. */
-    uint64_t buckets[HISTOGRAM_BUCKETS]; /* How many fell into each. */
+    uint64_t max_ns;                     /* Largest value recorded. */
+    uint64_t sum_ns;                     /* Sum of all values. */
+    uint64_t buckets[HISTOGRAM_BUCKETS]; /* Number of values per bucket. */
 };
 
 /* Record one value. */

@@ -1,4 +1,4 @@
-/* holdfast-bench: load on a cluster, and bare libraft beside it. */
+/* holdfast-bench: generates load on a cluster and compares the results with plain libraft. */
 #include "raftstore/base/version.h"
 #include "tools/bench/baseline.h"
 #include "tools/bench/bench.h"
@@ -44,7 +44,7 @@ static const char usage[] =
     "\n"
     "Exit: 0 measured without an error; 1 some operation failed, or none ended; 2 wrong usage.\n";
 
-/* A number within bounds.  Return: 0; -EINVAL. */
+/* Parse a decimal number in [min, max]. Return: 0 or -EINVAL. */
 static int parse_number(const char *text, uint64_t min, uint64_t max, uint64_t *ret_value)
 {
     char *end;
@@ -202,7 +202,7 @@ static bool has_mode(const struct bench_options *o, enum bench_mode mode)
     return false;
 }
 
-/* What the options say together.  Return: NULL; else what is wrong. */
+/* Validate the combination of options. Return: NULL or an error message. */
 static const char *check_options(const struct bench_options *o, bool ttl_given)
 {
     bool only_baseline = o->n_modes == 1 && o->modes[0] == BENCH_BASELINE;
@@ -255,8 +255,8 @@ static void parse_arguments(int argc, char **argv, struct bench_options *o)
         o->ttl_ms = has_mode(o, BENCH_FILL) ? 3600000 : 30000;
 }
 
-/* Whether the figures are of something, and of nothing that went wrong.  A cluster that stands still
- * for the whole window has none, and no errors either: without a word that would read as a result. */
+/* Return true if some operations completed and none failed. A cluster that stalls for the whole
+ * window produces neither results nor errors, so warn about that case. */
 static bool is_sound(const struct bench_options *o, const char *what, const struct bench_figures *f)
 {
     uint64_t n_ended = 0;
@@ -275,9 +275,9 @@ static bool is_sound(const struct bench_options *o, const char *what, const stru
     return n_ended > 0 && n_wrong == 0;
 }
 
-/* libraft as it comes and tuned, one at a time and with as many in flight as we have clients.
+/* Benchmark default and tuned libraft, with one entry in flight and with one per client.
  *
- * @ret_p50_ns: the better p50 of one at a time. */
+ * @ret_p50_ns: the lower median latency with one entry in flight. */
 static bool run_baseline(const struct bench_options *o, uint64_t *ret_p50_ns)
 {
     unsigned nodes = o->nodes != 0 ? o->nodes : 3;
@@ -314,7 +314,7 @@ static unsigned in_flight_of(const struct bench_options *o, enum bench_mode mode
     return o->clients * each;
 }
 
-/* @ret_p50_ns: that of the acquires, if this mode is the one to compare. */
+/* Run and report one mode. For BENCH_CYCLE, *ret_p50_ns receives the median acquire latency. */
 static bool run_mode(const struct bench_options *o, enum bench_mode mode, uint64_t *ret_p50_ns)
 {
     struct bench_figures *f = calloc(1, sizeof *f);

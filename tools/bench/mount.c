@@ -1,7 +1,7 @@
-/* Load through mounts: a process for each client, client i on mount i modulo their number.
+/* Generates load through mounts. Client i is a process that uses mount i modulo the mount count.
  *
- * cycle and mix acquire with open(O_CREAT|O_EXCL) and release with unlink(); contend uses
- * flock() where the mount has it, else it polls with O_EXCL every millisecond. */
+ * The cycle and mix modes acquire with open(O_CREAT|O_EXCL) and release with unlink(). The contend
+ * mode uses flock() if the mount supports it, and otherwise polls with O_EXCL every millisecond. */
 #include "tools/bench/bench.h"
 
 #include "raftstore/base/random.h"
@@ -24,13 +24,13 @@
 #define POLL_US           1000u
 #define MIX_READS_PERCENT 70u
 
-/* What parent and clients share. */
+/* Memory shared between the parent and the client processes. */
 struct shared {
-    _Atomic uint64_t begin_ns; /* The window; UINT64_MAX while nobody knows. */
+    _Atomic uint64_t begin_ns; /* Start of the measurement window; UINT64_MAX until set. */
     _Atomic uint64_t end_ns;
     _Atomic unsigned n_ready;       /* Clients that are set up. */
-    _Atomic unsigned n_failed;      /* Clients that could not be. */
-    _Atomic unsigned holder;        /* CONTEND: client + 1 that believes it holds. */
+    _Atomic unsigned n_failed;      /* Clients whose setup failed. */
+    _Atomic unsigned holder;        /* CONTEND: number + 1 of the client that holds the lock. */
     _Atomic uint64_t given_back_ns; /* CONTEND: when the last holder began to release. */
     struct bench_figures figures[]; /* One for each client. */
 };
@@ -43,7 +43,7 @@ struct mount_client {
     unsigned number;
     bool use_flock;
     char path[PATH_MAX];
-    int fd; /* Of the hold, or of the file to flock; -1 = none. */
+    int fd; /* The held lock file, or the file to flock; -1 = none. */
     struct random random;
 };
 
@@ -64,7 +64,7 @@ static void record(struct mount_client *c, enum bench_op op, uint64_t since_ns, 
         c->figures->errors[op]++;
 }
 
-/* The part of the comma list that belongs to client `number`, and below it the directory. */
+/* Format the path of a benchmark directory on the mount that client `number` uses. */
 static void
 client_directory(const struct bench_options *o, unsigned number, unsigned directory, char *out)
 {
@@ -109,7 +109,7 @@ static void mount_read(struct mount_client *c)
 
     if (fd >= 0)
         (void)close(fd);
-    /* In a mix the lock may be free, which is an answer too. */
+    /* In mix mode the lock may be free, so ENOENT can be a valid result. */
     record(c, BENCH_OP_READ, sent_ns, n > 0 || (c->fd < 0 && fd < 0 && errno == ENOENT));
 }
 
@@ -120,7 +120,7 @@ static void mount_renew(struct mount_client *c)
     record(c, BENCH_OP_RENEW, sent_ns, write(c->fd, "renew", 5) == 5);
 }
 
-/* One acquisition of the common key and its return. */
+/* Acquire and release the contended lock once. */
 static void mount_contend(struct mount_client *c)
 {
     struct shared *sh = c->shared;
@@ -137,7 +137,7 @@ static void mount_contend(struct mount_client *c)
             c->figures->busy++;
             if (errno != EEXIST || now_ns() > atomic_load(&sh->end_ns))
                 return;
-            (void)usleep(POLL_US); /* Without a blocking wait, polling is the idiom. */
+            (void)usleep(POLL_US); /* O_EXCL cannot block, so poll. */
         }
     }
     record(c, BENCH_OP_ACQUIRE, sent_ns, true);
@@ -170,7 +170,7 @@ static void mount_one(struct mount_client *c)
         mount_release(c);
 }
 
-/* Does the mount have flock()?  The file stays open for it. */
+/* Return true if the mount supports flock(), and keep the file open in that case. */
 static bool try_flock(struct mount_client *c)
 {
     c->fd = open(c->path, O_CREAT | O_RDWR | O_CLOEXEC, 0644);
@@ -237,7 +237,8 @@ static void clean_up(const struct bench_options *o)
     }
 }
 
-/* Open the window when all are ready, and sleep through it.  Return: false when one failed. */
+/* Start the measurement window once all clients are ready, and sleep until it ends. Return: false
+ * if a client failed to start. */
 static bool run_window(const struct bench_options *o, struct shared *sh, struct bench_figures *f)
 {
     uint64_t until = now_ns() + DRAIN_MS_MAX * NS_PER_MS;
@@ -260,7 +261,7 @@ static bool run_window(const struct bench_options *o, struct shared *sh, struct 
     return true;
 }
 
-/* Wait for the clients; end those that hang. */
+/* Reap the clients, killing any that hang. */
 static void reap(pid_t *pids, unsigned n)
 {
     uint64_t until = now_ns() + DRAIN_MS_MAX * NS_PER_MS;

@@ -1,5 +1,5 @@
-/* Load over the native protocol: slots, each with one request in flight and keys of its own, on
- * one loop.  With --sessions=each every client is a session with a connection of its own. */
+/* Generates load over the native protocol from one event loop. Each slot has its own locks and one
+ * request in flight. With --sessions=each, every client has its own session and connection. */
 #include "tools/bench/bench.h"
 
 #include "raftstore/base/random.h"
@@ -23,11 +23,11 @@
 #define MIX_INFLIGHT      16u
 #define FILL_INFLIGHT     256u
 #define MIX_READS_PERCENT 70u
-#define REFUSED_PAUSE_MS  100u /* Who was refused for load comes back after that. */
+#define REFUSED_PAUSE_MS  100u /* Retry delay after an overload rejection. */
 
 struct native;
 
-/* One request in flight at a time. */
+/* A sequence of requests, with one in flight at a time. */
 struct slot {
     TAILQ_ENTRY(slot) link; /* In native.refused. */
     struct native *native;
@@ -35,10 +35,10 @@ struct slot {
     char path[96];
     char owner[48];
     uint64_t sent_ns;
-    uint64_t token; /* Of the hold; 0 = not held. */
+    uint64_t token; /* Fencing token of the held lock; 0 = not held. */
     enum bench_op op;
-    bool done;           /* Asks for nothing more. */
-    uint64_t refused_ns; /* In native.refused: since when. */
+    bool done;           /* The slot sends no more requests. */
+    uint64_t refused_ns; /* Time of the last overload rejection. */
 };
 TAILQ_HEAD(slot_list, slot);
 
@@ -47,21 +47,21 @@ struct native {
     struct bench_figures *figures;
     enum bench_mode mode;
     uv_loop_t loop;
-    uv_timer_t window;       /* Begin of the window, then its end. */
-    uv_timer_t guard;        /* Gives up on what doesn't answer. */
+    uv_timer_t window;       /* Fires at the start and the end of the measurement window. */
+    uv_timer_t guard;        /* Abandons requests that get no response. */
     struct client **clients; /* Owned. */
     unsigned n_clients;
-    unsigned n_open; /* Clients not yet gone. */
+    unsigned n_open; /* Clients not yet closed. */
     struct slot *slots;
     unsigned n_slots;
     unsigned n_done;
     struct random random;
     uint64_t begin_ns;        /* 0 = still warming up. */
     uint64_t end_ns;          /* 0 = the window is open. */
-    uint64_t cpu_ns;          /* Of the servers at its begin. */
-    uint64_t n_filled;        /* FILL: keys given out. */
-    struct slot_list refused; /* Pause; in the order of their refusals. */
-    uv_timer_t pause;         /* For the first of them. */
+    uint64_t cpu_ns;          /* Server CPU time at the start of the window. */
+    uint64_t n_filled;        /* FILL: locks requested so far. */
+    struct slot_list refused; /* Slots waiting to retry, oldest rejection first. */
+    uv_timer_t pause;         /* Retry timer for the first rejected slot. */
     struct slot *last_holder;
     uint64_t given_back_ns; /* CONTEND: when the last holder sent its release. */
     bool gave_up;           /* The guard fired. */
@@ -75,7 +75,7 @@ static uint64_t now_ns(void)
 static void slot_next(struct slot *s);
 static void on_pause(uv_timer_t *timer);
 
-/* After a while it goes on, with whatever it was that was refused. */
+/* Schedule a slot to continue after an overload rejection. */
 static void slot_refused(struct slot *s)
 {
     struct native *n = s->native;
@@ -94,7 +94,7 @@ static void on_pause(uv_timer_t *timer)
     uint64_t now = now_ns(), pause_ns = REFUSED_PAUSE_MS * NS_PER_MS;
     struct slot *s;
 
-    /* What is refused again meanwhile stands behind, with a later instant. */
+    /* A slot rejected again is appended with a later time, which ends the loop. */
     while ((s = TAILQ_FIRST(&n->refused)) != NULL && now - s->refused_ns >= pause_ns) {
         TAILQ_REMOVE(&n->refused, s, link);
         slot_next(s);
@@ -136,7 +136,7 @@ static void on_client_closed(void *arg)
 
 static void close_all(struct native *n)
 {
-    unsigned n_open = n->n_open; /* Those that could be made. */
+    unsigned n_open = n->n_open; /* Only the clients that were created. */
 
     for (unsigned i = 0; i < n_open; i++)
         client_close(n->clients[i], CLOSE_GRACE_MS, on_client_closed, n);
@@ -153,7 +153,7 @@ static void slot_done(struct slot *s)
         close_all(n);
 }
 
-/* A grant: measure the handoff, and count it as wrong if somebody else still holds. */
+/* Record the handoff latency of a grant, and count an overlap if another slot holds the lock. */
 static void contend_granted(struct slot *s)
 {
     struct native *n = s->native;
@@ -172,7 +172,7 @@ static void on_result(void *arg, const struct client_result *r)
     bool ok = r->status == 0 && r->result->code == WIRE_CODE_OK;
 
     if (r->status == -ECANCELED)
-        return; /* Closing. */
+        return; /* The client is closing. */
     if (r->status == -EBUSY && n->mode != BENCH_FILL) {
         record(n, BENCH_OP_REFUSED, s->sent_ns, true);
         slot_refused(s);
@@ -194,7 +194,7 @@ static void on_reply(void *arg, const struct client_reply *r)
     struct slot *s = arg;
 
     if (r->status == -ECANCELED)
-        return; /* Closing. */
+        return; /* The client is closing. */
     if (r->status == -EBUSY) {
         record(s->native, BENCH_OP_REFUSED, s->sent_ns, true);
         slot_refused(s);
@@ -204,7 +204,7 @@ static void on_reply(void *arg, const struct client_reply *r)
     slot_next(s);
 }
 
-/* What client_command() or client_query() said. */
+/* Handle the return value of client_command() or client_query(). */
 static void slot_sent(struct slot *s, int status)
 {
     if (status == -EBUSY) {
@@ -267,7 +267,7 @@ static void slot_send(struct slot *s, enum bench_op op)
     }
 }
 
-/* FILL: the next key, until all are taken; nothing is given back. */
+/* FILL: acquire the next lock until all are held. */
 static void slot_fill(struct slot *s)
 {
     struct native *n = s->native;
@@ -308,7 +308,7 @@ static void slot_next(struct slot *s)
     }
 }
 
-/* What has not ended by now is dropped, and said so. */
+/* Abandon all outstanding requests after the overall timeout. */
 static void on_guard(uv_timer_t *timer)
 {
     struct native *n = timer->data;
@@ -350,7 +350,7 @@ static int open_clients(struct native *n, uint64_t session_ttl_ms)
             .tls = n->options->tls,
             .agent = version_agent("holdfast-bench", agent),
             .session_ttl_ms = session_ttl_ms,
-            .events_session = n->mode == BENCH_CONTEND, /* Grants to those who wait. */
+            .events_session = n->mode == BENCH_CONTEND, /* Waiters receive grants as events. */
             .arg = n,
         };
         int r = client_new(&config, &n->clients[i]);
@@ -395,7 +395,7 @@ static int start_slots(struct native *n)
     return 0;
 }
 
-/* FILL has no window of its own: it ends when the keys are taken. */
+/* Finalize the results of FILL, which has no fixed window and ends when all locks are held. */
 static void fill_finish(struct native *n, uint64_t began_ns)
 {
     struct bench_figures *f = n->figures;
@@ -409,7 +409,7 @@ int bench_native_run(const struct bench_options *o, enum bench_mode mode, struct
 {
     struct native n = {.options = o, .figures = f, .mode = mode};
     uint64_t began_ns = now_ns();
-    /* Filling may take its time, yet not for ever: at least 1000 a second. */
+    /* The timeout for FILL assumes at least 1000 acquires per second. */
     uint64_t guard_ms =
         mode == BENCH_FILL ? 10000 + o->locks : BENCH_WARMUP_MS + o->seconds * UINT64_C(1000);
     int r;
@@ -422,7 +422,7 @@ int bench_native_run(const struct bench_options *o, enum bench_mode mode, struct
     n.guard.data = &n;
     n.pause.data = &n;
     TAILQ_INIT(&n.refused);
-    (void)uv_timer_init(&n.loop, &n.window); /* These never fail. */
+    (void)uv_timer_init(&n.loop, &n.window); /* uv_timer_init() never fails. */
     (void)uv_timer_init(&n.loop, &n.guard);
     (void)uv_timer_init(&n.loop, &n.pause);
     r = open_clients(&n, SESSION_TTL_MS);
@@ -438,7 +438,7 @@ int bench_native_run(const struct bench_options *o, enum bench_mode mode, struct
     if (n.n_open == 0)
         close_timers(&n);
     (void)uv_run(&n.loop, UV_RUN_DEFAULT);
-    (void)uv_loop_close(&n.loop); /* Nothing of ours is open any more. */
+    (void)uv_loop_close(&n.loop); /* All handles are closed. */
     if (mode == BENCH_FILL)
         fill_finish(&n, began_ns);
     f->how = o->sessions_one ? "native, one session" : "native, a session for each client";
@@ -449,7 +449,7 @@ int bench_native_run(const struct bench_options *o, enum bench_mode mode, struct
     return r;
 }
 
-/* ---- How many voters has the cluster? ---- */
+/* ---- Counting the voters ---- */
 
 struct voters {
     struct client *client;

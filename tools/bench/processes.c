@@ -52,7 +52,7 @@ uint64_t bench_cpu_ns(const pid_t *pids, unsigned n_pids)
         size_t n = fread(text, 1, sizeof text - 1, f);
         text[n] = '\0';
         (void)fclose(f);
-        /* Fields 14 and 15, counted behind the name, which may hold anything. */
+        /* Read fields 14 and 15, skipping the command name, which can contain any character. */
         const char *p = strrchr(text, ')');
         if (p != NULL &&
             sscanf(p + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %" SCNu64 " %" SCNu64,

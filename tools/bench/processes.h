@@ -1,4 +1,4 @@
-/* What a load generator of several processes needs: memory in common, and the servers' CPU time. */
+/* Helpers for multi-process load generators: shared memory and the servers' CPU time. */
 #ifndef HOLDFAST_BENCH_PROCESSES_H
 #define HOLDFAST_BENCH_PROCESSES_H
 
@@ -8,15 +8,14 @@
 
 #define BENCH_PIDS_MAX 32
 
-/* A comma list of process ids, added to the `*n_pids` that are in `pids`.
- *
- * Return: 0; -EINVAL not such a list, or more than BENCH_PIDS_MAX. */
+/* Parse comma-separated process ids and append them to `pids`, updating *n_pids.
+ * Return: 0, or -EINVAL if the list is malformed or exceeds BENCH_PIDS_MAX. */
 int bench_pids_parse(const char *text, pid_t *pids, unsigned *n_pids);
 
-/* CPU time that the processes have used so far; those that are gone count 0. */
+/* Return the total CPU time of the processes; exited ones count as 0. */
 uint64_t bench_cpu_ns(const pid_t *pids, unsigned n_pids);
 
-/* Memory shared with children, zeroed; never NULL (ends the process when there is none). */
+/* Allocate zeroed memory shared with child processes. Exits on failure. */
 void *bench_shared_alloc(size_t size);
 
 #endif

@@ -56,7 +56,7 @@ static void report_op(const struct bench_options *o,
            us(histogram_quantile_ns(h, 0.999)), us(h->max_ns), f->errors[op], h->n);
 }
 
-/* Operations a second of all kinds, and what they cost the servers. */
+/* Print the total operation rate and the server CPU time per operation. */
 static void
 report_total(const struct bench_options *o, const char *what, const struct bench_figures *f)
 {

@@ -1,4 +1,4 @@
-/* Results for people (a table) and for programs (a JSON object a line). */
+/* Prints benchmark results as a table or as JSON lines. */
 #ifndef HOLDFAST_BENCH_REPORT_H
 #define HOLDFAST_BENCH_REPORT_H
 
@@ -8,16 +8,16 @@
 const char *report_mode_name(enum bench_mode mode);
 const char *report_op_name(enum bench_op op);
 
-/* Head of the table; nothing with --json. */
+/* Print the table header, unless --json is set. */
 void report_begin(const struct bench_options *o);
 
-/* One mode's figures. @what: "cycle", "baseline-tuned", ... @in_flight: in all. */
+/* Print one mode's results. `what` labels the rows; `in_flight` is the total over all clients. */
 void report_figures(const struct bench_options *o,
                     const char *what,
                     unsigned in_flight,
                     const struct bench_figures *f);
 
-/* How one p50 relates to another; nothing if either is missing. */
+/* Print the ratio of two median latencies, unless either is 0. */
 void report_ratio(const struct bench_options *o,
                   const char *what,
                   uint64_t p50_ns,

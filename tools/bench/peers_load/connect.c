@@ -1,3 +1,4 @@
+/* Opens blocking TCP connections for the load generator's clients. */
 #include "tools/bench/peers_load/load.h"
 
 #include <arpa/inet.h>

@@ -1,5 +1,5 @@
-/* What the disk allows: three logs on it, each written and synced by a thread of its own, all at once.  An
- * entry counts when two of the three have it: no lock that is durable on a majority can be faster here. */
+/* Measures the disk's lower bound on lock latency. Three threads concurrently write and sync one
+ * log each, and an entry counts as committed once two of them have finished. */
 #include "raftstore/base/clock.h"
 #include "tools/bench/histogram.h"
 #include "tools/bench/peers_load/load.h"
@@ -16,14 +16,14 @@
 
 #define LOGS        3u
 #define ENTRY_BYTES 4096u
-#define LOG_ENTRIES 1024u /* The log's blocks are written before and used again, as a store does. */
+#define LOG_ENTRIES 1024u /* Log blocks are preallocated and reused, as in a real store. */
 
 struct disk_log {
     pthread_t thread;
     sem_t begin;
-    sem_t *done; /* Of all logs together. */
+    sem_t *done; /* Shared by all logs. */
     int fd;
-    int status; /* Negative errno of its first failure. */
+    int status; /* Negative errno of the first failure. */
     bool end;
 };
 
@@ -53,7 +53,7 @@ static void *log_main(void *arg)
     }
 }
 
-/* An unnamed file with all its blocks written.  Return: its descriptor; negative errno. */
+/* Create an unnamed, fully written log file. Return: its descriptor or a negative errno. */
 static int make_log(const char *directory)
 {
     int fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);

@@ -1,12 +1,12 @@
-/* The clients, and what is measured of them: the same for every service.
+/* Runs the client processes and measures every lock service in the same way.
  *
- * - acquire: from the call to being the holder.
- * - cycle: one acquire and one release.
- * - handover: the lock is acquired by another client than the last time.
- * - gap: between two grants, to whichever client.
+ *   acquire   time from the request to the grant
+ *   cycle     one acquire and one release
+ *   handover  a grant to a different client than the previous holder
+ *   gap       time between two grants to any clients
  *
- * What ends inside the window counts; of latencies, only those that begin there as well.  It opens when every
- * client has a session and has worked for WARMUP_MS. */
+ * Operations count if they finish within the measurement window; latencies only if they also start
+ * in it. The window opens once all clients have a session and have run for WARMUP_MS. */
 #include "raftstore/base/clock.h"
 #include "tools/bench/histogram.h"
 #include "tools/bench/peers_load/load.h"
@@ -23,31 +23,31 @@
 #include <unistd.h>
 
 #define WARMUP_MS   500u
-#define SET_UP_MS   20000u /* For all sessions to be open. */
-#define DRAIN_MS    15000u /* For the last requests to end. */
+#define SET_UP_MS   20000u /* Timeout for opening all sessions. */
+#define DRAIN_MS    15000u /* Timeout for the last requests. */
 #define POLL_US     1000u
 #define MESSAGE_MAX 128u
 
-/* Of one client; written by it alone. */
+/* Results of one client, written only by that client. */
 struct client_figures {
     struct histogram acquires;
     uint64_t n_cycles;
     uint64_t n_reads;
     uint64_t n_handovers;
     uint64_t n_errors;
-    char error[MESSAGE_MAX]; /* The first one. */
+    char error[MESSAGE_MAX]; /* First error message. */
 };
 
 struct load_shared {
-    _Atomic uint64_t begin_ns; /* The window; UINT64_MAX while nobody knows. */
+    _Atomic uint64_t begin_ns; /* Start of the measurement window; UINT64_MAX until set. */
     _Atomic uint64_t end_ns;
     _Atomic unsigned n_ready;
     _Atomic unsigned n_failed;
-    _Atomic unsigned holder;      /* HANDOFF: client + 1 that believes it holds; 0 = nobody. */
-    _Atomic unsigned last_holder; /* HANDOFF: client + 1. */
+    _Atomic unsigned holder;      /* HANDOFF: number + 1 of the current holder; 0 = none. */
+    _Atomic unsigned last_holder; /* HANDOFF: number + 1 of the previous holder. */
     _Atomic uint64_t n_overlaps;  /* HANDOFF: two holders at once. */
-    _Atomic uint64_t granted_ns;  /* GAP: the last grant to anybody. */
-    _Atomic uint64_t gap_ns;      /* GAP: the longest. */
+    _Atomic uint64_t granted_ns;  /* GAP: time of the last grant to any client. */
+    _Atomic uint64_t gap_ns;      /* GAP: longest time between grants. */
     struct client_figures clients[];
 };
 
@@ -57,7 +57,7 @@ struct load_client {
     struct load_shared *shared;
     struct client_figures *figures;
     unsigned number;
-    unsigned n_failures; /* GAP: of its sessions and requests. */
+    unsigned n_failures; /* GAP: failed sessions and requests. */
     void *session;       /* NULL = none now. */
     char lock[LOAD_NAME_BYTES];
 };
@@ -85,7 +85,7 @@ static void failed(struct load_client *c, const char *what, int status)
                        strerror(-status));
 }
 
-/* The lock's name is new after each failure: what was asked for then may be held. */
+/* Choose the lock name. It changes after each failure, because the old lock may still be held. */
 static void name_lock(struct load_client *c)
 {
     bool common = c->options->mode == LOAD_HANDOFF;
@@ -151,7 +151,7 @@ static int cycle(struct load_client *c)
     return 0;
 }
 
-/* One turn with the lock that all want. */
+/* Acquire and release the contended lock once. */
 static int handoff(struct load_client *c)
 {
     struct load_shared *sh = c->shared;
@@ -163,7 +163,7 @@ static int handoff(struct load_client *c)
     while ((r = c->service->acquire(c->session, c->lock, wait)) == -EEXIST) {
         if (now_ns() > atomic_load(&sh->end_ns))
             return 0;
-        (void)usleep(POLL_US); /* Who can't wait in line asks again. */
+        (void)usleep(POLL_US); /* Poll when not using the service's queue. */
     }
     if (r != 0) {
         failed(c, "acquire", r);
@@ -205,7 +205,7 @@ static int one(struct load_client *c)
     }
 }
 
-/* Work until the window is over.  Return: false when a request failed and no server was killed. */
+/* Run requests until the window ends. Return: false if a request failed outside gap mode. */
 static bool work(struct load_client *c)
 {
     while (now_ns() < atomic_load(&c->shared->end_ns)) {
@@ -244,13 +244,14 @@ static _Noreturn void client_main(struct load_client *c)
     atomic_fetch_add(&c->shared->n_ready, 1);
     bool ok = work(c);
     if (ok && c->options->mode == LOAD_READ)
-        (void)c->service->release(c->session, c->lock); /* Its session ends anyway. */
+        /* Errors do not matter; the session closes next. */
+        (void)c->service->release(c->session, c->lock);
     end_session(c);
     _exit(ok ? 0 : 1);
 }
 
-/* Open the window when all are ready, and sleep through it.  Return: CPU time of the servers in it;
- * UINT64_MAX when the clients could not be set up. */
+/* Start the measurement window once all clients are ready, and sleep until it ends.
+ * Return: the servers' CPU time during the window, or UINT64_MAX if client setup failed. */
 static uint64_t run_window(const struct load_options *o, struct load_shared *sh)
 {
     uint64_t until = now_ns() + SET_UP_MS * NS_PER_MS;
@@ -268,7 +269,7 @@ static uint64_t run_window(const struct load_options *o, struct load_shared *sh)
     atomic_store(&sh->granted_ns, begin_ns);
     atomic_store(&sh->end_ns, begin_ns + o->seconds * NS_PER_S);
     atomic_store(&sh->begin_ns, begin_ns);
-    if (o->mode == LOAD_GAP) { /* For whoever is to kill a server now. */
+    if (o->mode == LOAD_GAP) { /* Tells the calling script to kill a server now. */
         (void)puts("{\"begun\":true}");
         (void)fflush(stdout);
     }
@@ -276,7 +277,7 @@ static uint64_t run_window(const struct load_options *o, struct load_shared *sh)
     return bench_cpu_ns(o->pids, o->n_pids) - cpu_ns;
 }
 
-/* Wait for the clients; end those that hang. */
+/* Reap the clients, killing any that hang. */
 static void reap(const pid_t *pids, unsigned n)
 {
     uint64_t until = now_ns() + DRAIN_MS * NS_PER_MS;
@@ -307,7 +308,7 @@ static void report(const struct load_options *o, struct load_shared *sh, uint64_
         if (sum->error[0] == '\0')
             memcpy(sum->error, f->error, sizeof sum->error);
     }
-    /* Without a grant since, the gap is not over: it is at least that long. */
+    /* A gap that is still open at the end of the window is a lower bound. */
     uint64_t open_ns = atomic_load(&sh->end_ns) - atomic_load(&sh->granted_ns);
     bool over = open_ns > INT64_MAX || open_ns < atomic_load(&sh->gap_ns);
     printf("{\"cycles_per_s\":%.1f,\"reads_per_s\":%.1f,\"handovers_per_s\":%.1f,"
@@ -325,7 +326,7 @@ static void report(const struct load_options *o, struct load_shared *sh, uint64_
     free(sum);
 }
 
-/* The first error of a client, for the case that there are no figures. */
+/* Return the first client error, to explain why there are no results. */
 static const char *first_error(const struct load_options *o, const struct load_shared *sh)
 {
     for (unsigned i = 0; i < o->clients; i++)

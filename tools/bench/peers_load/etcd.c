@@ -1,5 +1,5 @@
-/* etcd over gRPC: a key that is put, with the session's lease, if nobody has made it, and deleted again; to
- * wait in line, etcd's own Lock and Unlock. */
+/* Benchmark client for etcd over gRPC. A lock is a key created with the session's lease if absent,
+ * and deleted on release. Blocking acquires use etcd's Lock and Unlock. */
 #include "tools/bench/peers_load/grpc.h"
 #include "tools/bench/peers_load/load.h"
 
@@ -13,7 +13,7 @@ struct etcd_session {
     struct grpc *grpc;
     int64_t lease;
     ProtobufCBinaryData
-        turn; /* Owned: the key of our place in line while we hold by Lock; else empty. */
+        turn; /* Key returned by Lock while the lock is held, otherwise empty; owned. */
 };
 
 static ProtobufCBinaryData binary(const char *text)

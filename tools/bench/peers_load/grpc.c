@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define PREFIX_BYTES  5u /* Compressed or not, and the length. */
+#define PREFIX_BYTES  5u /* Compression flag and message length. */
 #define MESSAGE_BYTES 4096u
 
 struct grpc {
@@ -22,7 +22,7 @@ struct grpc {
     size_t n_sent;
     uint8_t reply[MESSAGE_BYTES];
     size_t n_reply;
-    int status;  /* grpc-status; -1 = not told yet. */
+    int status;  /* 0 if grpc-status is OK, 1 if not; -1 = not received. */
     bool closed; /* The call's stream has ended. */
 };
 
@@ -93,12 +93,12 @@ static int on_stream_closed(nghttp2_session *http, int32_t stream, uint32_t erro
 
     (void)http;
     (void)stream;
-    (void)error; /* Then there is no status. */
+    (void)error; /* A stream error shows as a missing status. */
     g->closed = true;
     return 0;
 }
 
-/* All that is to be sent now, in one write: a request is one packet then. */
+/* Send all pending output in one write, so that a request takes one packet. */
 static int flush(struct grpc *g)
 {
     uint8_t out[2 * MESSAGE_BYTES];
@@ -224,8 +224,8 @@ int grpc_call(struct grpc *g,
         r = flush(g);
     while (r == 0 && !g->closed) {
         r = receive(g);
-        /* Answers to the server's pings and settings, and new credit; at the end of a call they wait for the
-         * next one, in one packet with it. */
+        /* Acknowledge pings and settings and update the flow-control window. At the end of a call,
+         * these frames are sent with the next request instead. */
         if (r == 0 && !g->closed && nghttp2_session_want_write(g->http))
             r = flush(g);
     }

@@ -1,4 +1,4 @@
-/* Unary gRPC calls over one connection, in the clear, one at a time. */
+/* A minimal gRPC client: unary calls, one at a time, over one plaintext connection. */
 #ifndef HOLDFAST_BENCH_PEERS_LOAD_GRPC_H
 #define HOLDFAST_BENCH_PEERS_LOAD_GRPC_H
 
@@ -6,23 +6,21 @@
 
 struct grpc;
 
-/* Connect.
+/* Connect to a gRPC server.
  *
- * @address: "HOST:PORT"; HOST is an IPv4 address.  Lives as long as the connection.
- * @timeout_ms: after so long without a byte a call fails.
- *
- * Return: 0; negative errno. */
+ * @address: "HOST:PORT" with an IPv4 address; must outlive the connection.
+ * @timeout_ms: a call fails after this long without receiving data.
+ * Return: 0 or a negative errno. */
 int grpc_open(const char *address, unsigned timeout_ms, struct grpc **ret_grpc);
 
 void grpc_close(struct grpc *g);
 
-/* Call and wait for the answer.
+/* Call a method and wait for the response.
  *
  * @path: "/package.Service/Method".
- * @ret_reply: to be freed by protobuf_c_message_free_unpacked(); set when 0 is returned.
- *
- * Return: 0; -EREMOTEIO the server refused; -ETIMEDOUT; another negative errno.  After any but 0 the
- * connection is only good for grpc_close(). */
+ * @ret_reply: set on success; free it with protobuf_c_message_free_unpacked().
+ * Return: 0; -EREMOTEIO for an error status; -ETIMEDOUT; another negative errno. After a failure,
+ * only grpc_close() may be called. */
 int grpc_call(struct grpc *g,
               const char *path,
               const ProtobufCMessage *request,

@@ -1,5 +1,5 @@
-/* Holdfast over HTTP: a connection to a gateway that stays open.  What it says and reads is so little that the
- * gateway is measured, not the client. */
+/* Benchmark client for Holdfast's HTTP gateway, over a keep-alive connection. It is minimal, so
+ * that the results reflect the gateway and not the client. */
 #include "tools/bench/peers_load/load.h"
 
 #include <errno.h>
@@ -43,7 +43,8 @@ http_open(const struct load_options *o, unsigned client, unsigned attempt, void 
     return 0;
 }
 
-/* How long the answer is, with its head.  Return: 0 while that can't be told; -EPROTO never can. */
+/* Return the response's total size including headers; 0 if the headers are incomplete; -EPROTO
+ * without Content-Length. */
 static ssize_t answer_size(const char *answer)
 {
     const char *body = strstr(answer, "\r\n\r\n");
@@ -56,7 +57,7 @@ static ssize_t answer_size(const char *answer)
     return body + 4 - answer + strtol(length + strlen("\r\nContent-Length:"), NULL, 10);
 }
 
-/* Read one answer to its end.  Return: its status; negative errno. */
+/* Read one complete response. Return: the HTTP status or a negative errno. */
 static long receive(int fd)
 {
     char answer[ANSWER_BYTES];
@@ -77,7 +78,7 @@ static long receive(int fd)
     return status != NULL ? strtol(status, NULL, 10) : -EPROTO;
 }
 
-/* @body: NULL: GET.  Return: the answer's status; negative errno. */
+/* Send a POST, or a GET if `body` is NULL. Return: the HTTP status or a negative errno. */
 static long call(const struct http_session *s, const char *path, const char *body)
 {
     char request[2 * BODY_BYTES];
@@ -91,7 +92,7 @@ static long call(const struct http_session *s, const char *path, const char *bod
 
     if ((size_t)n >= sizeof request)
         return -EMSGSIZE;
-    /* It fits into the socket's buffer: all of it goes out, or nothing does. */
+    /* The request fits in the socket buffer, so there are no partial sends. */
     return send(s->fd, request, (size_t)n, MSG_NOSIGNAL) == n ? receive(s->fd) : -ECONNRESET;
 }
 

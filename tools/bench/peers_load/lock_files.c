@@ -1,4 +1,4 @@
-/* Locks that are files, on any file system: O_EXCL and unlink(), or flock(). */
+/* Benchmark clients for lock files on any file system: O_EXCL with unlink(), or flock(). */
 #include "tools/bench/peers_load/load.h"
 
 #include <errno.h>
@@ -11,7 +11,7 @@
 
 struct files_session {
     const char *directory;
-    int fd; /* FLOCK: the file, open for all its locks; -1 = not yet. */
+    int fd; /* flock: the lock file, kept open between acquires; -1 = not open. */
 };
 
 static int
@@ -50,7 +50,7 @@ static int excl_acquire(void *session, const char *lock, bool wait)
 {
     int fd = open_lock(session, lock, O_CREAT | O_EXCL | O_RDWR);
 
-    (void)wait; /* There is no such way. */
+    (void)wait; /* O_EXCL cannot block. */
     if (fd < 0)
         return fd;
     return close(fd) == 0 ? 0 : -errno;
@@ -83,7 +83,7 @@ static int flock_release(void *session, const char *lock)
 {
     const struct files_session *s = session;
 
-    (void)lock; /* It is the open file. */
+    (void)lock; /* The open descriptor identifies the lock. */
     return flock(s->fd, LOCK_UN) == 0 ? 0 : -errno;
 }
 
@@ -94,7 +94,7 @@ static int files_read(void *session, const char *lock)
 
     if (fd < 0)
         return fd;
-    /* Where the file does not tell its holder, it is empty. */
+    /* On other file systems the lock file is empty. */
     int r = read(fd, text, sizeof text) >= 0 ? 0 : -errno;
     (void)close(fd);
     return r;

@@ -1,4 +1,4 @@
-/* peers-load: the load of tools/bench/peers on one lock service. */
+/* peers-load: runs one benchmark of tools/bench/peers against one lock service. */
 #include "tools/bench/peers_load/load.h"
 
 #include <errno.h>
@@ -120,7 +120,7 @@ static bool parse_mode(const char *name, struct load_options *o)
     return false;
 }
 
-/* Return: NULL; else what is wrong. */
+/* Parse service, mode and targets. Return: NULL or an error message. */
 static const char *parse_operands(int n, char **operands, struct load_options *o)
 {
     if (n < 3 || n > 2 + (int)LOAD_TARGETS_MAX)

@@ -1,4 +1,5 @@
-/* Holdfast's own protocol, by its client library: a loop that runs until the answer is there. */
+/* Benchmark client for Holdfast's native protocol. Each call runs the event loop until the response
+ * arrives. */
 #include "raftstore/client/client.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
@@ -12,14 +13,14 @@
 
 #define SESSION_TTL_MS 15000u
 #define GRACE_MS       1000u
-#define REQUEST_MS     10000u /* The library repeats what no node has answered. */
+#define REQUEST_MS     10000u /* The client library retries until this timeout. */
 
 struct native_session {
     uv_loop_t loop;
     struct client *client;
     char owner[32];
-    uint64_t token; /* Of the hold. */
-    int status;     /* Of the last request. */
+    uint64_t token; /* Fencing token of the held lock. */
+    int status;     /* Result of the last request. */
     bool answered;
 };
 
@@ -84,7 +85,7 @@ static void on_reply(void *arg, const struct client_reply *r)
     s->status = r->status == 0 && r->query->n_nodes != 1 ? -ENOENT : r->status;
 }
 
-/* @status: whether the request has gone out. */
+/* Wait for the response, unless `status` shows that sending the request failed. */
 static int answer(struct native_session *s, int status)
 {
     s->answered = status != 0;

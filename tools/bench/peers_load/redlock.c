@@ -1,4 +1,5 @@
-/* Redlock: a key on the majority of independent Redis servers, which are asked at the same time. */
+/* Benchmark client for Redlock: sets a key on a majority of independent Redis servers in parallel.
+ */
 #include "tools/bench/peers_load/load.h"
 
 #include <errno.h>
@@ -8,15 +9,15 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Deletes the key if it has our value. */
+/* Lua script that deletes the key only if it still has this client's value. */
 static const char release_script[] =
     "if redis.call('get',KEYS[1])==ARGV[1] then return redis.call('del',KEYS[1]) else return 0 end";
 
 struct redlock_session {
     redisContext *servers[LOAD_TARGETS_MAX];
     unsigned n_servers;
-    char value[48];  /* Of the hold: different each time. */
-    char script[64]; /* The script's digest; every server has it. */
+    char value[48];  /* Lock value, unique for each acquire. */
+    char script[64]; /* Digest of the release script, which is loaded on every server. */
     uint64_t n_acquires;
 };
 
@@ -60,7 +61,7 @@ redlock_open(const struct load_options *o, unsigned client, unsigned attempt, vo
     struct redlock_session *s = calloc(1, sizeof *s);
     int r = 0;
 
-    (void)client; /* Each has them all. */
+    (void)client; /* Every client connects to all servers. */
     (void)attempt;
     if (s == NULL)
         return -ENOMEM;
@@ -74,9 +75,8 @@ redlock_open(const struct load_options *o, unsigned client, unsigned attempt, vo
     return 0;
 }
 
-/* Send what is appended to all of them, then take their answers.
- *
- * Return: how many have said yes; negative errno: fewer than a majority have answered. */
+/* Send the queued commands to all servers, then read the responses.
+ * Return: the number of positive responses, or a negative errno if no majority responded. */
 static int ask_all(struct redlock_session *s,
                    bool (*is_yes)(const struct redlock_session *, const redisReply *))
 {
@@ -134,7 +134,7 @@ static int redlock_acquire(void *session, const char *lock, bool wait)
 {
     struct redlock_session *s = session;
 
-    (void)wait; /* There is no such way. */
+    (void)wait; /* Redlock has no blocking acquire. */
     (void)snprintf(s->value, sizeof s->value, "%d.%llu", (int)getpid(),
                    (unsigned long long)++s->n_acquires);
     for (unsigned i = 0; i < s->n_servers; i++)
@@ -143,7 +143,7 @@ static int redlock_acquire(void *session, const char *lock, bool wait)
     int n_yes = ask_all(s, is_set);
     int r = by_majority(s, n_yes, -EEXIST);
     if (r == -EEXIST && n_yes > 0)
-        (void)redlock_release(s, lock); /* A minority is in the others' way. */
+        (void)redlock_release(s, lock); /* Keys left on a minority would block other clients. */
     return r;
 }
 

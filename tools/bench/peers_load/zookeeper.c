@@ -1,5 +1,6 @@
-/* ZooKeeper, by its client library for one thread: an ephemeral node that only one can make; to wait in line,
- * its recipe: numbered nodes, each client watching the one before its own. */
+/* Benchmark client for ZooKeeper, using its single-threaded library. A lock is an ephemeral znode.
+ * Blocking acquires use the standard recipe: sequential znodes, each client watching its
+ * predecessor. */
 #include "tools/bench/peers_load/load.h"
 
 #include <errno.h>
@@ -16,13 +17,13 @@ struct zookeeper_session {
     zhandle_t *handle;
     char addresses[512];
     bool answered;
-    int status;              /* Of the last request: ZOK or the like. */
-    bool gone;               /* The node before ours. */
-    char turn[PATH_BYTES];   /* Our numbered node while we wait or hold by it; else "". */
-    char before[PATH_BYTES]; /* The one before it; "" = we are the first. */
+    int status;              /* ZooKeeper result code of the last request. */
+    bool gone;               /* The watch on the predecessor has fired. */
+    char turn[PATH_BYTES];   /* Path of the znode this client created last. */
+    char before[PATH_BYTES]; /* Path of the predecessor; "" if this client is first. */
 };
 
-/* One turn of the library: what it wants to send, and what has come. */
+/* Run one iteration of the library's I/O loop. */
 static void zookeeper_turn(struct zookeeper_session *s)
 {
     struct timeval timeout = {0};
@@ -30,7 +31,8 @@ static void zookeeper_turn(struct zookeeper_session *s)
     int interest = 0;
     int events = 0;
 
-    (void)zookeeper_interest(s->handle, &p.fd, &interest, &timeout); /* Errors come as answers. */
+    /* Errors arrive through the callbacks. */
+    (void)zookeeper_interest(s->handle, &p.fd, &interest, &timeout);
     p.events = (short)((interest & ZOOKEEPER_READ ? POLLIN : 0) |
                        (interest & ZOOKEEPER_WRITE ? POLLOUT : 0));
     (void)poll(&p, p.fd >= 0, (int)(timeout.tv_sec * 1000 + timeout.tv_usec / 1000));
@@ -48,7 +50,7 @@ static int to_errno(int status)
                                        : -EPROTO;
 }
 
-/* @sent: what the library said of the request. */
+/* Wait for the response, unless `sent` shows that sending the request failed. */
 static int answer(struct zookeeper_session *s, int sent)
 {
     s->answered = sent != ZOK;
@@ -95,7 +97,7 @@ on_value(int status, const char *value, int size, const struct Stat *stat, const
 
 static void on_synced(int status, const char *path, const void *arg)
 {
-    (void)status; /* The same connection: the read behind it fails as well. */
+    (void)status; /* If the sync fails, so does the following read on this connection. */
     (void)path;
     (void)arg;
 }
@@ -109,7 +111,8 @@ static void on_before_changed(zhandle_t *handle, int type, int state, const char
     ((struct zookeeper_session *)arg)->gone = true;
 }
 
-/* Of all in line, the last one before ours.  Names differ in their numbers, which have ten digits. */
+/* Find this client's predecessor in the queue. Names end in ten-digit numbers, so strcmp() orders
+ * them. */
 static void on_line(int status, const struct String_vector *line, const void *arg)
 {
     struct zookeeper_session *s = (struct zookeeper_session *)arg;
@@ -156,8 +159,8 @@ zookeeper_begin(const struct load_options *o, unsigned client, unsigned attempt,
         (void)snprintf(s->addresses + n, sizeof s->addresses - n, "%s%s", i > 0 ? "," : "",
                        load_target(o, client, attempt + i));
     }
-    zoo_set_debug_level((ZooLogLevel)0); /* What fails is reported by us. */
-    zoo_deterministic_conn_order(1);     /* Ours begins with the target that is meant. */
+    zoo_set_debug_level((ZooLogLevel)0); /* The load driver reports errors itself. */
+    zoo_deterministic_conn_order(1);     /* Connect to the intended target first. */
     s->handle = zookeeper_init(s->addresses, on_session, SESSION_TTL_MS, NULL, s, 0);
     if (s->handle == NULL) {
         free(s);
@@ -191,7 +194,7 @@ static int wait_in_line(struct zookeeper_session *s, const char *path)
 
     (void)snprintf(prefix, sizeof prefix, "%s/n-", path);
     int r = create(s, prefix, ZOO_EPHEMERAL | ZOO_SEQUENCE);
-    if (r == -ENOENT) { /* Nobody has stood in this line yet. */
+    if (r == -ENOENT) { /* The queue's parent znode does not exist yet. */
         r = create(s, path, 0);
         if (r == 0 || r == -EEXIST)
             r = create(s, prefix, ZOO_EPHEMERAL | ZOO_SEQUENCE);
@@ -223,11 +226,11 @@ static int zookeeper_release(void *session, const char *lock)
 {
     struct zookeeper_session *s = session;
 
-    (void)lock; /* What acquire has created. */
+    (void)lock; /* The session stores the path that acquire created. */
     return answer(s, zoo_adelete(s->handle, s->turn, -1, on_void, s));
 }
 
-/* A read alone may be old; behind a sync it is not. */
+/* Sync before reading, since a plain read may be stale. */
 static int zookeeper_read(void *session, const char *lock)
 {
     struct zookeeper_session *s = session;
