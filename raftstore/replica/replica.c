@@ -123,21 +123,21 @@ static void config_fill(struct replica *r, const struct replica_config *c)
     r->io_arg = c->io_arg;
 }
 
-static bool stored_image_valid(const struct replica_stored *s)
+static bool stored_snapshot_valid(const struct replica_stored *s)
 {
-    const struct replica_image *image = &s->image;
-    if (image->index == 0)
+    const struct replica_image *snapshot = &s->image;
+    if (snapshot->index == 0)
         return true;
-    return image->index <= REPLICA_INDEX_MAX && image->term >= 1 && image->term <= s->term &&
-           image->conf_index >= 1 && image->conf_index <= image->index &&
-           codec_configuration_sound(image->conf);
+    return snapshot->index <= REPLICA_INDEX_MAX && snapshot->term >= 1 &&
+           snapshot->term <= s->term && snapshot->conf_index >= 1 &&
+           snapshot->conf_index <= snapshot->index && codec_configuration_sound(snapshot->conf);
 }
 
 /* Check that the stored term, snapshot and log are consistent with each other. */
 static bool stored_valid(const struct replica_stored *s)
 {
     uint64_t term = 1;
-    if (s->table == NULL || s->term > REPLICA_INDEX_MAX || !stored_image_valid(s))
+    if (s->table == NULL || s->term > REPLICA_INDEX_MAX || !stored_snapshot_valid(s))
         return false;
     for (unsigned i = 0; i < s->n_entries; i++) {
         const struct replica_entry *e = &s->entries[i];
@@ -285,7 +285,7 @@ void replica_free(struct replica *r)
     if (r == NULL)
         return;
     raft_close(&r->core, NULL);
-    image_free(r);
+    snapshot_state_free(r);
     read_free(r);
     propose_free(r);
     outbox_free(r);
@@ -374,7 +374,7 @@ static void receive_append(struct replica *r, const struct raft_message *m)
 static void receive_raft(struct replica *r, uint64_t from, const Hf__PeerFrame *frame)
 {
     struct raft_message m;
-    struct raft_append_entries_result answer;
+    struct raft_append_entries_result response;
     const char *why = NULL;
     if (!codec_parse(r, from, frame, &m, &why)) {
         if (replica_may_log_drop(r))
@@ -382,16 +382,16 @@ static void receive_raft(struct replica *r, uint64_t from, const Hf__PeerFrame *
                              "peer=%llu what=\"%s\"", (unsigned long long)from, why);
         return;
     }
-    switch (guard_message(r, &m, &answer, &why)) {
+    switch (guard_message(r, &m, &response, &why)) {
     case GUARD_DROP:
         if (why != NULL && replica_may_log_drop(r))
             replica_log_line(r, LOG_LEVEL_WARN, "message dropped", "peer=%llu why=\"%s\"",
                              (unsigned long long)from, why);
         return;
-    case GUARD_ANSWER:
+    case GUARD_RESPOND:
         codec_send(r, &(struct raft_message){.type = RAFT_APPEND_ENTRIES_RESULT,
                                              .server_id = from,
-                                             .append_entries_result = answer});
+                                             .append_entries_result = response});
         return;
     case GUARD_PASS:
         break;
@@ -444,7 +444,7 @@ static void receive_frame(struct replica *r, uint64_t from, const Hf__PeerFrame 
         read_index_result(r, from, frame->read_index_result);
         break;
     case HF__PEER_FRAME__BODY_DIGEST:
-        digest_heard(r, from, frame->digest);
+        digest_receive(r, from, frame->digest);
         break;
     default:
         receive_raft(r, from, frame);
@@ -495,7 +495,7 @@ void replica_peer_connected(struct replica *r, uint64_t now_ns, uint64_t id, boo
         p->commit_sent = 0;
     else
         /* The peer may have crashed while loading the snapshot; stop waiting. */
-        p->image_index = 0;
+        p->inflight_snapshot_index = 0;
 }
 
 void replica_peer_ended(struct replica *r, uint64_t now_ns, uint64_t id)
@@ -520,7 +520,7 @@ static uint64_t replica_wake_ns(const struct replica *r)
     at = earlier(at, read_wake_ns(r));
     at = earlier(at, member_wake_ns(r));
     at = earlier(at, level_wake_ns(r));
-    at = earlier(at, image_wake_ns(r));
+    at = earlier(at, snapshot_wake_ns(r));
     return at;
 }
 
@@ -542,7 +542,7 @@ uint64_t replica_flush(struct replica *r, uint64_t now_ns, uint64_t heard_ns)
     read_flush(r);
     member_flush(r);
     digest_flush(r);
-    image_flush(r);
+    snapshot_flush(r);
     r->apply_work = 0;
     return r->stopped ? UINT64_MAX : replica_wake_ns(r);
 }

@@ -82,10 +82,10 @@ struct replica_io {
      * sender's current term. */
     void (*send_image)(void *arg, uint64_t to, uint64_t term);
     /* Snapshot the current state; call replica_snapshot_taken() once the snapshot is durable. */
-    void (*take_snapshot)(void *arg, const struct replica_image *image);
+    void (*take_snapshot)(void *arg, const struct replica_image *snapshot);
     /* Install the snapshot last passed to replica_receive_image(): atomically store it and drop the
      * whole log, load it, then call replica_image_installed(). */
-    void (*install_image)(void *arg, const struct replica_image *image);
+    void (*install_image)(void *arg, const struct replica_image *snapshot);
     /* The outcome of a submitted command. `result` is NULL unless status is REPLICA_OK. */
     void (*command_done)(void *arg,
                          uint64_t request_id,
@@ -210,7 +210,7 @@ bool replica_receive_image(struct replica *r,
                            uint64_t now_ns,
                            uint64_t from,
                            uint64_t leader_term,
-                           const struct replica_image *image);
+                           const struct replica_image *snapshot);
 void replica_image_installed(struct replica *r, uint64_t now_ns, struct lock_table *table);
 
 /* Report the result of a snapshot transfer started by io->send_image. */
@@ -237,7 +237,7 @@ struct replica_member_level {
 void replica_member_level(struct replica *r,
                           uint64_t now_ns,
                           uint64_t id,
-                          const struct replica_member_level *told);
+                          const struct replica_member_level *reported);
 
 /* Return the milliseconds until this leader raises the feature level, or 0 if no raise is pending.
  */

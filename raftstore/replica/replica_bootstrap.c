@@ -8,50 +8,50 @@
 #include "raftstore/replica/replica_impl.h"
 
 /* Return true if this node has only the bootstrap entry and has never voted in a later term. */
-static bool found_is_blank(const struct replica *r)
+static bool bootstrap_is_blank(const struct replica *r)
 {
     return r->snapshot_index == 0 && log_last(&r->log) == 1 && r->core.current_term <= 1;
 }
 
-static const struct raft_server *found_missing(const struct replica *r, unsigned *from)
+static const struct raft_server *bootstrap_next_missing(const struct replica *r, unsigned *from)
 {
     const struct raft_configuration *c = &r->core.configuration;
     while (*from < c->n) {
         const struct raft_server *s = &c->servers[(*from)++];
-        bool founds = s->id == r->config.id || s->role != RAFT_VOTER;
-        for (unsigned i = 0; i < r->n_peers && !founds; i++)
-            founds = r->peers[i].id == s->id && r->peers[i].founds;
-        if (!founds)
+        bool is_blank = s->id == r->config.id || s->role != RAFT_VOTER;
+        for (unsigned i = 0; i < r->n_peers && !is_blank; i++)
+            is_blank = r->peers[i].id == s->id && r->peers[i].is_blank;
+        if (!is_blank)
             return s;
     }
     return NULL;
 }
 
-bool found_waits(const struct replica *r)
+bool bootstrap_is_waiting(const struct replica *r)
 {
     unsigned from = 0;
-    return r->config.found_by_all && found_is_blank(r) && r->leader_id == 0 &&
-           found_missing(r, &from) != NULL;
+    return r->config.found_by_all && bootstrap_is_blank(r) && r->leader_id == 0 &&
+           bootstrap_next_missing(r, &from) != NULL;
 }
 
-bool found_asked(struct replica *r, uint64_t from, const struct raft_request_vote *m)
+bool bootstrap_on_vote_request(struct replica *r, uint64_t from, const struct raft_request_vote *m)
 {
     /* A candidate that has already been elected or voted requests a term above 2. */
-    if (!found_is_blank(r) || m->last_log_index > 1 || m->term > 2)
+    if (!bootstrap_is_blank(r) || m->last_log_index > 1 || m->term > 2)
         return true;
     struct peer *p = replica_member(r, from) != NULL ? replica_peer(r, from) : NULL;
     if (p != NULL)
-        p->founds = true;
-    return !found_waits(r);
+        p->is_blank = true;
+    return !bootstrap_is_waiting(r);
 }
 
 unsigned replica_founders_missing(const struct replica *r, uint64_t *ret_ids, unsigned max)
 {
     const struct raft_server *s;
     unsigned from = 0, n = 0;
-    if (!found_waits(r))
+    if (!bootstrap_is_waiting(r))
         return 0;
-    while (n < max && (s = found_missing(r, &from)) != NULL)
+    while (n < max && (s = bootstrap_next_missing(r, &from)) != NULL)
         ret_ids[n++] = s->id;
     return n;
 }

@@ -406,7 +406,7 @@ void codec_send(struct replica *r, const struct raft_message *m)
         send_vote_result(r, m->server_id, &m->request_vote_result);
         break;
     case RAFT_INSTALL_SNAPSHOT:
-        image_send(r, m);
+        snapshot_send(r, m);
         break;
     case RAFT_TIMEOUT_NOW:
         send_timeout_now(r, m->server_id, &m->timeout_now);

@@ -42,11 +42,11 @@ static unsigned digest_votes(const struct replica *r, const struct digest_mark *
     unsigned votes = 0;
     for (unsigned i = 0; i < r->core.configuration.n; i++) {
         const struct raft_server *s = &r->core.configuration.servers[i];
-        const struct digest_mark *said = s->id == r->config.id ? own : NULL;
-        for (unsigned j = 0; j < r->n_peers && said == NULL; j++)
-            said = r->peers[j].id == s->id ? &r->peers[j].digest : NULL;
-        if (s->role == RAFT_VOTER && said != NULL && said->index == mark->index &&
-            digest_equal(said->digest, mark->digest))
+        const struct digest_mark *reported = s->id == r->config.id ? own : NULL;
+        for (unsigned j = 0; j < r->n_peers && reported == NULL; j++)
+            reported = r->peers[j].id == s->id ? &r->peers[j].digest : NULL;
+        if (s->role == RAFT_VOTER && reported != NULL && reported->index == mark->index &&
+            digest_equal(reported->digest, mark->digest))
             votes++;
     }
     return votes;
@@ -78,7 +78,7 @@ digest_dispute(struct replica *r, const struct digest_mark *own, const struct di
         r->dispute_since_ns = 0;
     } else if (r->dispute_since_ns == 0) {
         r->dispute_since_ns = r->now_ns;
-        r->dispute_told_ns = r->now_ns;
+        r->dispute_sent_ns = r->now_ns;
         r->dispute = *theirs;
         replica_log_line(r, LOG_LEVEL_ERROR, "lock tables differ", "index=%llu",
                          (unsigned long long)own->index);
@@ -86,7 +86,7 @@ digest_dispute(struct replica *r, const struct digest_mark *own, const struct di
     }
 }
 
-static void digest_judge(struct replica *r, const struct digest_mark *theirs)
+static void digest_compare(struct replica *r, const struct digest_mark *theirs)
 {
     const struct digest_mark *own = digest_own(r, theirs->index);
     if (own == NULL)
@@ -108,7 +108,7 @@ void digest_applied(struct replica *r)
     r->digest_newest = r->applied;
     for (unsigned i = 0; i < r->n_peers && !r->stopped; i++) {
         if (r->peers[i].digest.index == r->applied)
-            digest_judge(r, &r->peers[i].digest);
+            digest_compare(r, &r->peers[i].digest);
     }
 }
 
@@ -118,10 +118,10 @@ static bool digest_leader_differs(const struct replica *r)
     if (!replica_rule(r, RULE_DISPUTE_LEADER))
         return true;
     for (unsigned i = 0; i < r->n_peers; i++) {
-        const struct digest_mark *told = &r->peers[i].digest;
-        const struct digest_mark *own = digest_own(r, told->index);
+        const struct digest_mark *reported = &r->peers[i].digest;
+        const struct digest_mark *own = digest_own(r, reported->index);
         if (r->peers[i].id == r->leader_id)
-            return own != NULL && !digest_equal(told->digest, own->digest);
+            return own != NULL && !digest_equal(reported->digest, own->digest);
     }
     return false;
 }
@@ -139,8 +139,8 @@ static void dispute_flush(struct replica *r)
         if (digest_leader_differs(r))
             digest_fatal(r, "another node's", own, &r->dispute);
         r->dispute_since_ns = 0;
-    } else if (r->now_ns - r->dispute_told_ns > REPLICA_DIGEST_NS) {
-        r->dispute_told_ns = r->now_ns;
+    } else if (r->now_ns - r->dispute_sent_ns > REPLICA_DIGEST_NS) {
+        r->dispute_sent_ns = r->now_ns;
         digest_send(r, own, 0);
     }
 }
@@ -156,7 +156,7 @@ void digest_flush(struct replica *r)
     digest_send(r, &r->digests[r->digest_newest / REPLICA_DIGEST_EVERY % REPLICA_DIGESTS], 0);
 }
 
-void digest_heard(struct replica *r, uint64_t from, const Hf__Digest *m)
+void digest_receive(struct replica *r, uint64_t from, const Hf__Digest *m)
 {
     struct peer *peer = replica_peer(r, from);
     if (peer == NULL || m->index == 0)
@@ -166,5 +166,5 @@ void digest_heard(struct replica *r, uint64_t from, const Hf__Digest *m)
     if (r->state == RAFT_LEADER && own != NULL)
         /* The sender saw a mismatch and needs the leader's digest to resolve it. */
         digest_send(r, own, from);
-    digest_judge(r, &peer->digest);
+    digest_compare(r, &peer->digest);
 }

@@ -20,14 +20,14 @@ static uint64_t guard_term_of(const struct replica *r, uint64_t index)
  * match. */
 static enum guard_verdict guard_stale(struct replica *r,
                                       const struct raft_append_entries *m,
-                                      struct raft_append_entries_result *ret_answer)
+                                      struct raft_append_entries_result *ret_response)
 {
-    *ret_answer = (struct raft_append_entries_result){
+    *ret_response = (struct raft_append_entries_result){
         .term = r->core.current_term,
         .rejected = m->prev_log_index > 0 ? m->prev_log_index : 1,
         .last_log_index = 0,
     };
-    return GUARD_ANSWER;
+    return GUARD_RESPOND;
 }
 
 /* Strip the entries that the local snapshot covers. They are committed, so they match the leader's.
@@ -110,7 +110,7 @@ static bool guard_contradicts(const struct replica *r, const struct raft_append_
 static enum guard_verdict guard_append(struct replica *r,
                                        uint64_t from,
                                        struct raft_append_entries *m,
-                                       struct raft_append_entries_result *ret_answer,
+                                       struct raft_append_entries_result *ret_response,
                                        const char **ret_why)
 {
     if (guard_alone(r)) {
@@ -118,7 +118,7 @@ static enum guard_verdict guard_append(struct replica *r,
         return GUARD_DROP;
     }
     if (m->term < r->core.current_term && replica_rule(r, RULE_STALE_TERM))
-        return guard_stale(r, m, ret_answer);
+        return guard_stale(r, m, ret_response);
     if (m->term == r->core.current_term && replica_is_leader(r) &&
         replica_rule(r, RULE_SAME_TERM_LEADER)) {
         *ret_why = "another leader of our term";
@@ -152,7 +152,7 @@ static enum guard_verdict guard_append_result(struct replica *r,
         *ret_why = "result beyond our log";
         return GUARD_DROP;
     }
-    image_result(r, from, m);
+    snapshot_on_append_result(r, from, m);
     if (m->rejected == 0)
         return GUARD_PASS;
     /* Ignore a stale rejection: next_index would fall below match_index, and the in-flight count
@@ -164,7 +164,7 @@ static enum guard_verdict guard_append_result(struct replica *r,
         m->last_log_index = 0;
     }
     /* A heartbeat overtook the snapshot in flight; its rejection must not trigger another one. */
-    if (m->rejected > 0 && image_is_inflight(r, from) && replica_rule(r, RULE_IMAGE_REJECTION)) {
+    if (m->rejected > 0 && snapshot_is_inflight(r, from) && replica_rule(r, RULE_IMAGE_REJECTION)) {
         m->rejected = 0;
         m->last_log_index = 0;
     }
@@ -173,23 +173,24 @@ static enum guard_verdict guard_append_result(struct replica *r,
 
 enum guard_verdict guard_message(struct replica *r,
                                  struct raft_message *m,
-                                 struct raft_append_entries_result *ret_answer,
+                                 struct raft_append_entries_result *ret_response,
                                  const char **ret_why)
 {
     *ret_why = NULL;
     switch (m->type) {
     case RAFT_APPEND_ENTRIES:
-        return guard_append(r, m->server_id, &m->append_entries, ret_answer, ret_why);
+        return guard_append(r, m->server_id, &m->append_entries, ret_response, ret_why);
     case RAFT_REQUEST_VOTE:
         if (!guard_alone(r))
-            return found_asked(r, m->server_id, &m->request_vote) ? GUARD_PASS : GUARD_DROP;
+            return bootstrap_on_vote_request(r, m->server_id, &m->request_vote) ? GUARD_PASS
+                                                                                : GUARD_DROP;
         *ret_why = "a vote of the only voter is asked for";
         return GUARD_DROP;
     case RAFT_APPEND_ENTRIES_RESULT:
         return guard_append_result(r, m->server_id, &m->append_entries_result, ret_why);
     case RAFT_REQUEST_VOTE_RESULT:
         /* libraft reads the candidate member of its state union even in other states. */
-        if (found_waits(r) ||
+        if (bootstrap_is_waiting(r) ||
             (r->core.state != RAFT_CANDIDATE && replica_rule(r, RULE_VOTE_RESULT)))
             return GUARD_DROP;
         if (m->request_vote_result.vote_granted &&
@@ -211,8 +212,8 @@ enum guard_verdict guard_message(struct replica *r,
 enum guard_verdict guard_image(struct replica *r,
                                uint64_t from,
                                uint64_t leader_term,
-                               const struct replica_image *image,
-                               struct raft_append_entries_result *ret_answer,
+                               const struct replica_image *snapshot,
+                               struct raft_append_entries_result *ret_response,
                                const char **ret_why)
 {
     *ret_why = NULL;
@@ -239,16 +240,16 @@ enum guard_verdict guard_image(struct replica *r,
     }
     /* The snapshot is already applied. libraft detects this only while the entry is in its log, so
      * respond directly once it is not. */
-    if (image->index <= r->applied && leader_term == r->core.current_term &&
-        guard_term_of(r, image->index) != image->term) {
-        *ret_answer = (struct raft_append_entries_result){
+    if (snapshot->index <= r->applied && leader_term == r->core.current_term &&
+        guard_term_of(r, snapshot->index) != snapshot->term) {
+        *ret_response = (struct raft_append_entries_result){
             .term = leader_term,
             .last_log_index =
-                image->index < r->core.last_stored ? image->index : r->core.last_stored,
+                snapshot->index < r->core.last_stored ? snapshot->index : r->core.last_stored,
         };
-        return GUARD_ANSWER;
+        return GUARD_RESPOND;
     }
-    if (image->index <= r->applied && guard_term_of(r, image->index) != image->term) {
+    if (snapshot->index <= r->applied && guard_term_of(r, snapshot->index) != snapshot->term) {
         *ret_why = "older than our state";
         return GUARD_DROP;
     }

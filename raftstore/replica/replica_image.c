@@ -45,13 +45,13 @@ static void snapshot_take(struct replica *r)
     r->taking_conf_index = r->conf_applied_index;
     r->taking_conf.size = 0;
     buf_add(&r->taking_conf, r->conf_applied.data, r->conf_applied.size);
-    struct replica_image image = {
+    struct replica_image snapshot = {
         .index = r->taking_index,
         .term = r->taking_term,
         .conf_index = r->taking_conf_index,
         .conf = bytes_of(r->taking_conf.data, r->taking_conf.size),
     };
-    r->io->take_snapshot(r->io_arg, &image);
+    r->io->take_snapshot(r->io_arg, &snapshot);
 }
 
 void replica_want_snapshot(struct replica *r)
@@ -68,12 +68,12 @@ static void snapshot_remember(struct replica *r, uint64_t index, uint64_t term, 
 
 /* Return the index of the oldest snapshot in flight, or 0. Its receiver needs the entries after it;
  * on a slow link, pruning them would force one snapshot after another. */
-static uint64_t oldest_image(struct replica *r)
+static uint64_t oldest_inflight_snapshot(struct replica *r)
 {
     uint64_t oldest = 0;
     for (unsigned i = 0; i < r->n_peers; i++) {
-        uint64_t index = r->peers[i].image_index;
-        if (image_is_inflight(r, r->peers[i].id) && (oldest == 0 || index < oldest))
+        uint64_t index = r->peers[i].inflight_snapshot_index;
+        if (snapshot_is_inflight(r, r->peers[i].id) && (oldest == 0 || index < oldest))
             oldest = index;
     }
     return oldest;
@@ -85,7 +85,7 @@ static unsigned snapshot_trailing(struct replica *r)
 {
     size_t bytes = 0;
     unsigned n = 0, n_max = r->config.trailing_entries;
-    uint64_t oldest = oldest_image(r), bytes_max = 2 * r->config.snapshot_log_bytes;
+    uint64_t oldest = oldest_inflight_snapshot(r), bytes_max = 2 * r->config.snapshot_log_bytes;
     if (oldest != 0 && r->taking_index > oldest + n_max) {
         n_max = (unsigned)(r->taking_index - oldest);
         bytes_max *= 2;
@@ -141,22 +141,22 @@ void replica_snapshot_taken(struct replica *r, uint64_t now_ns, uint64_t index, 
 
 /* ---- Sending ----------------------------------------------------------------------------- */
 
-bool image_is_inflight(struct replica *r, uint64_t to)
+bool snapshot_is_inflight(struct replica *r, uint64_t to)
 {
     const struct peer *p = replica_peer(r, to);
-    return p != NULL && p->image_index != 0 && r->now_ns < p->image_until_ns;
+    return p != NULL && p->inflight_snapshot_index != 0 && r->now_ns < p->image_until_ns;
 }
 
 /* Start a snapshot transfer unless one is in flight. libraft requests a resend whenever a heartbeat
  * overtakes the snapshot. */
-void image_send(struct replica *r, const struct raft_message *m)
+void snapshot_send(struct replica *r, const struct raft_message *m)
 {
     struct peer *p = replica_peer(r, m->server_id);
-    if (p == NULL || (image_is_inflight(r, m->server_id) && replica_rule(r, RULE_ONE_IMAGE)))
+    if (p == NULL || (snapshot_is_inflight(r, m->server_id) && replica_rule(r, RULE_ONE_IMAGE)))
         return;
-    p->image_index = m->install_snapshot.last_index;
-    p->image_until_ns = r->now_ns + REPLICA_IMAGE_SEND_NS;
-    p->image_delivered_ns = 0;
+    p->inflight_snapshot_index = m->install_snapshot.last_index;
+    p->image_until_ns = r->now_ns + REPLICA_SNAPSHOT_SEND_NS;
+    p->snapshot_delivered_ns = 0;
     r->io->send_image(r->io_arg, m->server_id, r->core.current_term);
 }
 
@@ -165,40 +165,43 @@ void replica_image_sent(
 {
     replica_enter(r, now_ns);
     struct peer *p = replica_peer(r, to);
-    if (p == NULL || p->image_index == 0)
+    if (p == NULL || p->inflight_snapshot_index == 0)
         return;
     if (!delivered) {
         /* Back off: libraft retries at the next heartbeat, which would fail again. */
-        p->image_until_ns = r->now_ns + REPLICA_IMAGE_AGAIN_NS;
-        p->image_delivered_ns = 0;
+        p->image_until_ns = r->now_ns + REPLICA_SNAPSHOT_RESEND_NS;
+        p->snapshot_delivered_ns = 0;
         return;
     }
     if (index != 0)
-        p->image_index = index; /* The driver may have sent a newer snapshot. */
-    p->image_until_ns = r->now_ns + REPLICA_IMAGE_LOAD_NS;
-    p->image_delivered_ns = r->now_ns;
+        p->inflight_snapshot_index = index; /* The driver may have sent a newer snapshot. */
+    p->image_until_ns = r->now_ns + REPLICA_SNAPSHOT_LOAD_NS;
+    p->snapshot_delivered_ns = r->now_ns;
 }
 
 /* End a snapshot transfer when the follower acknowledges it, or when the follower's log still ends
  * before it after a grace period. A follower that is installing the snapshot already reports its
  * index. */
-void image_result(struct replica *r, uint64_t from, const struct raft_append_entries_result *m)
+void snapshot_on_append_result(struct replica *r,
+                               uint64_t from,
+                               const struct raft_append_entries_result *m)
 {
     struct peer *p = replica_peer(r, from);
-    if (p == NULL || p->image_index == 0)
+    if (p == NULL || p->inflight_snapshot_index == 0)
         return;
-    if (m->rejected == 0 && m->last_log_index >= p->image_index)
-        p->image_index = 0;
-    if (m->rejected != 0 && m->last_log_index < p->image_index && p->image_delivered_ns != 0 &&
-        r->now_ns - p->image_delivered_ns > REPLICA_IMAGE_GRACE_NS)
-        p->image_index = 0;
+    if (m->rejected == 0 && m->last_log_index >= p->inflight_snapshot_index)
+        p->inflight_snapshot_index = 0;
+    if (m->rejected != 0 && m->last_log_index < p->inflight_snapshot_index &&
+        p->snapshot_delivered_ns != 0 &&
+        r->now_ns - p->snapshot_delivered_ns > REPLICA_SNAPSHOT_GRACE_NS)
+        p->inflight_snapshot_index = 0;
 }
 
 /* Reset per-peer state at the start of a term. Followers reject snapshots sent in an older term. */
-void image_leader_begin(struct replica *r)
+void snapshot_leader_begin(struct replica *r)
 {
     for (unsigned i = 0; i < r->n_peers; i++) {
-        r->peers[i].image_index = 0;
+        r->peers[i].inflight_snapshot_index = 0;
         r->peers[i].commit_sent = 0;
         r->peers[i].heard_ns = 0;
     }
@@ -207,20 +210,21 @@ void image_leader_begin(struct replica *r)
 /* ---- Installing -------------------------------------------------------------------------- */
 
 static bool
-image_valid(const struct replica *r, const struct replica_image *image, uint64_t leader_term)
+snapshot_valid(const struct replica *r, const struct replica_image *snapshot, uint64_t leader_term)
 {
-    return codec_term_valid(r, leader_term) && image->index >= 1 &&
-           image->index <= REPLICA_INDEX_MAX && image->term >= 1 && image->term <= leader_term &&
-           image->conf_index >= 1 && image->conf_index <= image->index;
+    return codec_term_valid(r, leader_term) && snapshot->index >= 1 &&
+           snapshot->index <= REPLICA_INDEX_MAX && snapshot->term >= 1 &&
+           snapshot->term <= leader_term && snapshot->conf_index >= 1 &&
+           snapshot->conf_index <= snapshot->index;
 }
 
 static void
-image_answer(struct replica *r, uint64_t to, const struct raft_append_entries_result *answer)
+snapshot_respond(struct replica *r, uint64_t to, const struct raft_append_entries_result *response)
 {
     struct raft_message m = {
         .type = RAFT_APPEND_ENTRIES_RESULT,
         .server_id = to,
-        .append_entries_result = *answer,
+        .append_entries_result = *response,
     };
     codec_send(r, &m);
 }
@@ -229,26 +233,26 @@ bool replica_receive_image(struct replica *r,
                            uint64_t now_ns,
                            uint64_t from,
                            uint64_t leader_term,
-                           const struct replica_image *image)
+                           const struct replica_image *snapshot)
 {
-    struct raft_append_entries_result answer;
+    struct raft_append_entries_result response;
     const char *why = NULL;
     struct raft_message m = {.type = RAFT_INSTALL_SNAPSHOT, .server_id = from};
     struct raft_event event = {.type = RAFT_RECEIVE, .receive = {&m}};
     replica_enter(r, now_ns);
     if (r->stopped || r->rebuild_wanted || from == 0 || from == r->config.id)
         return false;
-    if (!image_valid(r, image, leader_term) ||
-        codec_configuration_decode(image->conf, &m.install_snapshot.conf) != 0) {
+    if (!snapshot_valid(r, snapshot, leader_term) ||
+        codec_configuration_decode(snapshot->conf, &m.install_snapshot.conf) != 0) {
         replica_log_line(r, LOG_LEVEL_WARN, "impossible image dropped", "peer=%llu",
                          (unsigned long long)from);
         return false;
     }
-    enum guard_verdict verdict = guard_image(r, from, leader_term, image, &answer, &why);
+    enum guard_verdict verdict = guard_image(r, from, leader_term, snapshot, &response, &why);
     if (verdict != GUARD_PASS) {
         raft_configuration_close(&m.install_snapshot.conf);
-        if (verdict == GUARD_ANSWER)
-            image_answer(r, from, &answer);
+        if (verdict == GUARD_RESPOND)
+            snapshot_respond(r, from, &response);
         else
             replica_log_line(r, LOG_LEVEL_INFO, "image dropped", "peer=%llu why=\"%s\"",
                              (unsigned long long)from, why);
@@ -256,9 +260,9 @@ bool replica_receive_image(struct replica *r,
     }
     m.server_address = codec_address(r, from);
     m.install_snapshot.term = leader_term;
-    m.install_snapshot.last_index = image->index;
-    m.install_snapshot.last_term = image->term;
-    m.install_snapshot.conf_index = image->conf_index;
+    m.install_snapshot.last_index = snapshot->index;
+    m.install_snapshot.last_term = snapshot->term;
+    m.install_snapshot.conf_index = snapshot->conf_index;
     m.install_snapshot.data.base = raft_malloc(1); /* Placeholder; the driver holds the data. */
     m.install_snapshot.data.len = 1;
     (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
@@ -280,13 +284,13 @@ void image_accepted(struct replica *r, const struct raft_update *u)
         return;
     }
     codec_configuration_encode(&r->install.configuration, &conf);
-    struct replica_image image = {
+    struct replica_image snapshot = {
         .index = r->install.index,
         .term = r->install.term,
         .conf_index = r->install.configuration_index,
         .conf = bytes_of(conf.data, conf.size),
     };
-    r->io->install_image(r->io_arg, &image);
+    r->io->install_image(r->io_arg, &snapshot);
     buf_deinit(&conf);
 }
 
@@ -323,20 +327,20 @@ void replica_image_installed(struct replica *r, uint64_t now_ns, struct lock_tab
         read_applied(r);
 }
 
-void image_flush(struct replica *r)
+void snapshot_flush(struct replica *r)
 {
     if (snapshot_due(r))
         snapshot_take(r);
 }
 
-uint64_t image_wake_ns(const struct replica *r)
+uint64_t snapshot_wake_ns(const struct replica *r)
 {
     return r->snapshot_wanted && r->taking_index == 0 && r->snapshot_retry_ns > r->now_ns
                ? r->snapshot_retry_ns
                : UINT64_MAX;
 }
 
-void image_free(struct replica *r)
+void snapshot_state_free(struct replica *r)
 {
     if (r->installing)
         raft_configuration_close(&r->install.configuration);

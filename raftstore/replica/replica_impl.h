@@ -38,19 +38,19 @@
 #define REPLICA_DIGEST_EVERY   256u                /* Entries between two digests. */
 #define REPLICA_DIGESTS        64u                 /* Recent digests kept. */
 /* Longest batching delay for an acquire that must wait anyway. */
-#define REPLICA_PATIENT_NS    UINT64_C(1000000)
-#define REPLICA_APPLY_NS      (10u * UINT64_C(1000000)) /* Longest apply delay on a follower. */
-#define REPLICA_APPLY_ENTRIES 64u   /* Backlog at which a follower stops delaying. */
-#define REPLICA_APPLY_WORK    4096u /* Commands plus effects in one turn; see is_turn_spent(). */
-#define REPLICA_DIGEST_NS     (500u * UINT64_C(1000000))
-#define REPLICA_DISPUTE_NS    (3 * UINT64_C(1000000000))
-#define REPLICA_IMAGE_SEND_NS (300 * UINT64_C(1000000000)) /* Timeout for sending a snapshot. */
+#define REPLICA_DEFER_NS         UINT64_C(1000000)
+#define REPLICA_APPLY_NS         (10u * UINT64_C(1000000)) /* Longest apply delay on a follower. */
+#define REPLICA_APPLY_ENTRIES    64u   /* Backlog at which a follower stops delaying. */
+#define REPLICA_APPLY_WORK       4096u /* Commands plus effects in one turn; see is_turn_spent(). */
+#define REPLICA_DIGEST_NS        (500u * UINT64_C(1000000))
+#define REPLICA_DISPUTE_NS       (3 * UINT64_C(1000000000))
+#define REPLICA_SNAPSHOT_SEND_NS (300 * UINT64_C(1000000000)) /* Timeout for sending a snapshot. */
 /* Timeout for installing a delivered snapshot. */
-#define REPLICA_IMAGE_LOAD_NS (10 * UINT64_C(1000000000))
+#define REPLICA_SNAPSHOT_LOAD_NS (10 * UINT64_C(1000000000))
 /* Rejections are ignored this long after delivery. */
-#define REPLICA_IMAGE_GRACE_NS (1 * UINT64_C(1000000000))
+#define REPLICA_SNAPSHOT_GRACE_NS (1 * UINT64_C(1000000000))
 /* Retry delay after a failed transfer. */
-#define REPLICA_IMAGE_AGAIN_NS (200 * UINT64_C(1000000))
+#define REPLICA_SNAPSHOT_RESEND_NS (200 * UINT64_C(1000000))
 /* Timeout for a new voter to acknowledge its promotion. */
 #define REPLICA_INFORM_NS         (10 * UINT64_C(1000000000))
 #define REPLICA_SNAPSHOT_RETRY_NS (1000 * UINT64_C(1000000))
@@ -75,7 +75,7 @@ struct queued_command {
     uint64_t stamp_ns; /* Cluster time of its arrival. */
     size_t size_bytes; /* Size of the command's data in queue_bytes, which has the same order. */
     bool own;          /* Internal command, such as a tick; no result is reported. */
-    bool patient;      /* An acquire that will wait for the lock anyway, so it can be delayed. */
+    bool deferrable;   /* An acquire that will wait for the lock anyway, so it can be delayed. */
 };
 
 /* An entry that was proposed and is not yet applied. */
@@ -123,14 +123,14 @@ struct digest_mark {
 /* State kept for another node. */
 struct peer {
     uint64_t id;
-    uint64_t heard_ns;           /* Leader: time of the last response in this term; 0 = never. */
-    uint64_t commit_sent;        /* Leader: commit index last sent in AppendEntries. */
-    uint64_t image_index;        /* Index of the snapshot in flight to the peer; 0 = none. */
-    uint64_t image_until_ns;     /* Deadline after which that snapshot counts as lost. */
-    uint64_t image_delivered_ns; /* Delivery time of the snapshot; 0 = not yet. */
-    struct digest_mark digest;   /* Last digest the peer reported; index 0 = none. */
+    uint64_t heard_ns;    /* Leader: time of the last response in this term; 0 = never. */
+    uint64_t commit_sent; /* Leader: commit index last sent in AppendEntries. */
+    uint64_t inflight_snapshot_index; /* Index of the snapshot in flight to the peer; 0 = none. */
+    uint64_t image_until_ns;          /* Deadline after which that snapshot counts as lost. */
+    uint64_t snapshot_delivered_ns;   /* Delivery time of the snapshot; 0 = not yet. */
+    struct digest_mark digest;        /* Last digest the peer reported; index 0 = none. */
     bool connected;
-    bool founds;      /* The peer requested a vote with only the bootstrap entry in its log. */
+    bool is_blank;    /* The peer requested a vote with only the bootstrap entry in its log. */
     bool level_known; /* The peer is connected and has reported level_held and level. */
     bool level_held;
     uint32_t level;
@@ -223,17 +223,18 @@ struct replica {
     size_t queue_head, n_queue, n_queue_alloc; /* Ring buffer indexes for `queue`. */
     struct buf queue_bytes;
     size_t queue_bytes_head;
-    size_t n_patient;        /* Number of queued commands that can be delayed. */
-    uint64_t patient_due_ns; /* End of the batching delay for those commands. */
+    size_t n_deferrable;     /* Number of queued commands that can be delayed. */
+    uint64_t defer_until_ns; /* End of the batching delay for those commands. */
     struct inflight_entry *inflight;
     size_t inflight_head, n_inflight, n_inflight_alloc; /* Ring buffer indexes for `inflight`. */
 
     /* Reads. */
-    struct read_list reads_new, reads_waiting, reads_asked;
+    struct read_list reads_new, reads_waiting, reads_forwarded;
     struct read_round rounds[2];
-    uint64_t asked_nonce, asked_leader, asked_ns; /* ReadIndex request in flight; nonce 0 = none. */
-    uint64_t asked_first_ns;                      /* Time of the request's first transmission. */
-    uint64_t ask_again_ns;
+    uint64_t asked_nonce, forward_leader,
+        forward_sent_ns;       /* ReadIndex request in flight; nonce 0 = none. */
+    uint64_t forward_first_ns; /* Time of the request's first transmission. */
+    uint64_t forward_retry_ns;
 
     /* Membership. */
     struct admin admin;
@@ -262,7 +263,7 @@ struct replica {
     struct digest_mark digests[REPLICA_DIGESTS];
     struct digest_mark dispute; /* A peer's digest that differs from the local one. */
     /* Start of the mismatch (0 = none), and its last broadcast. */
-    uint64_t dispute_since_ns, dispute_told_ns;
+    uint64_t dispute_since_ns, dispute_sent_ns;
     uint64_t digest_newest, digest_sent, digest_sent_ns;
 
     uint64_t n_entries, n_commands, n_reads, n_rounds, n_elections, n_dropped;
@@ -368,19 +369,19 @@ void outbox_free(struct replica *r);
 
 /* replica_guard.c */
 enum guard_verdict {
-    GUARD_PASS,   /* Pass the message to libraft, possibly rewritten. */
-    GUARD_DROP,   /* Drop the message. */
-    GUARD_ANSWER, /* Drop the message and send the prepared response. */
+    GUARD_PASS,    /* Pass the message to libraft, possibly rewritten. */
+    GUARD_DROP,    /* Drop the message. */
+    GUARD_RESPOND, /* Drop the message and send the prepared response. */
 };
 enum guard_verdict guard_message(struct replica *r,
                                  struct raft_message *m,
-                                 struct raft_append_entries_result *ret_answer,
+                                 struct raft_append_entries_result *ret_response,
                                  const char **ret_why);
 enum guard_verdict guard_image(struct replica *r,
                                uint64_t from,
                                uint64_t leader_term,
-                               const struct replica_image *image,
-                               struct raft_append_entries_result *ret_answer,
+                               const struct replica_image *snapshot,
+                               struct raft_append_entries_result *ret_response,
                                const char **ret_why);
 /* Return true if libraft's configuration matches the newest one in the log. */
 bool guard_configuration(struct replica *r);
@@ -425,10 +426,10 @@ void member_role_changed(struct replica *r);
 /* replica_bootstrap.c */
 
 /* Return true if this node is blank and still waits for other initial members. */
-bool found_waits(const struct replica *r);
+bool bootstrap_is_waiting(const struct replica *r);
 
 /* Record a vote request during bootstrap. Return: false if the vote must be withheld for now. */
-bool found_asked(struct replica *r, uint64_t from, const struct raft_request_vote *m);
+bool bootstrap_on_vote_request(struct replica *r, uint64_t from, const struct raft_request_vote *m);
 
 /* replica_level.c */
 void level_leader_begin(struct replica *r);
@@ -439,19 +440,21 @@ void level_flush(struct replica *r);
 uint64_t level_wake_ns(const struct replica *r);
 
 /* replica_image.c */
-void image_send(struct replica *r, const struct raft_message *m);
+void snapshot_send(struct replica *r, const struct raft_message *m);
 void image_accepted(struct replica *r, const struct raft_update *u);
-void image_flush(struct replica *r);
-uint64_t image_wake_ns(const struct replica *r);
+void snapshot_flush(struct replica *r);
+uint64_t snapshot_wake_ns(const struct replica *r);
 /* Update the snapshot transfer state from a follower's response in the current term. */
-void image_result(struct replica *r, uint64_t from, const struct raft_append_entries_result *m);
-void image_leader_begin(struct replica *r);
-bool image_is_inflight(struct replica *r, uint64_t to);
-void image_free(struct replica *r);
+void snapshot_on_append_result(struct replica *r,
+                               uint64_t from,
+                               const struct raft_append_entries_result *m);
+void snapshot_leader_begin(struct replica *r);
+bool snapshot_is_inflight(struct replica *r, uint64_t to);
+void snapshot_state_free(struct replica *r);
 
 /* replica_digest.c */
 void digest_applied(struct replica *r);
 void digest_flush(struct replica *r);
-void digest_heard(struct replica *r, uint64_t from, const Hf__Digest *m);
+void digest_receive(struct replica *r, uint64_t from, const Hf__Digest *m);
 
 #endif

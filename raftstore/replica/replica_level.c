@@ -33,19 +33,19 @@ static uint32_t level_common(const struct replica *r)
 void replica_member_level(struct replica *r,
                           uint64_t now_ns,
                           uint64_t id,
-                          const struct replica_member_level *told)
+                          const struct replica_member_level *reported)
 {
     replica_enter(r, now_ns);
     if (id == r->config.id) {
-        r->level_held = told->held;
+        r->level_held = reported->held;
         return;
     }
     struct peer *p = replica_member(r, id) != NULL ? replica_peer(r, id) : NULL;
     if (p == NULL)
         return;
-    p->level_known = told->known;
-    p->level = told->newest;
-    p->level_held = told->held;
+    p->level_known = reported->known;
+    p->level = reported->newest;
+    p->level_held = reported->held;
 }
 
 static uint64_t level_wait_ns(const struct replica *r)

@@ -415,17 +415,17 @@ static void catch_up_flush(struct replica *r)
  * busy host can miss. Commands queued during an attempt are proposed before the retry. */
 static void transfer_flush(struct replica *r)
 {
-    uint64_t patience_ns = 4 * (uint64_t)replica_election_ms(r) * 1000000;
-    bool patient = r->now_ns <= r->admin.since_ns + patience_ns;
+    uint64_t timeout_ns = 4 * (uint64_t)replica_election_ms(r) * 1000000;
+    bool in_time = r->now_ns <= r->admin.since_ns + timeout_ns;
     if (r->state == RAFT_LEADER && r->term == r->admin.term) {
         if (raft_transferee(&r->core) == 0 &&
-            !(patient && member_is_live(r, r->admin.id) && transfer_try(r)))
+            !(in_time && member_is_live(r, r->admin.id) && transfer_try(r)))
             admin_end(r, REPLICA_REFUSED, "the node did not take over in time");
     } else if (r->leader_id != 0 && r->leader_id != r->config.id) {
         bool taken = r->leader_id == r->admin.id;
         admin_end(r, taken ? REPLICA_OK : REPLICA_REFUSED,
                   taken ? "done" : "another node became leader");
-    } else if (!patient) {
+    } else if (!in_time) {
         admin_end(r, REPLICA_UNKNOWN, "no leader is known");
     }
 }

@@ -70,7 +70,7 @@ static void queue_grow(struct replica *r)
 
 /* Return true for a blocking acquire of a lock that another owner holds exclusively. The request
  * will wait anyway, so proposing it can be delayed. */
-static bool is_patient(const struct replica *r, struct bytes command)
+static bool is_deferrable(const struct replica *r, struct bytes command)
 {
     const uint8_t *p = command.data;
     struct lock_command c;
@@ -87,15 +87,15 @@ static void queue_add(struct replica *r, uint64_t request_id, struct bytes comma
 {
     if (r->n_queue == r->n_queue_alloc)
         queue_grow(r);
-    bool patient = !own && is_patient(r, command);
-    if (patient && r->n_patient++ == 0)
-        r->patient_due_ns = r->now_ns + REPLICA_PATIENT_NS;
+    bool deferrable = !own && is_deferrable(r, command);
+    if (deferrable && r->n_deferrable++ == 0)
+        r->defer_until_ns = r->now_ns + REPLICA_DEFER_NS;
     *queue_at(r, r->n_queue++) = (struct queued_command){
         .request_id = request_id,
         .stamp_ns = propose_stamp(r),
         .size_bytes = command.size,
         .own = own,
-        .patient = patient,
+        .deferrable = deferrable,
     };
     buf_add(&r->queue_bytes, command.data, command.size);
 }
@@ -104,7 +104,7 @@ static void queue_drop(struct replica *r, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         r->queue_bytes_head += queue_at(r, i)->size_bytes;
-        r->n_patient -= queue_at(r, i)->patient;
+        r->n_deferrable -= queue_at(r, i)->deferrable;
     }
     r->queue_head = (r->queue_head + n) & (r->n_queue_alloc - 1);
     r->n_queue -= n;
@@ -346,9 +346,9 @@ void propose_add_own(struct replica *r, struct bytes command)
 
 /* Return true if all queued commands can be delayed. Proposing them now could occupy the disks just
  * as the holder releases the lock, and the handoff would wait for two writes. */
-static bool may_gather(const struct replica *r)
+static bool may_defer(const struct replica *r)
 {
-    return r->n_queue > 0 && r->n_patient == r->n_queue && r->now_ns < r->patient_due_ns;
+    return r->n_queue > 0 && r->n_deferrable == r->n_queue && r->now_ns < r->defer_until_ns;
 }
 
 void propose_flush(struct replica *r)
@@ -360,7 +360,7 @@ void propose_flush(struct replica *r)
         !(propose_term_start(r) && propose_first_level(r)))
         return;
     while (r->n_queue > 0 && r->n_inflight < r->config.entries_inflight_max &&
-           propose_possible(r) && !may_gather(r)) {
+           propose_possible(r) && !may_defer(r)) {
         if (!propose_queued(r))
             return;
     }
@@ -371,8 +371,8 @@ uint64_t propose_wake_ns(const struct replica *r)
     uint64_t deadline_ns;
     if (r->state != RAFT_LEADER)
         return UINT64_MAX;
-    if (may_gather(r))
-        return r->patient_due_ns;
+    if (may_defer(r))
+        return r->defer_until_ns;
     deadline_ns = tick_due_ns(r);
     if (deadline_ns == LOCK_DEADLINE_NEVER)
         return UINT64_MAX;
@@ -391,7 +391,7 @@ void propose_leader_begin(struct replica *r)
     r->elected_at_ns = r->now_ns;
     r->term_start_wanted = true;
     r->timeout_fired_ns = r->now_ns;
-    image_leader_begin(r);
+    snapshot_leader_begin(r);
     level_leader_begin(r);
 }
 

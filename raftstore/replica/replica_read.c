@@ -32,12 +32,12 @@ static void reads_move(struct read_list *to, struct read_list *from)
 
 size_t read_total(const struct replica *r)
 {
-    return r->reads_new.n + r->reads_waiting.n + r->reads_asked.n + r->rounds[0].reads.n +
+    return r->reads_new.n + r->reads_waiting.n + r->reads_forwarded.n + r->rounds[0].reads.n +
            r->rounds[1].reads.n;
 }
 
 static void
-read_answer_follower(struct replica *r, uint64_t to, uint64_t nonce, uint64_t index, bool ok)
+read_respond_to_follower(struct replica *r, uint64_t to, uint64_t nonce, uint64_t index, bool ok)
 {
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
     Hf__ReadIndexResult m = HF__READ_INDEX_RESULT__INIT;
@@ -77,7 +77,7 @@ static void read_end(struct replica *r, const struct read *read, enum replica_st
     if (read->from == 0) {
         r->io->read_done(r->io_arg, read->id, status);
     } else {
-        read_answer_follower(r, read->from, read->id, read->index, status == REPLICA_OK);
+        read_respond_to_follower(r, read->from, read->id, read->index, status == REPLICA_OK);
         if (status == REPLICA_OK)
             read_hint_commit(r, read->from);
     }
@@ -236,7 +236,7 @@ void read_index(struct replica *r, uint64_t from, const Hf__ReadIndex *m)
         .deadline_ns = r->now_ns + (uint64_t)replica_election_ms(r) * 1000000,
     };
     if (!replica_is_leader(r) || !r->ready || read_total(r) >= REPLICA_READS_MAX) {
-        read_answer_follower(r, from, m->nonce, 0, false);
+        read_respond_to_follower(r, from, m->nonce, 0, false);
         return;
     }
     reads_add(&r->reads_new, &read);
@@ -249,59 +249,59 @@ static uint64_t read_step_ns(const struct replica *r)
     return (uint64_t)r->config.heartbeat_ms * 1000000;
 }
 
-static void ask_abort(struct replica *r)
+static void forward_abort(struct replica *r)
 {
     r->asked_nonce = 0;
-    reads_move(&r->reads_new, &r->reads_asked);
+    reads_move(&r->reads_new, &r->reads_forwarded);
 }
 
-static void ask_send(struct replica *r)
+static void forward_send(struct replica *r)
 {
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
     Hf__ReadIndex m = HF__READ_INDEX__INIT;
-    r->asked_ns = r->now_ns;
+    r->forward_sent_ns = r->now_ns;
     m.nonce = r->asked_nonce;
     frame.body_case = HF__PEER_FRAME__BODY_READ_INDEX;
     frame.read_index = &m;
     outbox_send(r, r->leader_id, &frame);
 }
 
-static void ask_begin(struct replica *r)
+static void forward_begin(struct replica *r)
 {
-    reads_move(&r->reads_asked, &r->reads_new);
+    reads_move(&r->reads_forwarded, &r->reads_new);
     r->asked_nonce = ++r->nonce;
-    r->asked_leader = r->leader_id;
-    r->asked_first_ns = r->now_ns;
+    r->forward_leader = r->leader_id;
+    r->forward_first_ns = r->now_ns;
     r->n_rounds++;
-    ask_send(r);
+    forward_send(r);
 }
 
 void read_index_result(struct replica *r, uint64_t from, const Hf__ReadIndexResult *m)
 {
-    if (r->asked_nonce == 0 || m->nonce != r->asked_nonce || from != r->asked_leader ||
+    if (r->asked_nonce == 0 || m->nonce != r->asked_nonce || from != r->forward_leader ||
         m->index > REPLICA_INDEX_MAX)
         return;
     if (!m->ok) {
-        ask_abort(r);
-        r->ask_again_ns = r->now_ns + read_step_ns(r);
+        forward_abort(r);
+        r->forward_retry_ns = r->now_ns + read_step_ns(r);
         return;
     }
     r->asked_nonce = 0;
-    buckets_add(&r->figures.read_round, r->now_ns - r->asked_first_ns);
-    reads_confirm(r, &r->reads_asked, m->index);
+    buckets_add(&r->figures.read_round, r->now_ns - r->forward_first_ns);
+    reads_confirm(r, &r->reads_forwarded, m->index);
 }
 
 /* Send or retry the ReadIndex request. A retry reuses the nonce, so a slow response to the first
  * attempt is still accepted. */
-static void ask_flush(struct replica *r)
+static void forward_flush(struct replica *r)
 {
-    if (r->asked_nonce != 0 && (r->asked_leader != r->leader_id || r->reads_asked.n == 0))
-        ask_abort(r);
-    if (r->asked_nonce != 0 && r->now_ns >= r->asked_ns + 4 * read_step_ns(r))
-        ask_send(r);
+    if (r->asked_nonce != 0 && (r->forward_leader != r->leader_id || r->reads_forwarded.n == 0))
+        forward_abort(r);
+    if (r->asked_nonce != 0 && r->now_ns >= r->forward_sent_ns + 4 * read_step_ns(r))
+        forward_send(r);
     if (r->asked_nonce == 0 && r->reads_new.n > 0 && r->leader_id != 0 &&
-        r->leader_id != r->config.id && r->now_ns >= r->ask_again_ns)
-        ask_begin(r);
+        r->leader_id != r->config.id && r->now_ns >= r->forward_retry_ns)
+        forward_begin(r);
 }
 
 /* ---- Entry points ------------------------------------------------------------------------ */
@@ -327,7 +327,7 @@ void read_role_changed(struct replica *r)
     size_t kept = 0;
     round_abort(r, &r->rounds[0]);
     round_abort(r, &r->rounds[1]);
-    ask_abort(r);
+    forward_abort(r);
     if (r->state == RAFT_LEADER)
         return;
     for (size_t i = 0; i < r->reads_new.n; i++) {
@@ -355,7 +355,7 @@ void read_flush(struct replica *r)
 {
     reads_expire(r, &r->reads_new);
     reads_expire(r, &r->reads_waiting);
-    reads_expire(r, &r->reads_asked);
+    reads_expire(r, &r->reads_forwarded);
     reads_expire(r, &r->rounds[0].reads);
     reads_expire(r, &r->rounds[1].reads);
     for (unsigned i = 0; i < 2; i++) {
@@ -365,7 +365,7 @@ void read_flush(struct replica *r)
     if (r->state == RAFT_LEADER)
         read_leader_flush(r);
     else
-        ask_flush(r);
+        forward_flush(r);
 }
 
 static uint64_t earlier(uint64_t a, uint64_t b)
@@ -376,7 +376,7 @@ static uint64_t earlier(uint64_t a, uint64_t b)
 uint64_t read_wake_ns(const struct replica *r)
 {
     uint64_t at = UINT64_MAX;
-    const struct read_list *lists[] = {&r->reads_new, &r->reads_waiting, &r->reads_asked,
+    const struct read_list *lists[] = {&r->reads_new, &r->reads_waiting, &r->reads_forwarded,
                                        &r->rounds[0].reads, &r->rounds[1].reads};
     for (unsigned i = 0; i < 5; i++) {
         if (lists[i]->n > 0)
@@ -387,9 +387,9 @@ uint64_t read_wake_ns(const struct replica *r)
             at = earlier(at, r->rounds[i].sent_ns + 2 * read_step_ns(r));
     }
     if (r->asked_nonce != 0)
-        at = earlier(at, r->asked_ns + 4 * read_step_ns(r));
+        at = earlier(at, r->forward_sent_ns + 4 * read_step_ns(r));
     else if (r->reads_new.n > 0 && r->state != RAFT_LEADER && r->leader_id != 0)
-        at = earlier(at, r->ask_again_ns);
+        at = earlier(at, r->forward_retry_ns);
     return at;
 }
 
@@ -397,7 +397,7 @@ void read_free(struct replica *r)
 {
     free(r->reads_new.list);
     free(r->reads_waiting.list);
-    free(r->reads_asked.list);
+    free(r->reads_forwarded.list);
     free(r->rounds[0].reads.list);
     free(r->rounds[1].reads.list);
 }

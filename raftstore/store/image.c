@@ -78,7 +78,7 @@ struct writer {
     int version; /* Format version being written. */
     struct image_meta meta;
     struct image_cursor cursors[IMAGE_TABLES];
-    char *sentence;
+    char *message;
 };
 
 static int write_row(void *arg, const struct lock_row *row)
@@ -89,20 +89,20 @@ static int write_row(void *arg, const struct lock_row *row)
         return 0;
     }
     if (w->stop != NULL && atomic_load_explicit(w->stop, memory_order_relaxed))
-        return fail_with(-ECANCELED, w->path, "given up", &w->sentence);
+        return fail_with(-ECANCELED, w->path, "given up", &w->message);
     unsigned i = 0;
     while (image_tables[i].type != row->type)
         i++;
     /* The cast is safe: a writing cursor does not modify the row. */
     image_row(&w->cursors[i], &image_tables[i], (struct lock_row *)(uintptr_t)row);
-    return sql_run(w->cursors[i].stmt, w->path, "can't be written", &w->sentence);
+    return sql_run(w->cursors[i].stmt, w->path, "can't be written", &w->message);
 }
 
 static int write_meta(struct writer *w)
 {
     SQL_STMT *stmt = NULL;
-    int error = sql_prepare(w->db, w->path, "INSERT INTO meta(key, value) VALUES(?,?)", &stmt,
-                            &w->sentence);
+    int error =
+        sql_prepare(w->db, w->path, "INSERT INTO meta(key, value) VALUES(?,?)", &stmt, &w->message);
     if (error != 0)
         return error;
     struct image_meta_value values[IMAGE_META_VALUES_MAX];
@@ -110,19 +110,19 @@ static int write_meta(struct writer *w)
     for (unsigned i = 0; i < n_values && error == 0; i++) {
         (void)sqlite3_bind_text(stmt, 1, values[i].key, -1, SQLITE_STATIC);
         (void)sql_bind_u64(stmt, 2, *values[i].value);
-        error = sql_run(stmt, w->path, "can't be written", &w->sentence);
+        error = sql_run(stmt, w->path, "can't be written", &w->message);
     }
     if (error == 0) {
         const struct bytes *conf = &w->meta.image.conf;
         (void)sqlite3_bind_text(stmt, 1, "raft_conf", -1, SQLITE_STATIC);
         (void)sqlite3_bind_blob64(stmt, 2, conf->size > 0 ? conf->data : "", conf->size,
                                   SQLITE_STATIC);
-        error = sql_run(stmt, w->path, "can't be written", &w->sentence);
+        error = sql_run(stmt, w->path, "can't be written", &w->message);
     }
     if (error == 0) {
         (void)sqlite3_bind_text(stmt, 1, "checksum", -1, SQLITE_STATIC);
         (void)sql_bind_u64(stmt, 2, image_meta_sum(&w->meta, w->version));
-        error = sql_run(stmt, w->path, "can't be written", &w->sentence);
+        error = sql_run(stmt, w->path, "can't be written", &w->message);
     }
     return error;
 }
@@ -134,13 +134,13 @@ static int make_tables(struct writer *w)
                "PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF; PRAGMA locking_mode=EXCLUSIVE;"
                "PRAGMA cache_size=-4096; PRAGMA temp_store=MEMORY; PRAGMA application_id=%d;"
                "PRAGMA user_version=%d; BEGIN; CREATE TABLE meta(key TEXT, value);",
-               IMAGE_APPLICATION_ID, w->version);
+               SNAPSHOT_APPLICATION_ID, w->version);
     for (unsigned i = 0; i < image_n_tables(w->version); i++)
         buf_printf(&sql, "CREATE TABLE %s(%s%s%s);", image_tables[i].name, image_tables[i].columns,
                    w->version >= 6 ? image_tables[i].columns_6 : "",
                    w->version >= 7 ? image_tables[i].columns_7 : "");
     buf_add(&sql, "", 1);
-    int error = sql_exec(w->db, w->path, (const char *)sql.data, &w->sentence);
+    int error = sql_exec(w->db, w->path, (const char *)sql.data, &w->message);
     for (unsigned i = 0; i < image_n_tables(w->version) && error == 0; i++) {
         sql.size = 0;
         buf_printf(&sql, "INSERT INTO %s VALUES(?", image_tables[i].name);
@@ -148,7 +148,7 @@ static int make_tables(struct writer *w)
             buf_printf(&sql, ",?");
         buf_add(&sql, ")", 2);
         error =
-            sql_prepare(w->db, w->path, (const char *)sql.data, &w->cursors[i].stmt, &w->sentence);
+            sql_prepare(w->db, w->path, (const char *)sql.data, &w->cursors[i].stmt, &w->message);
     }
     buf_deinit(&sql);
     return error;
@@ -181,52 +181,52 @@ static int write_database(struct writer *w, const struct lock_table *table, int6
         error = write_meta(w);
     if (error == 0)
         error = sql_exec(w->db, w->path,
-                         "CREATE INDEX lock_expires_at ON lock(expires_at); COMMIT;", &w->sentence);
+                         "CREATE INDEX lock_expires_at ON lock(expires_at); COMMIT;", &w->message);
     return error;
 }
 
-int image_write_until(const char *path,
-                      const struct lock_table *table,
-                      const struct replica_image *image,
-                      int64_t wall_offset_ns,
-                      const atomic_bool *stop,
-                      char **ret_message)
+int snapshot_file_write_until(const char *path,
+                              const struct lock_table *table,
+                              const struct replica_image *snapshot,
+                              int64_t wall_offset_ns,
+                              const atomic_bool *stop,
+                              char **ret_message)
 {
-    struct writer w = {.path = path, .stop = stop, .meta.image = *image};
-    int error = files_remove_database(path, &w.sentence);
+    struct writer w = {.path = path, .stop = stop, .meta.image = *snapshot};
+    int error = files_remove_database(path, &w.message);
     if (error == 0)
-        error = sql_open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &w.db, &w.sentence);
+        error = sql_open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &w.db, &w.message);
     if (error == 0)
         error = write_database(&w, table, wall_offset_ns);
     int rc = sqlite3_close(w.db);
     if (error == 0 && rc != SQLITE_OK)
-        error = sql_fail(NULL, rc, path, "can't be closed", &w.sentence);
+        error = sql_fail(NULL, rc, path, "can't be closed", &w.message);
     if (error == 0)
-        error = files_sync(path, &w.sentence);
+        error = files_sync(path, &w.message);
     if (error != 0) {
         char *ignored = NULL; /* Report only the first error. */
         (void)files_remove_database(path, &ignored);
         free(ignored);
-        *ret_message = w.sentence;
+        *ret_message = w.message;
     }
     return error;
 }
 
 int image_write(const char *path,
                 const struct lock_table *table,
-                const struct replica_image *image,
+                const struct replica_image *snapshot,
                 int64_t wall_offset_ns,
                 char **ret_message)
 {
-    return image_write_until(path, table, image, wall_offset_ns, NULL, ret_message);
+    return snapshot_file_write_until(path, table, snapshot, wall_offset_ns, NULL, ret_message);
 }
 
 int image_write_bytes(const struct lock_table *table,
-                      const struct replica_image *image,
+                      const struct replica_image *snapshot,
                       struct bytes *ret_bytes)
 {
-    struct writer w = {.path = ":memory:", .meta.image = *image};
-    int error = sql_open(w.path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &w.db, &w.sentence);
+    struct writer w = {.path = ":memory:", .meta.image = *snapshot};
+    int error = sql_open(w.path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &w.db, &w.message);
     if (error == 0)
         error = write_database(&w, table, 0);
     sqlite3_int64 size = 0;
@@ -237,6 +237,6 @@ int image_write_bytes(const struct lock_table *table,
         *ret_bytes = bytes_of(xmemdup(data, (size_t)size), (size_t)size);
     sqlite3_free(data);
     (void)sqlite3_close(w.db); /* The contents have been copied. */
-    free(w.sentence);
+    free(w.message);
     return error;
 }

@@ -17,8 +17,8 @@
  * from `wall_offset_ns`; state is restored from the columns in cluster time. meta stores each
  * table's row count and checksum. Reading verifies these, PRAGMA quick_check and the lock table's
  * digest. All functions block: call them from a worker thread. */
-#ifndef HOLDFAST_STORE_IMAGE_H
-#define HOLDFAST_STORE_IMAGE_H
+#ifndef HOLDFAST_STORE_SNAPSHOT_FILE_H
+#define HOLDFAST_STORE_SNAPSHOT_FILE_H
 
 #include "raftstore/lock/lock.h"
 #include "raftstore/replica/replica.h"
@@ -33,7 +33,7 @@
  * Return: 0 or a negative errno. */
 int image_write(const char *path,
                 const struct lock_table *table,
-                const struct replica_image *image,
+                const struct replica_image *snapshot,
                 int64_t wall_offset_ns,
                 char **ret_message);
 
@@ -42,20 +42,20 @@ int image_write(const char *path,
  * Return: 0; -EBADMSG if the file is corrupt or has a newer format; another negative errno. */
 int image_read(const char *path,
                struct lock_table **ret_table,
-               struct replica_image *ret_image,
+               struct replica_image *ret_snapshot,
                char **ret_message);
 
 /* Verify a whole snapshot file, and that it has the expected index, term and configuration.
  * Return: 0; -EBADMSG if it is corrupt or does not match; another negative errno. On failure
  * *ret_message is a malloc()ed error message. */
-int image_check(const char *path, const struct replica_image *told, char **ret_message);
+int image_check(const char *path, const struct replica_image *expected, char **ret_message);
 
 /* In-memory variants of image_write() and image_read(). The caller frees the results. */
 int image_write_bytes(const struct lock_table *table,
-                      const struct replica_image *image,
+                      const struct replica_image *snapshot,
                       struct bytes *ret_bytes);
 int image_read_bytes(struct bytes in,
                      struct lock_table **ret_table,
-                     struct replica_image *ret_image);
+                     struct replica_image *ret_snapshot);
 
 #endif

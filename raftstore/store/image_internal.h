@@ -1,13 +1,13 @@
 /* Internal definitions shared by the snapshot file writer and reader. */
-#ifndef HOLDFAST_STORE_IMAGE_INTERNAL_H
-#define HOLDFAST_STORE_IMAGE_INTERNAL_H
+#ifndef HOLDFAST_STORE_SNAPSHOT_FILE_INTERNAL_H
+#define HOLDFAST_STORE_SNAPSHOT_FILE_INTERNAL_H
 
 #include "raftstore/store/image.h"
 #include "raftstore/store/image_rows.h"
 
 #include <stdatomic.h>
 
-#define IMAGE_APPLICATION_ID 0x4866496d /* "HfIm". */
+#define SNAPSHOT_APPLICATION_ID 0x4866496d /* "HfIm". */
 
 /* Maximum number of numeric key-value rows in the meta table; image_meta_values() defines their
  * order. */
@@ -35,17 +35,17 @@ unsigned image_meta_values(struct image_meta *m,
 uint64_t image_meta_sum(struct image_meta *m, int version);
 
 /* Like image_write(), but fails with -ECANCELED once *stop is true. `stop` may be NULL. */
-int image_write_until(const char *path,
-                      const struct lock_table *table,
-                      const struct replica_image *image,
-                      int64_t wall_offset_ns,
-                      const atomic_bool *stop,
-                      char **ret_message);
+int snapshot_file_write_until(const char *path,
+                              const struct lock_table *table,
+                              const struct replica_image *snapshot,
+                              int64_t wall_offset_ns,
+                              const atomic_bool *stop,
+                              char **ret_message);
 
 /* image_read_bytes() that fails with -ECANCELED when *stop becomes true; NULL = never. */
-int image_read_bytes_until(struct bytes in,
-                           const atomic_bool *stop,
-                           struct lock_table **ret_table,
-                           struct replica_image *ret_image);
+int snapshot_file_read_bytes_until(struct bytes in,
+                                   const atomic_bool *stop,
+                                   struct lock_table **ret_table,
+                                   struct replica_image *ret_snapshot);
 
 #endif

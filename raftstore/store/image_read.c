@@ -16,42 +16,42 @@ struct reader {
     struct lock_table *table;
     struct image_meta meta;
     const atomic_bool *stop; /* May be NULL. */
-    char *sentence;
+    char *message;
 };
 
 /* Verify the file's size, application id, format version and SQLite structure. */
 static int check_file(struct reader *r)
 {
     int64_t application = 0, version = 0, n_pages = 0, page_bytes = 0;
-    int error = sql_query_int(r->db, r->path, "PRAGMA application_id", &application, &r->sentence);
+    int error = sql_query_int(r->db, r->path, "PRAGMA application_id", &application, &r->message);
     if (error == 0)
-        error = sql_query_int(r->db, r->path, "PRAGMA user_version", &version, &r->sentence);
+        error = sql_query_int(r->db, r->path, "PRAGMA user_version", &version, &r->message);
     if (error == 0)
-        error = sql_query_int(r->db, r->path, "PRAGMA page_count", &n_pages, &r->sentence);
+        error = sql_query_int(r->db, r->path, "PRAGMA page_count", &n_pages, &r->message);
     if (error == 0)
-        error = sql_query_int(r->db, r->path, "PRAGMA page_size", &page_bytes, &r->sentence);
+        error = sql_query_int(r->db, r->path, "PRAGMA page_size", &page_bytes, &r->message);
     if (error != 0)
         return error;
     if (n_pages < 0 || (uint64_t)n_pages * (uint64_t)page_bytes != r->size_bytes)
-        return fail_damaged(&r->sentence, r->path, "it is %llu bytes long and must have %lld",
+        return fail_damaged(&r->message, r->path, "it is %llu bytes long and must have %lld",
                             (unsigned long long)r->size_bytes, (long long)n_pages * page_bytes);
-    if (application != IMAGE_APPLICATION_ID || version < 1)
-        return fail_damaged(&r->sentence, r->path, "it is no image of a lock table");
+    if (application != SNAPSHOT_APPLICATION_ID || version < 1)
+        return fail_damaged(&r->message, r->path, "it is no image of a lock table");
     if (version > IMAGE_FORMAT_VERSION)
-        return fail_damaged(&r->sentence, r->path,
+        return fail_damaged(&r->message, r->path,
                             "its format is version %lld, this program knows up to %d",
                             (long long)version, IMAGE_FORMAT_VERSION);
     r->version = (int)version;
     SQL_STMT *stmt = NULL;
-    error = sql_prepare(r->db, r->path, "PRAGMA quick_check(1)", &stmt, &r->sentence);
+    error = sql_prepare(r->db, r->path, "PRAGMA quick_check(1)", &stmt, &r->message);
     if (error != 0)
         return error;
     int rc = sqlite3_step(stmt);
     if (rc != SQLITE_ROW)
-        return sql_fail(r->db, rc, r->path, "can't be read", &r->sentence);
+        return sql_fail(r->db, rc, r->path, "can't be read", &r->message);
     const char *text = (const char *)sqlite3_column_text(stmt, 0);
     if (text == NULL || strcmp(text, "ok") != 0)
-        return fail_damaged(&r->sentence, r->path, "%s", text != NULL ? text : "unreadable");
+        return fail_damaged(&r->message, r->path, "%s", text != NULL ? text : "unreadable");
     return 0;
 }
 
@@ -60,10 +60,10 @@ static int step_meta(struct reader *r, sqlite3_stmt *stmt, const char *key)
 {
     int rc = sqlite3_step(stmt);
     if (rc != SQLITE_ROW && rc != SQLITE_DONE)
-        return sql_fail(r->db, rc, r->path, "can't be read", &r->sentence);
+        return sql_fail(r->db, rc, r->path, "can't be read", &r->message);
     const char *found = rc == SQLITE_ROW ? (const char *)sqlite3_column_text(stmt, 0) : NULL;
     if (found == NULL || strcmp(found, key) != 0)
-        return fail_damaged(&r->sentence, r->path, "its table meta has no %s", key);
+        return fail_damaged(&r->message, r->path, "its table meta has no %s", key);
     return 0;
 }
 
@@ -71,7 +71,7 @@ static int read_meta(struct reader *r)
 {
     SQL_STMT *stmt = NULL;
     int error = sql_prepare(r->db, r->path, "SELECT key, value FROM meta ORDER BY rowid", &stmt,
-                            &r->sentence);
+                            &r->message);
     struct image_meta_value values[IMAGE_META_VALUES_MAX];
     unsigned n_values = image_meta_values(&r->meta, r->version, values);
     for (unsigned i = 0; i < n_values && error == 0; i++) {
@@ -90,9 +90,9 @@ static int read_meta(struct reader *r)
         error = step_meta(r, stmt, "checksum");
     }
     if (error == 0 && sql_u64(stmt, 1) != image_meta_sum(&r->meta, r->version))
-        error = fail_damaged(&r->sentence, r->path, "its table meta does not match its checksum");
+        error = fail_damaged(&r->message, r->path, "its table meta does not match its checksum");
     if (error == 0 && r->meta.row.meta.level > LEVEL_NEWEST)
-        error = fail_damaged(&r->sentence, r->path,
+        error = fail_damaged(&r->message, r->path,
                              "its cluster uses level %llu, this program knows levels up to %u: "
                              "install a newer version",
                              (unsigned long long)r->meta.row.meta.level, LEVEL_NEWEST);
@@ -103,7 +103,7 @@ static int import(struct reader *r, const struct lock_row *row, const char *tabl
 {
     if (lock_import_row(r->table, row) == 0)
         return 0;
-    return fail_damaged(&r->sentence, r->path, "a row of its table %s contradicts others", table);
+    return fail_damaged(&r->message, r->path, "a row of its table %s contradicts others", table);
 }
 
 static int read_rows(struct reader *r, const struct image_table *t, struct image_cursor *c)
@@ -116,14 +116,14 @@ static int read_rows(struct reader *r, const struct image_table *t, struct image
         memset(&row, 0, sizeof row);
         image_row(c, t, &row);
         if (c->bad)
-            return fail_damaged(&r->sentence, r->path, "a row of its table %s is not valid",
+            return fail_damaged(&r->message, r->path, "a row of its table %s is not valid",
                                 t->name);
         int error = import(r, &row, t->name);
         if (error != 0)
             return error;
     }
     if (rc != SQLITE_DONE)
-        return sql_fail(r->db, rc, r->path, "can't be read", &r->sentence);
+        return sql_fail(r->db, rc, r->path, "can't be read", &r->message);
     return 0;
 }
 
@@ -135,15 +135,15 @@ static int read_table(struct reader *r, unsigned i)
     if (t->type == LOCK_ROW_HOLD && r->meta.tables[i].n_rows < r->size_bytes)
         lock_import_reserve(r->table, r->meta.tables[i].n_rows);
     char *sql = xasprintf("SELECT * FROM %s ORDER BY rowid", t->name);
-    int error = sql_prepare(r->db, r->path, sql, &c.stmt, &r->sentence);
+    int error = sql_prepare(r->db, r->path, sql, &c.stmt, &r->message);
     free(sql);
     if (error == 0 && sqlite3_column_count(c.stmt) != n_columns)
-        error = fail_damaged(&r->sentence, r->path, "its table %s has other columns", t->name);
+        error = fail_damaged(&r->message, r->path, "its table %s has other columns", t->name);
     if (error == 0)
         error = read_rows(r, t, &c);
     if (error == 0 && (c.n_rows != r->meta.tables[i].n_rows || c.sum != r->meta.tables[i].sum))
-        error = fail_damaged(&r->sentence, r->path, "its table %s does not match its checksum",
-                             t->name);
+        error =
+            fail_damaged(&r->message, r->path, "its table %s does not match its checksum", t->name);
     (void)sqlite3_finalize(c.stmt); /* Any error was already reported. */
     buf_deinit(&c.values);
     return error;
@@ -162,12 +162,12 @@ static int read_all(struct reader *r)
     for (unsigned i = 0; i < image_n_tables(r->version) && error == 0; i++)
         error = read_table(r, i);
     if (error == 0 && lock_import_finish(r->table) != 0)
-        error = fail_damaged(&r->sentence, r->path, "its content does not match its digest");
+        error = fail_damaged(&r->message, r->path, "its content does not match its digest");
     return error;
 }
 
 static int
-read_database(struct reader *r, struct lock_table **ret_table, struct replica_image *ret_image)
+read_database(struct reader *r, struct lock_table **ret_table, struct replica_image *ret_snapshot)
 {
     int error = read_all(r);
     (void)sqlite3_close(r->db); /* Read-only, so errors do not matter. */
@@ -177,35 +177,36 @@ read_database(struct reader *r, struct lock_table **ret_table, struct replica_im
         return error;
     }
     *ret_table = r->table;
-    *ret_image = r->meta.image;
+    *ret_snapshot = r->meta.image;
     return 0;
 }
 
 int image_read(const char *path,
                struct lock_table **ret_table,
-               struct replica_image *ret_image,
+               struct replica_image *ret_snapshot,
                char **ret_message)
 {
     struct reader r = {.path = path, .size_bytes = files_size(path)};
-    int error = sql_open_immutable(path, &r.db, &r.sentence);
+    int error = sql_open_immutable(path, &r.db, &r.message);
     if (error == 0)
-        error = read_database(&r, ret_table, ret_image);
+        error = read_database(&r, ret_table, ret_snapshot);
     if (error != 0)
-        *ret_message = r.sentence;
+        *ret_message = r.message;
     return error;
 }
 
-int image_check(const char *path, const struct replica_image *told, char **ret_message)
+int image_check(const char *path, const struct replica_image *expected, char **ret_message)
 {
     struct lock_table *table;
-    struct replica_image image;
-    int rv = image_read(path, &table, &image, ret_message);
+    struct replica_image snapshot;
+    int rv = image_read(path, &table, &snapshot, ret_message);
     if (rv < 0)
         return rv;
-    bool same = image.index == told->index && image.term == told->term &&
-                image.conf_index == told->conf_index && bytes_equal(image.conf, told->conf);
+    bool same = snapshot.index == expected->index && snapshot.term == expected->term &&
+                snapshot.conf_index == expected->conf_index &&
+                bytes_equal(snapshot.conf, expected->conf);
     lock_table_free(table);
-    free((void *)(uintptr_t)image.conf.data);
+    free((void *)(uintptr_t)snapshot.conf.data);
     if (same)
         return 0;
     *ret_message = xstrdup("the image is not the one that was announced");
@@ -214,30 +215,29 @@ int image_check(const char *path, const struct replica_image *told, char **ret_m
 
 int image_read_bytes(struct bytes in,
                      struct lock_table **ret_table,
-                     struct replica_image *ret_image)
+                     struct replica_image *ret_snapshot)
 {
-    return image_read_bytes_until(in, NULL, ret_table, ret_image);
+    return snapshot_file_read_bytes_until(in, NULL, ret_table, ret_snapshot);
 }
 
-int image_read_bytes_until(struct bytes in,
-                           const atomic_bool *stop,
-                           struct lock_table **ret_table,
-                           struct replica_image *ret_image)
+int snapshot_file_read_bytes_until(struct bytes in,
+                                   const atomic_bool *stop,
+                                   struct lock_table **ret_table,
+                                   struct replica_image *ret_snapshot)
 {
     struct reader r = {.path = "image in memory", .size_bytes = in.size, .stop = stop};
-    int error =
-        sql_open(":memory:", SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &r.db, &r.sentence);
+    int error = sql_open(":memory:", SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &r.db, &r.message);
     if (error == 0) {
         int rc = sqlite3_deserialize(r.db, "main", (unsigned char *)(uintptr_t)in.data,
                                      (sqlite3_int64)in.size, (sqlite3_int64)in.size,
                                      SQLITE_DESERIALIZE_READONLY);
         if (rc != SQLITE_OK) {
-            error = sql_fail(r.db, rc, r.path, "can't be read", &r.sentence);
+            error = sql_fail(r.db, rc, r.path, "can't be read", &r.message);
             (void)sqlite3_close(r.db); /* The database is empty. */
         } else {
-            error = read_database(&r, ret_table, ret_image);
+            error = read_database(&r, ret_table, ret_snapshot);
         }
     }
-    free(r.sentence);
+    free(r.message);
     return error;
 }

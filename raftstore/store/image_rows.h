@@ -2,8 +2,8 @@
  *
  * Each table's describe() function visits its columns in order. The cursor binds or reads each
  * value and adds it to the table's CRC-32. */
-#ifndef HOLDFAST_STORE_IMAGE_ROWS_H
-#define HOLDFAST_STORE_IMAGE_ROWS_H
+#ifndef HOLDFAST_STORE_SNAPSHOT_ROWS_H
+#define HOLDFAST_STORE_SNAPSHOT_ROWS_H
 
 #include "raftstore/base/buf.h"
 #include "raftstore/lock/restore.h"

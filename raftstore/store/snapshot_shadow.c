@@ -26,14 +26,14 @@ struct job {
     STAILQ_ENTRY(job) link;
     enum shadow_job_type type;
     uint64_t index;
-    size_t size;                 /* APPLY: size of `data`. */
-    size_t backlog_bytes;        /* This job's share of shadow.backlog_bytes. */
-    struct replica_image image;  /* SNAPSHOT; conf.data is owned. */
-    struct lock_digest expected; /* SNAPSHOT. */
-    int64_t wall_offset_ns;      /* SNAPSHOT. */
-    char *path;                  /* SNAPSHOT, LOAD; owned. */
+    size_t size;                   /* APPLY: size of `data`. */
+    size_t backlog_bytes;          /* This job's share of shadow.backlog_bytes. */
+    struct replica_image snapshot; /* SNAPSHOT; conf.data is owned. */
+    struct lock_digest expected;   /* SNAPSHOT. */
+    int64_t wall_offset_ns;        /* SNAPSHOT. */
+    char *path;                    /* SNAPSHOT, LOAD; owned. */
     int status;
-    char *sentence;           /* Owned. */
+    char *message;            /* Owned. */
     struct lock_table *table; /* LOAD: the copy for the loop. */
     uint8_t data[];           /* APPLY: the entry. */
 };
@@ -44,7 +44,8 @@ struct shadow {
     struct wakeup *wakeup; /* Lets the shadow thread wake the event loop. */
     pthread_t thread;
     struct lock_table *table; /* Shadow thread only. Muted except while a snapshot is taken. */
-    struct bytes image; /* Shadow thread only: a mapped snapshot file that will replace `table`. */
+    struct bytes
+        snapshot;       /* Shadow thread only: a mapped snapshot file that will replace `table`. */
     bool paused;        /* Event loop only. */
     struct arena arena; /* Shadow thread only. */
     int broken; /* Shadow thread only: negative errno once loading or applying has failed. */
@@ -55,14 +56,14 @@ struct shadow {
     /* The thread should run. Its state is needed only for snapshots, so entries accumulate and one
      * wake-up handles many. */
     bool wanted;
-    struct jobs jobs, answers;
+    struct jobs jobs, results;
 };
 
 static void job_free(struct job *j)
 {
-    free((void *)(uintptr_t)j->image.conf.data);
+    free((void *)(uintptr_t)j->snapshot.conf.data);
     free(j->path);
-    free(j->sentence);
+    free(j->message);
     lock_table_free(j->table);
     free(j);
 }
@@ -88,10 +89,10 @@ static void post(struct shadow *s, struct job *j)
         pthread_cond_signal(&s->wake);
 }
 
-static void answer(struct shadow *s, struct job *j)
+static void post_result(struct shadow *s, struct job *j)
 {
     pthread_mutex_lock(&s->mutex);
-    STAILQ_INSERT_TAIL(&s->answers, j, link);
+    STAILQ_INSERT_TAIL(&s->results, j, link);
     pthread_mutex_unlock(&s->mutex);
     wakeup_send(s->wakeup);
 }
@@ -100,31 +101,30 @@ static void do_snapshot(struct shadow *s, struct job *j)
 {
     if (s->table == NULL) {
         j->status = -EILSEQ;
-        j->sentence =
-            xasprintf("cannot write %s: the previous snapshot is no longer readable (%s); "
-                      "check the disk and restart the node",
-                      j->path, strerror(-s->broken));
-        answer(s, j);
+        j->message = xasprintf("cannot write %s: the previous snapshot is no longer readable (%s); "
+                               "check the disk and restart the node",
+                               j->path, strerror(-s->broken));
+        post_result(s, j);
         return;
     }
     lock_table_mute(s->table, false);
     struct lock_digest d = lock_digest(s->table);
     if (s->broken != 0) {
         j->status = s->broken;
-        j->sentence = xasprintf(
-            "%s: the snapshot is not taken: an entry before it can't be applied", j->path);
+        j->message = xasprintf("%s: the snapshot is not taken: an entry before it can't be applied",
+                               j->path);
     } else if (d.lo != j->expected.lo || d.hi != j->expected.hi) {
         j->status = -EILSEQ;
-        j->sentence = xasprintf("%s: the snapshot is not taken: at index %llu the shadow's "
-                                "state differs from the node's; replace this node: see "
-                                "docs/operate.md#replace-a-damaged-node",
-                                j->path, (unsigned long long)j->image.index);
+        j->message = xasprintf("%s: the snapshot is not taken: at index %llu the shadow's "
+                               "state differs from the node's; replace this node: see "
+                               "docs/operate.md#replace-a-damaged-node",
+                               j->path, (unsigned long long)j->snapshot.index);
     } else {
-        j->status = image_write_until(j->path, s->table, &j->image, j->wall_offset_ns, &s->stop,
-                                      &j->sentence);
+        j->status = snapshot_file_write_until(j->path, s->table, &j->snapshot, j->wall_offset_ns,
+                                              &s->stop, &j->message);
     }
     lock_table_mute(s->table, true);
-    answer(s, j);
+    post_result(s, j);
 }
 
 static int map_file(const char *path, struct bytes *ret_mapping, char **ret_message)
@@ -143,59 +143,59 @@ static int map_file(const char *path, struct bytes *ret_mapping, char **ret_mess
     return 0;
 }
 
-static void unmap_image(struct shadow *s)
+static void unmap_snapshot(struct shadow *s)
 {
-    if (s->image.data != NULL)
-        (void)munmap((void *)(uintptr_t)s->image.data, s->image.size);
-    s->image = bytes_of(NULL, 0);
+    if (s->snapshot.data != NULL)
+        (void)munmap((void *)(uintptr_t)s->snapshot.data, s->snapshot.size);
+    s->snapshot = bytes_of(NULL, 0);
 }
 
 /* Read the loop's table from a file, and make the file the source of the shadow's table.  The
  * mapping keeps the contents available if a newer snapshot replaces the file. */
-static int open_image(struct shadow *s,
-                      const char *path,
-                      struct lock_table **ret_table,
-                      struct replica_image *ret_image,
-                      char **ret_message)
+static int open_snapshot(struct shadow *s,
+                         const char *path,
+                         struct lock_table **ret_table,
+                         struct replica_image *ret_snapshot,
+                         char **ret_message)
 {
     struct lock_table *table;
-    struct replica_image image;
+    struct replica_image snapshot;
     struct bytes mapping = {0};
-    int error = image_read(path, &table, &image, ret_message);
+    int error = image_read(path, &table, &snapshot, ret_message);
     if (error != 0)
         return error;
     error = map_file(path, &mapping, ret_message);
     if (error != 0) {
         lock_table_free(table);
-        free((void *)(uintptr_t)image.conf.data);
+        free((void *)(uintptr_t)snapshot.conf.data);
         return error;
     }
-    unmap_image(s);
-    s->image = mapping;
+    unmap_snapshot(s);
+    s->snapshot = mapping;
     *ret_table = table;
-    *ret_image = image;
+    *ret_snapshot = snapshot;
     return 0;
 }
 
-/* Replace the shadow's table with the snapshot that open_image() mapped, if there is one. */
+/* Replace the shadow's table with the snapshot that open_snapshot() mapped, if there is one. */
 static void read_own_table(struct shadow *s)
 {
-    struct replica_image image = {0};
-    if (s->image.data == NULL)
+    struct replica_image snapshot = {0};
+    if (s->snapshot.data == NULL)
         return;
     lock_table_free(s->table);
     s->table = NULL;
-    s->broken = image_read_bytes_until(s->image, &s->stop, &s->table, &image);
+    s->broken = snapshot_file_read_bytes_until(s->snapshot, &s->stop, &s->table, &snapshot);
     if (s->table != NULL)
         lock_table_mute(s->table, true);
-    free((void *)(uintptr_t)image.conf.data);
-    unmap_image(s);
+    free((void *)(uintptr_t)snapshot.conf.data);
+    unmap_snapshot(s);
 }
 
 static void do_load(struct shadow *s, struct job *j)
 {
-    j->status = open_image(s, j->path, &j->table, &j->image, &j->sentence);
-    answer(s, j);
+    j->status = open_snapshot(s, j->path, &j->table, &j->snapshot, &j->message);
+    post_result(s, j);
 }
 
 static void run(struct shadow *s, struct job *j)
@@ -246,19 +246,19 @@ static void *thread_run(void *arg)
 static void on_wakeup(void *arg)
 {
     struct shadow *s = arg;
-    struct jobs answers = STAILQ_HEAD_INITIALIZER(answers);
+    struct jobs results = STAILQ_HEAD_INITIALIZER(results);
     pthread_mutex_lock(&s->mutex);
-    STAILQ_CONCAT(&answers, &s->answers);
+    STAILQ_CONCAT(&results, &s->results);
     pthread_mutex_unlock(&s->mutex);
-    while (!STAILQ_EMPTY(&answers)) {
-        struct job *j = STAILQ_FIRST(&answers);
-        STAILQ_REMOVE_HEAD(&answers, link);
+    while (!STAILQ_EMPTY(&results)) {
+        struct job *j = STAILQ_FIRST(&results);
+        STAILQ_REMOVE_HEAD(&results, link);
         if (j->type == JOB_SNAPSHOT) {
-            s->config.on_snapshot(s->config.arg, j->image.index, j->path, j->status, j->sentence);
+            s->config.on_snapshot(s->config.arg, j->snapshot.index, j->path, j->status, j->message);
         } else {
             struct lock_table *table = j->table;
             j->table = NULL;
-            s->config.on_loaded(s->config.arg, table, j->status, j->sentence);
+            s->config.on_loaded(s->config.arg, table, j->status, j->message);
         }
         job_free(j);
     }
@@ -271,13 +271,13 @@ static void shadow_free(struct shadow *s)
         STAILQ_REMOVE_HEAD(&s->jobs, link);
         job_free(j);
     }
-    while (!STAILQ_EMPTY(&s->answers)) {
-        struct job *j = STAILQ_FIRST(&s->answers);
-        STAILQ_REMOVE_HEAD(&s->answers, link);
+    while (!STAILQ_EMPTY(&s->results)) {
+        struct job *j = STAILQ_FIRST(&s->results);
+        STAILQ_REMOVE_HEAD(&s->results, link);
         job_free(j);
     }
     wakeup_free(s->wakeup);
-    unmap_image(s);
+    unmap_snapshot(s);
     lock_table_free(s->table);
     arena_deinit(&s->arena);
     pthread_cond_destroy(&s->wake);
@@ -292,7 +292,7 @@ static struct shadow *shadow_new(const struct shadow_config *config)
     s->paused = config->paused;
     arena_init(&s->arena);
     STAILQ_INIT(&s->jobs);
-    STAILQ_INIT(&s->answers);
+    STAILQ_INIT(&s->results);
     pthread_mutex_init(&s->mutex, NULL);
     pthread_cond_init(&s->wake, NULL);
     return s;
@@ -311,15 +311,15 @@ int shadow_start(const struct shadow_config *config,
                  const char *image_path,
                  struct shadow **ret_shadow,
                  struct lock_table **ret_table,
-                 struct replica_image *ret_image,
+                 struct replica_image *ret_snapshot,
                  char **ret_message)
 {
     struct shadow *s = shadow_new(config);
     struct lock_table *table = NULL;
-    struct replica_image image = {0};
+    struct replica_image snapshot = {0};
     int error = 0;
     if (image_path != NULL) {
-        error = open_image(s, image_path, &table, &image, ret_message);
+        error = open_snapshot(s, image_path, &table, &snapshot, ret_message);
     } else {
         s->table = lock_table_new();
         lock_table_mute(s->table, true);
@@ -329,13 +329,13 @@ int shadow_start(const struct shadow_config *config,
         error = start(s, ret_message);
     if (error != 0) {
         lock_table_free(table);
-        free((void *)(uintptr_t)image.conf.data);
+        free((void *)(uintptr_t)snapshot.conf.data);
         shadow_free(s);
         return error;
     }
     *ret_shadow = s;
     *ret_table = table;
-    *ret_image = image;
+    *ret_snapshot = snapshot;
     return 0;
 }
 
@@ -360,14 +360,15 @@ void shadow_apply(struct shadow *s, uint64_t index, struct bytes entry)
 }
 
 void shadow_snapshot(struct shadow *s,
-                     const struct replica_image *image,
+                     const struct replica_image *snapshot,
                      const char *path,
                      struct lock_digest expected,
                      int64_t wall_offset_ns)
 {
     struct job *j = job_new(JOB_SNAPSHOT, 0);
-    j->image = *image;
-    j->image.conf.data = image->conf.size > 0 ? xmemdup(image->conf.data, image->conf.size) : NULL;
+    j->snapshot = *snapshot;
+    j->snapshot.conf.data =
+        snapshot->conf.size > 0 ? xmemdup(snapshot->conf.data, snapshot->conf.size) : NULL;
     j->expected = expected;
     j->wall_offset_ns = wall_offset_ns;
     j->path = xstrdup(path);

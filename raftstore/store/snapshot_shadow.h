@@ -21,9 +21,9 @@ struct shadow_config {
     /* A snapshot file is durable (status 0), or writing failed (negative errno and error message).
      */
     void (*on_snapshot)(
-        void *arg, uint64_t index, const char *path, int status, const char *sentence);
+        void *arg, uint64_t index, const char *path, int status, const char *message);
     /* shadow_load() has finished. The callback takes ownership of `table`. */
-    void (*on_loaded)(void *arg, struct lock_table *table, int status, const char *sentence);
+    void (*on_loaded)(void *arg, struct lock_table *table, int status, const char *message);
     void *arg;
 };
 
@@ -36,7 +36,7 @@ int shadow_start(const struct shadow_config *config,
                  const char *image_path,
                  struct shadow **ret_shadow,
                  struct lock_table **ret_table,
-                 struct replica_image *ret_image,
+                 struct replica_image *ret_snapshot,
                  char **ret_message);
 
 /* End the pause that shadow_config.paused began.  Further calls have no effect. */
@@ -47,7 +47,7 @@ void shadow_apply(struct shadow *s, uint64_t index, struct bytes entry);
 
 /* Queue a snapshot of the state after everything queued before. */
 void shadow_snapshot(struct shadow *s,
-                     const struct replica_image *image,
+                     const struct replica_image *snapshot,
                      const char *path,
                      struct lock_digest expected,
                      int64_t wall_offset_ns);

@@ -28,18 +28,18 @@ void store_item_free(struct store_item *item)
     free(item);
 }
 
-void store_fail(struct store *s, char *sentence)
+void store_fail(struct store *s, char *message)
 {
     pthread_mutex_lock(&s->mutex);
     bool first = s->failure == NULL;
     if (first)
-        s->failure = sentence;
+        s->failure = message;
     pthread_cond_broadcast(&s->writer_reply);
     pthread_mutex_unlock(&s->mutex);
     if (first)
         wakeup_send(s->wakeup);
     else
-        free(sentence);
+        free(message);
 }
 
 /* On the event loop, record a committed snapshot as current and run its callback. */
@@ -100,7 +100,7 @@ static struct store *store_new(const struct store_config *config)
     STAILQ_INIT(&s->dones);
     pthread_mutex_init(&s->mutex, NULL);
     pthread_cond_init(&s->writer_wake, NULL);
-    pthread_cond_init(&s->keeper_wake, NULL);
+    pthread_cond_init(&s->maintenance_wake, NULL);
     pthread_cond_init(&s->writer_reply, NULL);
     return s;
 }
@@ -128,7 +128,7 @@ static void store_free(struct store *s)
     if (s->lock_fd >= 0)
         (void)close(s->lock_fd); /* Releases the directory lock. */
     pthread_cond_destroy(&s->writer_reply);
-    pthread_cond_destroy(&s->keeper_wake);
+    pthread_cond_destroy(&s->maintenance_wake);
     pthread_cond_destroy(&s->writer_wake);
     pthread_mutex_destroy(&s->mutex);
     free(s->spare);
@@ -138,15 +138,15 @@ static void store_free(struct store *s)
 
 static int start_threads(struct store *s, char **ret_message)
 {
-    int rc = pthread_create(&s->keeper, NULL, store_keeper_run, s);
+    int rc = pthread_create(&s->maintenance, NULL, store_maintenance_run, s);
     if (rc == 0) {
         rc = pthread_create(&s->writer, NULL, store_writer_run, s);
         if (rc != 0) {
             pthread_mutex_lock(&s->mutex);
-            s->keeper_stop = true;
-            pthread_cond_broadcast(&s->keeper_wake);
+            s->maintenance_stop = true;
+            pthread_cond_broadcast(&s->maintenance_wake);
             pthread_mutex_unlock(&s->mutex);
-            (void)pthread_join(s->keeper, NULL);
+            (void)pthread_join(s->maintenance, NULL);
         }
     }
     if (rc != 0)
@@ -292,15 +292,16 @@ void store_image_path(struct store *s, uint64_t index, bool incoming, char *out,
 }
 
 void store_snapshot_commit(struct store *s,
-                           const struct replica_image *image,
+                           const struct replica_image *snapshot,
                            const char *path,
                            bool drop_log,
                            void (*done)(void *arg, int status),
                            void *arg)
 {
     struct snapshot_request *r = xcalloc(1, sizeof *r);
-    r->image = *image;
-    r->image.conf.data = image->conf.size > 0 ? xmemdup(image->conf.data, image->conf.size) : NULL;
+    r->image = *snapshot;
+    r->image.conf.data =
+        snapshot->conf.size > 0 ? xmemdup(snapshot->conf.data, snapshot->conf.size) : NULL;
     r->path = xstrdup(path);
     r->drop_log = drop_log;
     r->done = done;
@@ -311,11 +312,13 @@ void store_snapshot_commit(struct store *s,
     post_item(s, item);
 }
 
-bool store_snapshot(const struct store *s, struct replica_image *ret_image, const char **ret_path)
+bool store_snapshot(const struct store *s,
+                    struct replica_image *ret_snapshot,
+                    const char **ret_path)
 {
     if (s->image.index == 0)
         return false;
-    *ret_image = s->image;
+    *ret_snapshot = s->image;
     *ret_path = s->image_path;
     return true;
 }
@@ -366,17 +369,17 @@ static void stop_threads(struct store *s)
     pthread_mutex_unlock(&s->mutex);
     (void)pthread_join(s->writer, NULL);
     pthread_mutex_lock(&s->mutex);
-    s->keeper_stop = true;
-    pthread_cond_broadcast(&s->keeper_wake);
+    s->maintenance_stop = true;
+    pthread_cond_broadcast(&s->maintenance_wake);
     pthread_mutex_unlock(&s->mutex);
-    (void)pthread_join(s->keeper, NULL);
+    (void)pthread_join(s->maintenance, NULL);
 }
 
 /* Stop the threads so that the caller can use their state. Return: -EIO if the store has failed. */
 static int end_threads(struct store *s, char **ret_message)
 {
     stop_threads(s);
-    s->threads_run = s->writer_stop = s->keeper_stop = false;
+    s->threads_run = s->writer_stop = s->maintenance_stop = false;
     if (s->failure == NULL)
         return 0;
     *ret_message = xstrdup(s->failure);
@@ -386,14 +389,14 @@ static int end_threads(struct store *s, char **ret_message)
 int store_found(struct store *s,
                 uint64_t node_id,
                 uint64_t cluster_id,
-                const struct replica_image *image,
+                const struct replica_image *snapshot,
                 const char *path,
                 char **ret_message)
 {
     int error = end_threads(s, ret_message);
     if (error != 0)
         return error;
-    char *place = files_snapshot_path(s->directory, image->index);
+    char *place = files_snapshot_path(s->directory, snapshot->index);
     error = files_rename(path, place, ret_message);
     free(place);
     if (error == 0)
@@ -402,8 +405,8 @@ int store_found(struct store *s,
         return error;
     /* One transaction: until it commits, the directory is fresh and the snapshot file is garbage.
      */
-    meta_set_image(&s->meta, image);
-    s->meta.base_term = image->term;
+    meta_set_snapshot(&s->meta, snapshot);
+    s->meta.base_term = snapshot->term;
     s->meta.node_id = node_id;
     s->meta.cluster_id = cluster_id;
     return meta_save(&s->meta_db, &s->meta, ret_message);
@@ -449,10 +452,10 @@ void store_close(struct store *s)
     /* Seal the log file, so that later corruption cannot be mistaken for a torn write. */
     if (s->failure == NULL && s->current != NULL && s->current->head.first_index != 0) {
         struct log_file *f = s->current;
-        char *sentence = NULL;
+        char *message = NULL;
         s->current = NULL;
-        (void)keeper_seal(s, f, &sentence); /* On failure, the next open recovers the file. */
-        free(sentence);
+        (void)maintenance_seal(s, f, &message); /* On failure, the next open recovers the file. */
+        free(message);
     }
     store_free(s);
 }

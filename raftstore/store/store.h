@@ -37,7 +37,7 @@ struct store_config {
     size_t log_file_bytes;
     bool always_quick; /* For tests: always treat the disk as fast; see store_flush(). */
     void (*on_persisted)(void *arg, uint64_t ticket);
-    void (*on_failed)(void *arg, const char *sentence);
+    void (*on_failed)(void *arg, const char *message);
     void *arg;
 };
 
@@ -82,7 +82,7 @@ int store_initialise(struct store *s,
 int store_found(struct store *s,
                 uint64_t node_id,
                 uint64_t cluster_id,
-                const struct replica_image *image,
+                const struct replica_image *snapshot,
                 const char *path,
                 char **ret_message);
 
@@ -116,7 +116,7 @@ void store_image_path(struct store *s, uint64_t index, bool incoming, char *out,
  * writes then wait for the commit; otherwise they may become durable first.
  * @done: called on the loop with status 0; not called if the store fails. */
 void store_snapshot_commit(struct store *s,
-                           const struct replica_image *image,
+                           const struct replica_image *snapshot,
                            const char *path,
                            bool drop_log,
                            void (*done)(void *arg, int status),
@@ -124,7 +124,9 @@ void store_snapshot_commit(struct store *s,
 
 /* Get the current snapshot's metadata and path, valid until the next commit's `done` callback.
  * Return: false if there is no snapshot. */
-bool store_snapshot(const struct store *s, struct replica_image *ret_image, const char **ret_path);
+bool store_snapshot(const struct store *s,
+                    struct replica_image *ret_snapshot,
+                    const char **ret_path);
 
 struct store_stats {
     uint64_t transactions, writes, bytes;

@@ -168,9 +168,9 @@ static enum files_kind kind_of(const char *name, uint64_t *ret_number)
     if (strncmp(name, "meta-new.db", 11) == 0)
         return FILES_TEMPORARY;
     if ((rest = match(name, "log-", ".db", ret_number)) != NULL)
-        return *rest == '\0' ? FILES_LOG : *rest == '-' ? FILES_BESIDE : FILES_OTHER;
+        return *rest == '\0' ? FILES_LOG : *rest == '-' ? FILES_AUXILIARY : FILES_OTHER;
     if ((rest = match(name, "snapshot-", ".db", ret_number)) != NULL)
-        return *rest == '\0' ? FILES_SNAPSHOT : *rest == '-' ? FILES_BESIDE : FILES_OTHER;
+        return *rest == '\0' ? FILES_SNAPSHOT : *rest == '-' ? FILES_AUXILIARY : FILES_OTHER;
     if (match(name, "incoming-", ".db", ret_number) != NULL ||
         match(name, "image-", ".db", ret_number) != NULL)
         return FILES_TEMPORARY;

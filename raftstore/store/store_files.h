@@ -43,7 +43,7 @@ enum files_kind {
     FILES_LOG,       /* log-N.db */
     FILES_SNAPSHOT,  /* snapshot-N.db */
     FILES_TEMPORARY, /* incoming-N.db, image-N.db, meta-new.db and their SQLite auxiliary files. */
-    FILES_BESIDE,    /* Auxiliary SQLite file, such as log-N.db-wal. */
+    FILES_AUXILIARY, /* Auxiliary SQLite file, such as log-N.db-wal. */
 };
 
 /* Call `visit` for each directory entry. Return: 0, the first nonzero result of `visit`, or a

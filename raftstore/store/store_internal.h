@@ -107,17 +107,17 @@ struct store {
     uint64_t term, voted_for;
 
     /* Maintenance thread only; the loop uses these while the threads are stopped. */
-    pthread_t keeper;
+    pthread_t maintenance;
     struct meta_db meta_db;
     struct meta meta;
 
     /* The fields below are protected by `mutex`. */
     pthread_mutex_t mutex;
-    pthread_cond_t writer_wake;  /* Signaled for new items and on stop. */
-    pthread_cond_t keeper_wake;  /* Signaled for new jobs and on stop. */
+    pthread_cond_t writer_wake;      /* Signaled for new items and on stop. */
+    pthread_cond_t maintenance_wake; /* Signaled for new jobs and on stop. */
     pthread_cond_t writer_reply; /* Signaled when `prepared`, `installed` or `failure` is set. */
     bool threads_run;
-    bool writer_stop, keeper_stop;
+    bool writer_stop, maintenance_stop;
     bool writer_busy;       /* The writer thread or the loop is processing items. */
     unsigned n_quick;       /* Number of consecutive fast commits. */
     uint64_t quick_from_ns; /* The loop does not commit before this time. */
@@ -136,7 +136,7 @@ struct store {
 
 /* Record a fatal error and wake the writer and the loop. Takes ownership of the message; only the
  * first error is kept. */
-void store_fail(struct store *s, char *sentence);
+void store_fail(struct store *s, char *message);
 
 void store_item_free(struct store_item *item);
 void snapshot_request_free(struct snapshot_request *r);
@@ -148,12 +148,12 @@ bool writer_is_quick(const struct store *s);
 void writer_turn(struct store *s);
 
 void *store_writer_run(void *arg); /* Thread entry points; `arg` is the store. */
-void *store_keeper_run(void *arg);
+void *store_maintenance_run(void *arg);
 void store_job_post(struct store *s, struct store_job job);
 
 /* Maintenance operations that opening and closing the store also use. */
-int keeper_prepare(struct store *s, struct log_file **ret_file, char **ret_message);
-int keeper_seal(struct store *s, struct log_file *f, char **ret_message); /* Closes f. */
+int maintenance_prepare(struct store *s, struct log_file **ret_file, char **ret_message);
+int maintenance_seal(struct store *s, struct log_file *f, char **ret_message); /* Closes f. */
 
 /* Load and verify the locked directory, remove leftovers and start a new log file, before the
  * threads run. Fills s->meta, s->loaded and s->current. */

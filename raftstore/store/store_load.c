@@ -43,7 +43,7 @@ static int visit_first(void *arg, enum files_kind kind, const char *name, uint64
 {
     struct load *l = arg;
     (void)number;
-    if (kind == FILES_LOG || kind == FILES_SNAPSHOT || kind == FILES_BESIDE) {
+    if (kind == FILES_LOG || kind == FILES_SNAPSHOT || kind == FILES_AUXILIARY) {
         l->any_ours = true;
         (void)snprintf(l->foreign, sizeof l->foreign, "%.60s", name);
     }
@@ -116,7 +116,7 @@ static int load_log(struct load *l)
         if (error == 0)
             error = load_file(l, f, m.sealed ? &m : NULL);
         if (error == 0 && !m.sealed && f->head.first_index != 0) {
-            error = keeper_seal(s, f, l->ret_message);
+            error = maintenance_seal(s, f, l->ret_message);
             f = NULL;
         }
         log_close(f);
@@ -128,20 +128,20 @@ static int load_log(struct load *l)
 static int check_log(struct load *l)
 {
     struct store *s = l->s;
-    const struct replica_image *image = &s->meta.image;
-    if (image->index != 0) {
-        char *path = files_snapshot_path(s->directory, image->index);
+    const struct replica_image *snapshot = &s->meta.image;
+    if (snapshot->index != 0) {
+        char *path = files_snapshot_path(s->directory, snapshot->index);
         int error =
             files_exist(path) ? 0 : fail_damaged(l->ret_message, path, "the file is missing");
         free(path);
         if (error != 0)
             return error;
     }
-    if (l->n > 0 && s->entries[0].index > image->index + 1)
+    if (l->n > 0 && s->entries[0].index > snapshot->index + 1)
         return fail_damaged(l->ret_message, s->directory,
                             "the log starts at entry %" PRIu64
                             ", but what is before it is only known up to %" PRIu64,
-                            s->entries[0].index, image->index);
+                            s->entries[0].index, snapshot->index);
     return 0;
 }
 
@@ -151,14 +151,14 @@ static int check_unknown(struct load *l, uint64_t seq)
 {
     struct store *s = l->s;
     struct log_file *f = NULL;
-    char *sentence = NULL;
-    int error = log_recover(s->directory, seq, s->incarnation, 2 * WAL_HEADER_BYTES, &f, &sentence);
+    char *message = NULL;
+    int error = log_recover(s->directory, seq, s->incarnation, 2 * WAL_HEADER_BYTES, &f, &message);
     if (error != 0) {
-        free(sentence);
-        sentence = NULL;
-        error = log_open_sealed(s->directory, seq, s->incarnation, &f, &sentence);
+        free(message);
+        message = NULL;
+        error = log_open_sealed(s->directory, seq, s->incarnation, &f, &message);
     }
-    free(sentence); /* A crash can leave a partly created file. */
+    free(message); /* A crash can leave a partly created file. */
     if (error == 0 && f->head.first_index != 0)
         error = fail_damaged(l->ret_message, s->directory,
                              "meta.db is older than log file %" PRIu64, seq);
@@ -265,7 +265,7 @@ int store_load(struct store *s, char **ret_message)
     if (error == 0)
         error = remove_garbage(&l);
     if (error == 0)
-        error = keeper_prepare(s, &s->current, ret_message);
+        error = maintenance_prepare(s, &s->current, ret_message);
     fill_loaded(&l);
     return error;
 }

@@ -136,7 +136,7 @@ static int prepare_statements(struct log_file *f, char **ret_message)
 }
 
 /* Commit the file's first transaction: a header with first_index 0 (not begun). */
-static int write_birth(struct log_file *f, char **ret_message)
+static int write_initial_head(struct log_file *f, char **ret_message)
 {
     f->head_dirty = true;
     int error = log_begin(f, ret_message);
@@ -163,7 +163,7 @@ int log_prepare(const char *directory,
     if (error == 0)
         error = prepare_statements(f, ret_message);
     if (error == 0)
-        error = write_birth(f, ret_message);
+        error = write_initial_head(f, ret_message);
     free(wal);
     if (error != 0) {
         log_close(f);

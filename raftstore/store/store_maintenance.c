@@ -10,7 +10,7 @@
 #include "raftstore/store/store_files.h"
 
 /* Create the next log file and list it in meta.db, which must precede any write to it. */
-int keeper_prepare(struct store *s, struct log_file **ret_file, char **ret_message)
+int maintenance_prepare(struct store *s, struct log_file **ret_file, char **ret_message)
 {
     uint64_t seq = s->meta.next_seq;
     struct log_file *f = NULL;
@@ -30,14 +30,14 @@ int keeper_prepare(struct store *s, struct log_file **ret_file, char **ret_messa
 }
 
 /* Keep an obsolete WAL as the spare, or remove it. */
-static int put_away_wal(struct store *s, const char *wal, char **ret_message)
+static int recycle_wal(struct store *s, const char *wal, char **ret_message)
 {
     if (!files_exist(s->spare) && files_size(wal) == s->wal_bytes)
         return files_rename(wal, s->spare, ret_message);
     return files_remove(wal, ret_message);
 }
 
-int keeper_seal(struct store *s, struct log_file *f, char **ret_message)
+int maintenance_seal(struct store *s, struct log_file *f, char **ret_message)
 {
     char *wal = xasprintf("%s-wal", f->path);
     int error = log_checkpoint(f, ret_message);
@@ -52,7 +52,7 @@ int keeper_seal(struct store *s, struct log_file *f, char **ret_message)
     }
     log_close(f);
     if (error == 0)
-        error = put_away_wal(s, wal, ret_message);
+        error = recycle_wal(s, wal, ret_message);
     free(wal);
     return error;
 }
@@ -119,7 +119,7 @@ static int do_snapshot(struct store *s, struct store_job *job, char **ret_messag
             while (n_before < s->meta.n_files && s->meta.files[n_before].seq < job->number)
                 n_before++;
         }
-        meta_set_image(&s->meta, &r->image);
+        meta_set_snapshot(&s->meta, &r->image);
         if (n_before > 0)
             error = remove_oldest(s, n_before, ret_message); /* Also saves the snapshot metadata. */
         else
@@ -155,7 +155,7 @@ static int do_snapshot(struct store *s, struct store_job *job, char **ret_messag
 static int do_prepare(struct store *s, char **ret_message)
 {
     struct log_file *f;
-    int error = keeper_prepare(s, &f, ret_message);
+    int error = maintenance_prepare(s, &f, ret_message);
     if (error != 0)
         return error;
     pthread_mutex_lock(&s->mutex);
@@ -173,7 +173,7 @@ static int run_job(struct store *s, struct store_job *job, char **ret_message)
         return do_prepare(s, ret_message);
     case JOB_SEAL:
         job->file = NULL;
-        return keeper_seal(s, f, ret_message);
+        return maintenance_seal(s, f, ret_message);
     case JOB_DROP:
         return do_drop(s, job, ret_message);
     case JOB_SNAPSHOT:
@@ -195,16 +195,16 @@ void store_job_post(struct store *s, struct store_job job)
     pthread_mutex_lock(&s->mutex);
     STAILQ_INSERT_TAIL(&s->jobs, copy, link);
     pthread_mutex_unlock(&s->mutex);
-    pthread_cond_signal(&s->keeper_wake);
+    pthread_cond_signal(&s->maintenance_wake);
 }
 
-void *store_keeper_run(void *arg)
+void *store_maintenance_run(void *arg)
 {
     struct store *s = arg;
     for (;;) {
         pthread_mutex_lock(&s->mutex);
-        while (STAILQ_EMPTY(&s->jobs) && !s->keeper_stop)
-            pthread_cond_wait(&s->keeper_wake, &s->mutex);
+        while (STAILQ_EMPTY(&s->jobs) && !s->maintenance_stop)
+            pthread_cond_wait(&s->maintenance_wake, &s->mutex);
         struct store_job *job = STAILQ_FIRST(&s->jobs);
         if (job != NULL)
             STAILQ_REMOVE_HEAD(&s->jobs, link);
@@ -212,9 +212,9 @@ void *store_keeper_run(void *arg)
         pthread_mutex_unlock(&s->mutex);
         if (job == NULL)
             return NULL;
-        char *sentence = NULL;
-        if (ok && run_job(s, job, &sentence) != 0)
-            store_fail(s, sentence);
+        char *message = NULL;
+        if (ok && run_job(s, job, &message) != 0)
+            store_fail(s, message);
         log_close(job->file);
         snapshot_request_free(job->snapshot);
         free(job);

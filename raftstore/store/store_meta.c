@@ -44,11 +44,11 @@ struct meta_file *meta_file(struct meta *m, uint64_t seq)
     return NULL;
 }
 
-void meta_set_image(struct meta *m, const struct replica_image *image)
+void meta_set_snapshot(struct meta *m, const struct replica_image *snapshot)
 {
-    void *conf = xmemdup(image->conf.data, image->conf.size);
+    void *conf = xmemdup(snapshot->conf.data, snapshot->conf.size);
     free((void *)(uintptr_t)m->image.conf.data);
-    m->image = *image;
+    m->image = *snapshot;
     m->image.conf.data = conf;
 }
 
@@ -126,9 +126,9 @@ static int insert_all(sqlite3 *db, const char *path, const struct meta *m, char 
     int error = insert(db, path, "INSERT INTO identity VALUES(?,?,?,?,?,?)", identity, 6, NULL,
                        ret_message);
     if (error == 0 && m->image.index != 0) {
-        const uint64_t image[] = {m->image.index, m->image.term, m->image.conf_index};
-        error = insert(db, path, "INSERT INTO snapshot VALUES(?,?,?,?)", image, 3, &m->image.conf,
-                       ret_message);
+        const uint64_t snapshot[] = {m->image.index, m->image.term, m->image.conf_index};
+        error = insert(db, path, "INSERT INTO snapshot VALUES(?,?,?,?)", snapshot, 3,
+                       &m->image.conf, ret_message);
     }
     for (unsigned i = 0; i < m->n_files && error == 0; i++) {
         const struct meta_file *f = &m->files[i];
@@ -240,11 +240,11 @@ static void row_identity(struct meta *m, sqlite3_stmt *stmt)
 
 static void row_snapshot(struct meta *m, sqlite3_stmt *stmt)
 {
-    struct replica_image image = {.index = sql_u64(stmt, 0),
-                                  .term = sql_u64(stmt, 1),
-                                  .conf_index = sql_u64(stmt, 2),
-                                  .conf = sql_bytes(stmt, 3)};
-    meta_set_image(m, &image);
+    struct replica_image snapshot = {.index = sql_u64(stmt, 0),
+                                     .term = sql_u64(stmt, 1),
+                                     .conf_index = sql_u64(stmt, 2),
+                                     .conf = sql_bytes(stmt, 3)};
+    meta_set_snapshot(m, &snapshot);
 }
 
 static void row_file(struct meta *m, sqlite3_stmt *stmt)

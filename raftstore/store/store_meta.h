@@ -47,7 +47,7 @@ void meta_deinit(struct meta *m);
 void meta_add_file(struct meta *m, struct meta_file f);
 void meta_remove_files(struct meta *m, unsigned from, unsigned n);
 struct meta_file *meta_file(struct meta *m, uint64_t seq);
-void meta_set_image(struct meta *m, const struct replica_image *image);
+void meta_set_snapshot(struct meta *m, const struct replica_image *snapshot);
 void meta_set_peer(struct meta *m, uint64_t node_id, uint64_t incarnation);
 
 struct meta_db {

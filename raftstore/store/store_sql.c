@@ -9,7 +9,7 @@
 
 #include "raftstore/base/buf.h"
 
-static const char *advice(int error)
+static const char *remedy(int error)
 {
     switch (-error) {
     case ENOSPC:
@@ -38,16 +38,16 @@ static const char *error_text(int error, char *buffer, size_t size)
     return strerror_r(-error, buffer, size);
 }
 
-char *sentence_of(int error, const char *path, const char *what)
+char *store_error_message(int error, const char *path, const char *what)
 {
     char text[128];
     return xasprintf("%s: %s: %s; %s", path, what, error_text(error, text, sizeof text),
-                     advice(error));
+                     remedy(error));
 }
 
 int fail_with(int error, const char *path, const char *what, char **ret_message)
 {
-    *ret_message = sentence_of(error, path, what);
+    *ret_message = store_error_message(error, path, what);
     return error;
 }
 
@@ -59,7 +59,7 @@ int fail_damaged(char **ret_message, const char *path, const char *format, ...)
     buf_vprintf(&b, format, args);
     va_end(args);
     buf_add(&b, "", 1);
-    *ret_message = xasprintf("%s: damaged: %s; %s", path, (char *)b.data, advice(-EBADMSG));
+    *ret_message = xasprintf("%s: damaged: %s; %s", path, (char *)b.data, remedy(-EBADMSG));
     buf_deinit(&b);
     return -EBADMSG;
 }
@@ -99,7 +99,7 @@ int sql_fail(sqlite3 *db, int rc, const char *path, const char *what, char **ret
     const char *detail = db != NULL ? sqlite3_errmsg(db) : sqlite3_errstr(rc);
     char text[128];
     *ret_message = xasprintf("%s: %s: %s (%s); %s", path, what,
-                             error_text(error, text, sizeof text), detail, advice(error));
+                             error_text(error, text, sizeof text), detail, remedy(error));
     return error;
 }
 

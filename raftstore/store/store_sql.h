@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 /* Return the malloc()ed message "PATH: WHAT: error text; remedy". */
-char *sentence_of(int error, const char *path, const char *what);
+char *store_error_message(int error, const char *path, const char *what);
 
 /* Set *ret_message and return `error` (negative errno). */
 int fail_with(int error, const char *path, const char *what, char **ret_message);

@@ -101,7 +101,7 @@ static int do_write(struct store *s, const struct store_item *item, char **ret_m
 }
 
 /* Update the disk speed estimate after a commit. The caller holds the mutex. */
-static void judge_disk(struct store *s, uint64_t now_ns, uint64_t took_ns)
+static void update_disk_speed(struct store *s, uint64_t now_ns, uint64_t took_ns)
 {
     s->n_quick = took_ns <= QUICK_US * NS_PER_US ? s->n_quick + 1 : 0;
     if (s->by_loop && took_ns > QUICK_LONG_NS)
@@ -113,7 +113,7 @@ static void publish(struct store *s, uint64_t ticket, unsigned n, uint64_t bytes
 {
     uint64_t now_ns = clock_mono_ns(clock_system()), took_ns = now_ns - began_ns;
     pthread_mutex_lock(&s->mutex);
-    judge_disk(s, now_ns, took_ns);
+    update_disk_speed(s, now_ns, took_ns);
     bool wake = false;
     if (s->failure == NULL && ticket > s->ticket_durable) {
         s->ticket_durable = ticket;
@@ -147,17 +147,17 @@ static bool commit_some(struct store *s, struct store_items *items)
     unsigned frames = LOG_FRAMES_BASE, n = 0;
     uint64_t ticket = 0, bytes = 0, drop_to = 0;
     bool changed = false;
-    char *sentence = NULL;
+    char *message = NULL;
     int error = 0;
     struct store_item *item;
     while (error == 0 && (item = STAILQ_FIRST(items)) != NULL && item->type == ITEM_WRITE &&
            (n == 0 || frames + item->frames <= limit)) {
         if (!is_empty(item)) {
             if (!changed)
-                error = log_begin(s->current, &sentence);
+                error = log_begin(s->current, &message);
             changed = true;
             if (error == 0)
-                error = do_write(s, item, &sentence);
+                error = do_write(s, item, &message);
         }
         frames += item->frames;
         n++;
@@ -169,9 +169,9 @@ static bool commit_some(struct store *s, struct store_items *items)
         store_item_free(item);
     }
     if (error == 0 && changed)
-        error = log_commit(s->current, &sentence);
+        error = log_commit(s->current, &message);
     if (error != 0) {
-        store_fail(s, sentence);
+        store_fail(s, message);
         return false;
     }
     publish(s, ticket, n, bytes, started_ns);
@@ -214,7 +214,7 @@ static bool install(struct store *s, struct snapshot_request *r)
     return ok;
 }
 
-static bool pass_on(struct store *s, struct store_item *item)
+static bool forward_item(struct store *s, struct store_item *item)
 {
     bool ok = true;
     struct snapshot_request *r = item->snapshot;
@@ -265,7 +265,7 @@ void writer_turn(struct store *s)
         }
         STAILQ_REMOVE_HEAD(&items, link);
         if (ok)
-            ok = pass_on(s, item);
+            ok = forward_item(s, item);
         else
             store_item_free(item);
     }

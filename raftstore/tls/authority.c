@@ -48,7 +48,7 @@ static void work_deinit(struct work *w)
 }
 
 /* Remove the files created so far. An incomplete set is useless and would block a retry. */
-static void take_back(struct work *w)
+static void remove_created_files(struct work *w)
 {
     while (w->n_made > 0) {
         char *path = w->made[--w->n_made];
@@ -244,7 +244,7 @@ int authority_create(const char *dir, unsigned days, char **ret_message)
     if (access(path, F_OK) < 0) {
         rv = create(&w, dir, days);
         if (rv < 0)
-            take_back(&w);
+            remove_created_files(&w);
         else
             rv = 1;
     }
@@ -253,7 +253,7 @@ int authority_create(const char *dir, unsigned days, char **ret_message)
     return rv;
 }
 
-static int load_authority(struct work *w, const char *dir)
+static int load_ca(struct work *w, const char *dir)
 {
     int rv = file_read(w, dir, "ca.crt", PEM_CERTIFICATE);
     if (rv < 0)
@@ -323,7 +323,7 @@ static int issue(struct work *w,
                  unsigned days,
                  const char *out)
 {
-    int rv = load_authority(w, dir);
+    int rv = load_ca(w, dir);
     if (rv == 0)
         rv = make_key(w, &w->key);
     if (rv == 0)
@@ -355,7 +355,7 @@ int authority_issue(const char *dir,
     *ret_message = NULL;
     int rv = issue(&w, dir, identity, names, days, out);
     if (rv < 0)
-        take_back(&w);
+        remove_created_files(&w);
     work_deinit(&w);
     return rv;
 }
@@ -421,7 +421,7 @@ static int issue_for(struct work *w,
     if (rv == -EEXIST)
         return fail(w, rv, out, "there is a certificate of that name, for another key");
     if (rv == 0)
-        rv = load_authority(w, dir);
+        rv = load_ca(w, dir);
     if (rv == 0)
         rv = sign(w, identity, NULL, days);
     if (rv == 0)
@@ -445,7 +445,7 @@ int authority_sign(const char *dir,
     if (rv == 0)
         rv = issue_for(&w, dir, identity, days, out);
     if (rv < 0)
-        take_back(&w);
+        remove_created_files(&w);
     else
         buf_add(ret_crt, w.text.data, w.text.size);
     free(out);

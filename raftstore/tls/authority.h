@@ -3,8 +3,8 @@
  * The CA consists of DIR/ca.crt and DIR/ca.key; keep the key off the nodes. Each issued certificate
  * gets its own directory, with its key and a copy of ca.crt, for use with --tls. Keys are EC P-256
  * and readable only by their owner. Existing files are never overwritten. */
-#ifndef HOLDFAST_TLS_AUTHORITY_H
-#define HOLDFAST_TLS_AUTHORITY_H
+#ifndef HOLDFAST_TLS_CA_H
+#define HOLDFAST_TLS_CA_H
 
 #include "raftstore/base/buf.h"
 #include "raftstore/tls/identity.h"

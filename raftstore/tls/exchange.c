@@ -20,7 +20,7 @@ struct exchange {
     gnutls_certificate_credentials_t credentials;
     uint64_t end_mono_ns;
     const uint8_t *fingerprint; /* Client: expected fingerprint of the CA. */
-    struct buf *authority;      /* Client: receives the CA certificate once it is verified. */
+    struct buf *ca;             /* Client: receives the CA certificate once it is verified. */
     const char *refusal;        /* Reason for rejecting the server's certificate, or NULL. */
 };
 
@@ -30,14 +30,15 @@ void exchange_digest(struct bytes data, uint8_t ret_digest[32])
         abort(); /* GnuTLS always provides SHA-256. */
 }
 
-static bool is_authority(const gnutls_datum_t *der, const uint8_t fingerprint[FINGERPRINT_BYTES])
+static bool matches_fingerprint(const gnutls_datum_t *der,
+                                const uint8_t fingerprint[FINGERPRINT_BYTES])
 {
     uint8_t digest[32];
     exchange_digest(bytes_of(der->data, der->size), digest);
     return memcmp(digest, fingerprint, FINGERPRINT_BYTES) == 0;
 }
 
-static int load_authority(const char *path, gnutls_x509_crt_t *ret, char **ret_message)
+static int load_ca(const char *path, gnutls_x509_crt_t *ret, char **ret_message)
 {
     struct buf text = BUF_INIT;
     int rv = pem_read(path, PEM_CERTIFICATE, &text, ret_message);
@@ -62,7 +63,7 @@ int exchange_fingerprint(const char *path,
     uint8_t digest[32];
     gnutls_x509_crt_t crt = NULL;
     gnutls_datum_t der;
-    int rv = load_authority(path, &crt, ret_message);
+    int rv = load_ca(path, &crt, ret_message);
     if (rv < 0)
         return rv;
     if (gnutls_x509_crt_export2(crt, GNUTLS_X509_FMT_DER, &der) < 0)
@@ -187,32 +188,32 @@ static int receive_text(struct exchange *x, size_t bytes_max, struct buf *ret, c
 /* ---- The client --------------------------------------------------------------------------------- */
 
 /* Return true if the certificate is a node certificate issued by this CA. */
-static bool is_node_of(const gnutls_datum_t *der, const gnutls_datum_t *authority_der)
+static bool is_node_of(const gnutls_datum_t *der, const gnutls_datum_t *ca_der)
 {
-    gnutls_x509_crt_t crt = NULL, authority = NULL;
+    gnutls_x509_crt_t crt = NULL, ca = NULL;
     struct identity identity = {0};
     unsigned status = 1;
-    bool good = gnutls_x509_crt_init(&crt) == 0 && gnutls_x509_crt_init(&authority) == 0 &&
+    bool good = gnutls_x509_crt_init(&crt) == 0 && gnutls_x509_crt_init(&ca) == 0 &&
                 gnutls_x509_crt_import(crt, der, GNUTLS_X509_FMT_DER) == 0 &&
-                gnutls_x509_crt_import(authority, authority_der, GNUTLS_X509_FMT_DER) == 0 &&
-                gnutls_x509_crt_list_verify(&crt, 1, &authority, 1, NULL, 0,
+                gnutls_x509_crt_import(ca, ca_der, GNUTLS_X509_FMT_DER) == 0 &&
+                gnutls_x509_crt_list_verify(&crt, 1, &ca, 1, NULL, 0,
                                             GNUTLS_VERIFY_DISABLE_TIME_CHECKS |
                                                 GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS,
                                             &status) == 0 &&
                 status == 0 && tls_certificate_identity(crt, &identity) == 0 &&
                 identity.kind == IDENTITY_NODE;
     gnutls_x509_crt_deinit(crt);
-    gnutls_x509_crt_deinit(authority);
+    gnutls_x509_crt_deinit(ca);
     return good;
 }
 
-static int judge_server(gnutls_session_t gnutls)
+static int verify_server(gnutls_session_t gnutls)
 {
     struct exchange *x = gnutls_session_get_ptr(gnutls);
     gnutls_datum_t text;
     unsigned n = 0;
     const gnutls_datum_t *list = gnutls_certificate_get_peers(gnutls, &n);
-    if (n < 2 || !is_authority(&list[n - 1], x->fingerprint)) {
+    if (n < 2 || !matches_fingerprint(&list[n - 1], x->fingerprint)) {
         x->refusal = "it belongs to another cluster";
         return -1;
     }
@@ -222,32 +223,32 @@ static int judge_server(gnutls_session_t gnutls)
     }
     if (gnutls_pem_base64_encode2("CERTIFICATE", &list[n - 1], &text) < 0)
         return -1;
-    buf_add(x->authority, text.data, text.size);
+    buf_add(x->ca, text.data, text.size);
     gnutls_free(text.data);
     return 0;
 }
 
 int exchange_ask(int fd,
                  const uint8_t fingerprint[FINGERPRINT_BYTES],
-                 struct bytes question,
+                 struct bytes request,
                  unsigned timeout_ms,
-                 struct buf *ret_answer,
-                 struct buf *ret_authority,
+                 struct buf *ret_response,
+                 struct buf *ret_ca,
                  char **ret_message)
 {
     struct exchange *x = xcalloc(1, sizeof *x);
     x->fd = fd;
     x->fingerprint = fingerprint;
-    x->authority = ret_authority;
+    x->ca = ret_ca;
     set_deadline(x, timeout_ms);
     if (gnutls_certificate_allocate_credentials(&x->credentials) < 0)
         abort(); /* Out of memory. */
-    gnutls_certificate_set_verify_function(x->credentials, judge_server);
+    gnutls_certificate_set_verify_function(x->credentials, verify_server);
     int rv = begin(x, GNUTLS_CLIENT, ret_message);
     if (rv == 0)
-        rv = send_text(x, question, ret_message);
+        rv = send_text(x, request, ret_message);
     if (rv == 0)
-        rv = receive_text(x, ANSWER_BYTES_MAX, ret_answer, ret_message);
+        rv = receive_text(x, ANSWER_BYTES_MAX, ret_response, ret_message);
     free_exchange(x);
     return rv;
 }
@@ -255,8 +256,7 @@ int exchange_ask(int fd,
 /* ---- The server --------------------------------------------------------------------------------- */
 
 /* Load the server's chain: the node certificate followed by the CA certificate. */
-static int
-load_chain(struct exchange *x, const char *node_dir, const char *authority, char **ret_message)
+static int load_chain(struct exchange *x, const char *node_dir, const char *ca, char **ret_message)
 {
     struct pem_pair own;
     gnutls_x509_crt_t chain[2];
@@ -266,13 +266,13 @@ load_chain(struct exchange *x, const char *node_dir, const char *authority, char
     free(key);
     if (rv < 0)
         return rv;
-    rv = load_authority(authority, &chain[1], ret_message);
+    rv = load_ca(ca, &chain[1], ret_message);
     if (rv == 0) {
         chain[0] = own.chain[0];
         int error = gnutls_certificate_set_x509_key(x->credentials, chain, 2, own.key);
         gnutls_x509_crt_deinit(chain[1]);
         if (error < 0) {
-            *ret_message = xasprintf("%s and %s don't belong together: %s", node_dir, authority,
+            *ret_message = xasprintf("%s and %s don't belong together: %s", node_dir, ca,
                                      gnutls_strerror(error));
             rv = -EINVAL;
         }
@@ -283,10 +283,10 @@ load_chain(struct exchange *x, const char *node_dir, const char *authority, char
 
 int exchange_accept(int fd,
                     const char *node_dir,
-                    const char *authority,
+                    const char *ca,
                     unsigned timeout_ms,
                     struct exchange **ret,
-                    struct buf *ret_question,
+                    struct buf *ret_request,
                     char **ret_message)
 {
     struct exchange *x = xcalloc(1, sizeof *x);
@@ -294,11 +294,11 @@ int exchange_accept(int fd,
     set_deadline(x, timeout_ms);
     if (gnutls_certificate_allocate_credentials(&x->credentials) < 0)
         abort(); /* Out of memory. */
-    int rv = load_chain(x, node_dir, authority, ret_message);
+    int rv = load_chain(x, node_dir, ca, ret_message);
     if (rv == 0)
         rv = begin(x, GNUTLS_SERVER, ret_message);
     if (rv == 0)
-        rv = receive_text(x, QUESTION_BYTES_MAX, ret_question, ret_message);
+        rv = receive_text(x, EXCHANGE_REQUEST_BYTES_MAX, ret_request, ret_message);
     if (rv == 0)
         *ret = x;
     else
@@ -306,12 +306,12 @@ int exchange_accept(int fd,
     return rv;
 }
 
-int exchange_answer(struct exchange *x, struct bytes answer, unsigned timeout_ms)
+int exchange_answer(struct exchange *x, struct bytes response, unsigned timeout_ms)
 {
-    char *sentence = NULL;
+    char *message = NULL;
     set_deadline(x, timeout_ms);
-    int rv = send_text(x, answer, &sentence);
-    free(sentence);
+    int rv = send_text(x, response, &message);
+    free(message);
     free_exchange(x);
     return rv;
 }

@@ -12,9 +12,9 @@
 
 #include "raftstore/base/buf.h"
 
-#define FINGERPRINT_BYTES  16u /* Prefix of a SHA-256 digest, long enough to resist forgery. */
-#define QUESTION_BYTES_MAX 65536u
-#define ANSWER_BYTES_MAX   (4u * 1024u * 1024u)
+#define FINGERPRINT_BYTES          16u /* Prefix of a SHA-256 digest, long enough to resist forgery. */
+#define EXCHANGE_REQUEST_BYTES_MAX 65536u
+#define ANSWER_BYTES_MAX           (4u * 1024u * 1024u)
 
 /* Compute the fingerprint of the first CA certificate in a file.
  * Return: 0, or a negative errno with a message that the caller frees. */
@@ -33,10 +33,10 @@ void exchange_digest(struct bytes data, uint8_t ret_digest[32]);
  * sets *ret_message. */
 int exchange_ask(int fd,
                  const uint8_t fingerprint[FINGERPRINT_BYTES],
-                 struct bytes question,
+                 struct bytes request,
                  unsigned timeout_ms,
-                 struct buf *ret_answer,
-                 struct buf *ret_authority,
+                 struct buf *ret_response,
+                 struct buf *ret_ca,
                  char **ret_message);
 
 struct exchange; /* Server side of an accepted exchange. */
@@ -44,19 +44,19 @@ struct exchange; /* Server side of an accepted exchange. */
 /* Complete the server's handshake and read the request.
  *
  * @node_dir: directory with the node's tls.crt and tls.key.
- * @authority: path of the CA certificate.
+ * @ca: path of the CA certificate.
  * @ret: set on success; finish the exchange with exchange_answer().
  * Return: 0, or a negative errno with *ret_message. */
 int exchange_accept(int fd,
                     const char *node_dir,
-                    const char *authority,
+                    const char *ca,
                     unsigned timeout_ms,
                     struct exchange **ret,
-                    struct buf *ret_question,
+                    struct buf *ret_request,
                     char **ret_message);
 
 /* Send the response and free the exchange. Return: 0, or a negative errno if the client may not
  * have received it. */
-int exchange_answer(struct exchange *x, struct bytes answer, unsigned timeout_ms);
+int exchange_answer(struct exchange *x, struct bytes response, unsigned timeout_ms);
 
 #endif

@@ -81,7 +81,7 @@ void pem_warn_of_authorities(const char *path)
 }
 
 /* Return true if the certificate matches the private key. */
-static bool belongs(gnutls_x509_crt_t crt, gnutls_x509_privkey_t key)
+static bool matches_key(gnutls_x509_crt_t crt, gnutls_x509_privkey_t key)
 {
     uint8_t a[64], b[64];
     size_t n_a = sizeof a, n_b = sizeof b;
@@ -103,7 +103,7 @@ static void swap(gnutls_x509_crt_t *a, gnutls_x509_crt_t *b)
 static bool sort(struct pem_pair *p)
 {
     unsigned own = 0;
-    while (own < p->n_chain && !belongs(p->chain[own], p->key))
+    while (own < p->n_chain && !matches_key(p->chain[own], p->key))
         own++;
     if (own == p->n_chain)
         return false;

@@ -40,7 +40,7 @@ static uint64_t add_file(uint64_t hash, const char *path)
     return bytes_hash(hash, bytes_of(marks, sizeof marks));
 }
 
-static struct renewal_look *look_new(struct renewal *r)
+static struct renewal_look *poll_new(struct renewal *r)
 {
     struct renewal_look *l = xcalloc(1, sizeof *l);
     l->owner = r;
@@ -52,14 +52,14 @@ static struct renewal_look *look_new(struct renewal *r)
     return l;
 }
 
-static void look_free(struct renewal_look *l)
+static void poll_destroy(struct renewal_look *l)
 {
     for (unsigned i = 0; i < l->n_paths; i++)
         free(l->paths[i]);
     free(l);
 }
 
-static void look_run(struct renewal_look *l)
+static void poll_run(struct renewal_look *l)
 {
     l->found = BYTES_HASH_BEGIN;
     for (unsigned i = 0; i < l->n_paths; i++)
@@ -68,10 +68,10 @@ static void look_run(struct renewal_look *l)
 
 void renewal_begin(struct renewal *r)
 {
-    struct renewal_look *l = look_new(r);
-    look_run(l);
+    struct renewal_look *l = poll_new(r);
+    poll_run(l);
     r->reading = l->found;
-    look_free(l);
+    poll_destroy(l);
 }
 
 void renewal_end(struct renewal *r)
@@ -81,7 +81,7 @@ void renewal_end(struct renewal *r)
 }
 
 /* Record the hash from a poll. Return: true if the files should be reloaded now. */
-static bool judge(struct renewal *r, uint64_t found)
+static bool should_reload(struct renewal *r, uint64_t found)
 {
     bool settled = found == r->seen;
     r->seen = found;
@@ -99,19 +99,19 @@ static bool judge(struct renewal *r, uint64_t found)
 
 static void on_work(uv_work_t *work)
 {
-    look_run(work->data);
+    poll_run(work->data);
 }
 
-static void on_looked(uv_work_t *work, int status)
+static void on_polled(uv_work_t *work, int status)
 {
     struct renewal_look *l = work->data;
     struct renewal *r = l->owner;
     uint64_t found = l->found;
-    look_free(l);
+    poll_destroy(l);
     if (r == NULL)
         return;
     r->look = NULL;
-    if (status == 0 && judge(r, found))
+    if (status == 0 && should_reload(r, found))
         r->on_renewed(r->arg);
 }
 
@@ -119,10 +119,10 @@ void renewal_look(struct renewal *r, uv_loop_t *loop)
 {
     if (r->look != NULL)
         return;
-    r->look = look_new(r);
+    r->look = poll_new(r);
     r->look->work.data = r->look;
     /* Fails only if the work callback is NULL. */
-    (void)uv_queue_work(loop, &r->look->work, on_work, on_looked);
+    (void)uv_queue_work(loop, &r->look->work, on_work, on_polled);
 }
 
 void renewal_deinit(struct renewal *r)

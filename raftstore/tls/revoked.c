@@ -22,17 +22,17 @@ static int64_t wall_s(void)
 }
 
 struct revocation {
-    gnutls_x509_crt_t *authorities;
-    unsigned n_authorities;
+    gnutls_x509_crt_t *cas;
+    unsigned n_cas;
     gnutls_x509_crl_t *lists;
     unsigned n_lists;
 };
 
 /* Return NULL if a CA in ca.crt signed the CRL, otherwise the reason for rejecting it. */
-static const char *judge_signature(const struct revocation *r, gnutls_x509_crl_t list)
+static const char *verify_signature(const struct revocation *r, gnutls_x509_crl_t list)
 {
     unsigned status = 0;
-    int rv = gnutls_x509_crl_verify(list, r->authorities, r->n_authorities, 0, &status);
+    int rv = gnutls_x509_crl_verify(list, r->cas, r->n_cas, 0, &status);
     if (rv < 0)
         return gnutls_strerror(rv);
     if ((status & GNUTLS_CERT_SIGNER_NOT_FOUND) != 0)
@@ -40,11 +40,12 @@ static const char *judge_signature(const struct revocation *r, gnutls_x509_crl_t
     return (status & BAD_STATUS) != 0 ? "is not signed by the authority that it names" : NULL;
 }
 
-static int judge(struct tls_context *c, const struct revocation *r, const char *dir, char **ret)
+static int
+check_crls(struct tls_context *c, const struct revocation *r, const char *dir, char **ret)
 {
     int64_t now_s = wall_s();
     for (unsigned i = 0; i < r->n_lists; i++) {
-        const char *why = judge_signature(r, r->lists[i]);
+        const char *why = verify_signature(r, r->lists[i]);
         if (why != NULL)
             return tls_fail(ret, dir, FILE_NAME, -EINVAL, why);
         int64_t next_s = (int64_t)gnutls_x509_crl_get_next_update(r->lists[i]);
@@ -59,8 +60,7 @@ static int judge(struct tls_context *c, const struct revocation *r, const char *
 
 static int parse(struct revocation *r, const gnutls_datum_t *ca, const gnutls_datum_t *crl)
 {
-    int rv = gnutls_x509_crt_list_import2(&r->authorities, &r->n_authorities, ca,
-                                          GNUTLS_X509_FMT_PEM, 0);
+    int rv = gnutls_x509_crt_list_import2(&r->cas, &r->n_cas, ca, GNUTLS_X509_FMT_PEM, 0);
     return rv < 0
                ? rv
                : gnutls_x509_crl_list_import2(&r->lists, &r->n_lists, crl, GNUTLS_X509_FMT_PEM, 0);
@@ -68,11 +68,11 @@ static int parse(struct revocation *r, const gnutls_datum_t *ca, const gnutls_da
 
 static void revocation_deinit(struct revocation *r)
 {
-    for (unsigned i = 0; i < r->n_authorities; i++)
-        gnutls_x509_crt_deinit(r->authorities[i]);
+    for (unsigned i = 0; i < r->n_cas; i++)
+        gnutls_x509_crt_deinit(r->cas[i]);
     for (unsigned i = 0; i < r->n_lists; i++)
         gnutls_x509_crl_deinit(r->lists[i]);
-    gnutls_free(r->authorities);
+    gnutls_free(r->cas);
     gnutls_free(r->lists);
 }
 
@@ -96,11 +96,11 @@ int tls_revoked_load(struct tls_context *c,
         buf_deinit(&crl);
         return rv;
     }
-    const gnutls_datum_t authorities = {ca->data, (unsigned)ca->size};
+    const gnutls_datum_t cas = {ca->data, (unsigned)ca->size};
     const gnutls_datum_t lists = {crl.data, (unsigned)crl.size};
-    int error = parse(&r, &authorities, &lists);
+    int error = parse(&r, &cas, &lists);
     if (error >= 0)
-        rv = judge(c, &r, dir, ret_message);
+        rv = check_crls(c, &r, dir, ret_message);
     if (error >= 0 && rv == 0)
         error = gnutls_certificate_set_x509_crl(c->credentials, r.lists, (int)r.n_lists);
     if (error < 0)

@@ -103,7 +103,7 @@ static int refuse_status(struct tls_session *s, unsigned status)
 
 /* Verify the peer's certificate. Return: 0 with its identity in *ret, or -1 with the reason
  * recorded in the session. */
-static int judge(struct tls_session *s, struct identity *ret)
+static int verify_peer(struct tls_session *s, struct identity *ret)
 {
     unsigned status = 0, n = 0;
     gnutls_x509_crt_t crt;
@@ -132,7 +132,7 @@ static int judge(struct tls_session *s, struct identity *ret)
 int tls_verify_peer(gnutls_session_t gnutls)
 {
     struct tls_session *s = gnutls_session_get_ptr(gnutls);
-    return judge(s, &s->peer);
+    return verify_peer(s, &s->peer);
 }
 
 /* Abort if a GnuTLS setup call fails; with valid arguments, only lack of memory causes that. */
@@ -201,12 +201,12 @@ static bool alert_refuses(gnutls_alert_description_t alert)
 }
 
 /* Return true if the local certificate is within its validity period by the local clock. */
-static bool is_timely(const struct tls_session *s)
+static bool own_certificate_is_current(const struct tls_session *s)
 {
-    char *sentence;
+    char *message;
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
-    int rv = tls_context_check_time(s->context, now_s, &sentence);
-    free(sentence);
+    int rv = tls_context_check_time(s->context, now_s, &message);
+    free(message);
     return rv == 0;
 }
 
@@ -217,7 +217,7 @@ static int over(struct tls_session *s, int error)
     if (error == GNUTLS_E_FATAL_ALERT_RECEIVED) {
         gnutls_alert_description_t alert = gnutls_alert_get(s->gnutls);
         const char *name = gnutls_alert_get_name(alert);
-        if (alert == GNUTLS_A_CERTIFICATE_EXPIRED && is_timely(s))
+        if (alert == GNUTLS_A_CERTIFICATE_EXPIRED && own_certificate_is_current(s))
             name = "it is expired or not yet good by the clock there, but good by ours: is that "
                    "clock right?";
         s->refused = alert_refuses(alert);
@@ -237,7 +237,7 @@ static int over(struct tls_session *s, int error)
 
 /* Return true if GnuTLS stopped because it consumed all input. It also returns GNUTLS_E_AGAIN after
  * a key update with input remaining, which must still be processed. */
-static bool is_fed_up(const struct tls_session *s, int error)
+static bool needs_input(const struct tls_session *s, int error)
 {
     return error == GNUTLS_E_AGAIN && s->starved;
 }
@@ -249,7 +249,7 @@ static int handshake(struct tls_session *s)
     while (!s->open) {
         s->starved = false;
         int rv = gnutls_handshake(s->gnutls);
-        if (is_fed_up(s, rv))
+        if (needs_input(s, rv))
             return 0;
         if (rv < 0 && gnutls_error_is_fatal(rv) != 0)
             return over(s, rv);
@@ -274,7 +274,7 @@ int tls_input(struct tls_session *s, struct bytes wire, struct buf *plain)
         uint8_t *to = buf_reserve(plain, PLAIN_BYTES);
         s->starved = false;
         ssize_t n = gnutls_record_recv(s->gnutls, to, PLAIN_BYTES);
-        if (is_fed_up(s, (int)n))
+        if (needs_input(s, (int)n))
             return 0;
         if (n == 0) {
             note(s, "the other side closed the session", "");
@@ -318,8 +318,8 @@ bool tls_session_open(const struct tls_session *s)
 
 const struct identity *tls_session_peer(const struct tls_session *s)
 {
-    static const struct identity nobody = {IDENTITY_NONE, 0, ""};
-    return s->open ? &s->peer : &nobody;
+    static const struct identity no_identity = {IDENTITY_NONE, 0, ""};
+    return s->open ? &s->peer : &no_identity;
 }
 
 void tls_session_close(struct tls_session *s)

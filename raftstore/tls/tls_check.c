@@ -9,25 +9,25 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define CHAIN_MAX 8
-#define DOUBT_S   (14 * 86400) /* Same expiry warning period as in the running programs. */
+#define CHAIN_MAX        8
+#define EXPIRY_WARNING_S (14 * 86400) /* Same expiry warning period as in the running programs. */
 
 static int64_t wall_s(void)
 {
     return (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
 }
 
-static void doubt_end(const char *name, const char *path, int64_t expires_s)
+static void warn_if_expiring(const char *name, const char *path, int64_t expires_s)
 {
     int64_t left_s = expires_s - wall_s();
-    if (left_s >= 0 && left_s < DOUBT_S)
+    if (left_s >= 0 && left_s < EXPIRY_WARNING_S)
         option_doubt("%s: the certificate in %s ends in %lld days", name, path,
                      (long long)(left_s / 86400));
 }
 
 /* Warn if the certificate does not verify against its own ca.crt, since peers usually trust the
  * same CAs. */
-static void doubt_authority(const char *name, const char *directory, const struct tls_context *c)
+static void warn_if_untrusted(const char *name, const char *directory, const struct tls_context *c)
 {
     gnutls_datum_t chain[CHAIN_MAX];
     unsigned n = 0, status = 0;
@@ -43,25 +43,25 @@ static void doubt_authority(const char *name, const char *directory, const struc
 struct tls_context *tls_check_directory(const char *name, const char *directory)
 {
     struct tls_context *c = NULL;
-    char *sentence = NULL, *crt = xasprintf("%s/tls.crt", directory);
+    char *message = NULL, *crt = xasprintf("%s/tls.crt", directory);
     char *ca = xasprintf("%s/ca.crt", directory), *key = xasprintf("%s/tls.key", directory);
     struct pem_pair pair;
-    int ca_rv = pem_check_authorities(ca, &sentence), rv;
+    int ca_rv = pem_check_authorities(ca, &message), rv;
     /* tls_context_load() would stop at this error, so check the other files separately. */
     if (ca_rv < 0) {
-        option_check_result(name, ca_rv, &sentence);
-        rv = pem_pair_load(crt, key, &pair, &sentence);
+        option_check_result(name, ca_rv, &message);
+        rv = pem_pair_load(crt, key, &pair, &message);
         if (rv == 0)
             pem_pair_deinit(&pair);
     } else {
-        rv = tls_context_load(directory, &c, &sentence);
+        rv = tls_context_load(directory, &c, &message);
     }
     if (c != NULL)
-        rv = tls_context_check_time(c, wall_s(), &sentence);
-    option_check_result(name, rv, &sentence);
+        rv = tls_context_check_time(c, wall_s(), &message);
+    option_check_result(name, rv, &message);
     if (c != NULL) {
-        doubt_end(name, crt, tls_context_expires_s(c));
-        doubt_authority(name, directory, c);
+        warn_if_expiring(name, crt, tls_context_expires_s(c));
+        warn_if_untrusted(name, directory, c);
     }
     free(crt);
     free(key);
@@ -72,21 +72,21 @@ struct tls_context *tls_check_directory(const char *name, const char *directory)
 void tls_check_pair(const char *name, const char *crt_path, const char *key_path)
 {
     struct pem_pair pair;
-    char *sentence = NULL;
-    int rv = pem_pair_load(crt_path, key_path, &pair, &sentence);
-    option_check_result(name, rv, &sentence);
+    char *message = NULL;
+    int rv = pem_pair_load(crt_path, key_path, &pair, &message);
+    option_check_result(name, rv, &message);
     if (rv < 0)
         return;
     int64_t ends_s = (int64_t)gnutls_x509_crt_get_expiration_time(pair.chain[0]);
     if (ends_s < wall_s())
         (void)option_refuse("%s: the certificate in %s has expired", name, crt_path);
-    doubt_end(name, crt_path, ends_s);
+    warn_if_expiring(name, crt_path, ends_s);
     pem_pair_deinit(&pair);
 }
 
 void tls_check_authorities(const char *name, const char *path)
 {
-    char *sentence = NULL;
+    char *message = NULL;
     if (path != NULL)
-        option_check_result(name, pem_check_authorities(path, &sentence), &sentence);
+        option_check_result(name, pem_check_authorities(path, &message), &message);
 }

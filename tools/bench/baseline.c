@@ -28,7 +28,7 @@
 /* Memory shared between the parent and the node processes. */
 struct baseline_shared {
     _Atomic int done;             /* Set when the leader has finished measuring. */
-    struct bench_figures figures; /* Written by the leader. */
+    struct bench_results results; /* Written by the leader. */
 };
 
 struct baseline_node {
@@ -91,7 +91,7 @@ static void on_applied(struct raft_apply *request, int status, void *result)
 {
     struct proposal *p = request->data;
     struct baseline_node *n = p->node;
-    struct bench_figures *f = &n->shared->figures;
+    struct bench_results *f = &n->shared->results;
     uint64_t now = now_ns();
 
     (void)result;
@@ -117,7 +117,7 @@ static void propose(struct proposal *p)
     p->request.data = p;
     p->sent_ns = now_ns();
     if (raft_apply(&p->node->raft, &p->request, &buf, 1, on_applied) != 0) {
-        p->node->shared->figures.errors[BENCH_OP_COMMIT]++;
+        p->node->shared->results.errors[BENCH_OP_COMMIT]++;
         raft_free(buf.base);
         free(p);
     }
@@ -142,7 +142,7 @@ static void on_timer(uv_timer_t *timer)
         set_nodelay();
     if (n->running && now > n->end_ns) {
         n->running = false;
-        n->shared->figures.elapsed_ns = n->end_ns - n->begin_ns;
+        n->shared->results.elapsed_ns = n->end_ns - n->begin_ns;
         atomic_store(&n->shared->done, 1);
     }
     if (n->end_ns != 0 || raft_state(&n->raft) != RAFT_LEADER)
@@ -250,7 +250,7 @@ static int remove_one(const char *path, const struct stat *st, int type, struct 
 
 /* Wait for the leader's results. Return: 0; -ECHILD if a node died; -ETIMEDOUT. */
 static int
-wait_for_figures(struct baseline_shared *shared, pid_t *pids, unsigned nodes, uint64_t until)
+wait_for_results(struct baseline_shared *shared, pid_t *pids, unsigned nodes, uint64_t until)
 {
     while (atomic_load(&shared->done) == 0) {
         for (unsigned i = 0; i < nodes; i++) {
@@ -270,7 +270,7 @@ int baseline_run(const struct bench_options *o,
                  unsigned nodes,
                  unsigned in_flight,
                  bool tuned,
-                 struct bench_figures *f)
+                 struct bench_results *f)
 {
     struct baseline_shared *shared = bench_shared_alloc(sizeof *shared);
     char directory[PATH_MAX];
@@ -306,7 +306,7 @@ int baseline_run(const struct bench_options *o,
         }
     }
     if (r == 0)
-        r = wait_for_figures(shared, pids, nodes,
+        r = wait_for_results(shared, pids, nodes,
                              now_ns() + (ELECTION_MS_MAX + BENCH_WARMUP_MS) * NS_PER_MS +
                                  o->seconds * NS_PER_S);
     for (unsigned i = 0; i < n_started; i++) {
@@ -319,6 +319,6 @@ int baseline_run(const struct bench_options *o,
     if (r != 0)
         (void)fprintf(stderr, "holdfast-bench: baseline: %s\n", strerror(-r));
     else
-        *f = shared->figures;
+        *f = shared->results;
     return r;
 }

@@ -19,6 +19,6 @@ int baseline_run(const struct bench_options *o,
                  unsigned nodes,
                  unsigned in_flight,
                  bool tuned,
-                 struct bench_figures *f);
+                 struct bench_results *f);
 
 #endif

@@ -62,7 +62,7 @@ struct bench_options {
 };
 
 /* Results of one mode. Owns no heap memory, so processes can share it. */
-struct bench_figures {
+struct bench_results {
     struct histogram ops[BENCH_OP_N]; /* By kind of operation. */
     uint64_t errors[BENCH_OP_N];      /* Operations that failed. */
     uint64_t busy;                    /* Polled attempts that found the lock held. */
@@ -74,12 +74,12 @@ struct bench_figures {
 
 /* Run one mode over the native protocol. Return: 0, or a negative errno after printing an error to
  * stderr. */
-int bench_native_run(const struct bench_options *o, enum bench_mode mode, struct bench_figures *f);
+int bench_native_run(const struct bench_options *o, enum bench_mode mode, struct bench_results *f);
 
 /* Return the number of voters, or 0 if the cluster does not respond. */
 unsigned bench_native_voters(const struct bench_options *o);
 
 /* Run one mode through mounts, with one process per client. */
-int bench_mount_run(const struct bench_options *o, enum bench_mode mode, struct bench_figures *f);
+int bench_mount_run(const struct bench_options *o, enum bench_mode mode, struct bench_results *f);
 
 #endif

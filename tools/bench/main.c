@@ -69,13 +69,13 @@ static int parse_unsigned(const char *text, unsigned min, unsigned max, unsigned
 
 static int load_tls(const char *dir, struct bench_options *o)
 {
-    char *sentence = NULL;
-    if (tls_context_load(dir, &o->tls, &sentence) == 0 &&
+    char *message = NULL;
+    if (tls_context_load(dir, &o->tls, &message) == 0 &&
         tls_context_check_time(o->tls, (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S),
-                               &sentence) == 0)
+                               &message) == 0)
         return 0;
-    (void)fprintf(stderr, "holdfast-bench: %s\n", sentence);
-    free(sentence);
+    (void)fprintf(stderr, "holdfast-bench: %s\n", message);
+    free(message);
     return -1;
 }
 
@@ -257,7 +257,8 @@ static void parse_arguments(int argc, char **argv, struct bench_options *o)
 
 /* Return true if some operations completed and none failed. A cluster that stalls for the whole
  * window produces neither results nor errors, so warn about that case. */
-static bool is_sound(const struct bench_options *o, const char *what, const struct bench_figures *f)
+static bool
+results_valid(const struct bench_options *o, const char *what, const struct bench_results *f)
 {
     uint64_t n_ended = 0;
     uint64_t n_wrong = f->overlaps;
@@ -286,7 +287,7 @@ static bool run_baseline(const struct bench_options *o, uint64_t *ret_p50_ns)
     for (unsigned i = 0; i < (o->clients > 1 ? 4u : 2u); i++) {
         bool tuned = i % 2 == 1;
         unsigned in_flight = i < 2 ? 1 : o->clients;
-        struct bench_figures *f = calloc(1, sizeof *f);
+        struct bench_results *f = calloc(1, sizeof *f);
         char what[32];
         if (f == NULL)
             abort();
@@ -294,11 +295,11 @@ static bool run_baseline(const struct bench_options *o, uint64_t *ret_p50_ns)
         if (baseline_run(o, nodes, in_flight, tuned, f) != 0) {
             ok = false;
         } else {
-            report_figures(o, what, in_flight, f);
+            report_results(o, what, in_flight, f);
             uint64_t p50_ns = histogram_quantile_ns(&f->ops[BENCH_OP_COMMIT], 0.5);
             if (in_flight == 1 && p50_ns > 0 && (*ret_p50_ns == 0 || p50_ns < *ret_p50_ns))
                 *ret_p50_ns = p50_ns;
-            ok = is_sound(o, what, f) && ok;
+            ok = results_valid(o, what, f) && ok;
         }
         free(f);
     }
@@ -317,17 +318,17 @@ static unsigned in_flight_of(const struct bench_options *o, enum bench_mode mode
 /* Run and report one mode. For BENCH_CYCLE, *ret_p50_ns receives the median acquire latency. */
 static bool run_mode(const struct bench_options *o, enum bench_mode mode, uint64_t *ret_p50_ns)
 {
-    struct bench_figures *f = calloc(1, sizeof *f);
+    struct bench_results *f = calloc(1, sizeof *f);
     bool ok = false;
 
     if (f == NULL)
         abort();
     int r = o->mounts != NULL ? bench_mount_run(o, mode, f) : bench_native_run(o, mode, f);
     if (r == 0) {
-        report_figures(o, report_mode_name(mode), in_flight_of(o, mode), f);
+        report_results(o, report_mode_name(mode), in_flight_of(o, mode), f);
         if (mode == BENCH_CYCLE)
             *ret_p50_ns = histogram_quantile_ns(&f->ops[BENCH_OP_ACQUIRE], 0.5);
-        ok = is_sound(o, report_mode_name(mode), f);
+        ok = results_valid(o, report_mode_name(mode), f);
     }
     free(f);
     return ok;

@@ -31,14 +31,14 @@ struct shared {
     _Atomic unsigned n_ready;       /* Clients that are set up. */
     _Atomic unsigned n_failed;      /* Clients whose setup failed. */
     _Atomic unsigned holder;        /* CONTEND: number + 1 of the client that holds the lock. */
-    _Atomic uint64_t given_back_ns; /* CONTEND: when the last holder began to release. */
-    struct bench_figures figures[]; /* One for each client. */
+    _Atomic uint64_t released_ns;   /* CONTEND: when the last holder began to release. */
+    struct bench_results results[]; /* One for each client. */
 };
 
 struct mount_client {
     const struct bench_options *options;
     struct shared *shared;
-    struct bench_figures *figures;
+    struct bench_results *results;
     enum bench_mode mode;
     unsigned number;
     bool use_flock;
@@ -59,9 +59,9 @@ static void record(struct mount_client *c, enum bench_op op, uint64_t since_ns, 
     if (since_ns < atomic_load(&c->shared->begin_ns) || now > atomic_load(&c->shared->end_ns))
         return;
     if (ok)
-        histogram_add(&c->figures->ops[op], now - since_ns);
+        histogram_add(&c->results->ops[op], now - since_ns);
     else
-        c->figures->errors[op]++;
+        c->results->errors[op]++;
 }
 
 /* Format the path of a benchmark directory on the mount that client `number` uses. */
@@ -125,7 +125,7 @@ static void mount_contend(struct mount_client *c)
 {
     struct shared *sh = c->shared;
     uint64_t sent_ns = now_ns();
-    unsigned nobody = 0;
+    unsigned absent = 0;
 
     if (c->use_flock) {
         if (flock(c->fd, LOCK_EX) != 0) {
@@ -134,19 +134,19 @@ static void mount_contend(struct mount_client *c)
         }
     } else {
         while (!mount_acquire(c, false)) {
-            c->figures->busy++;
+            c->results->busy++;
             if (errno != EEXIST || now_ns() > atomic_load(&sh->end_ns))
                 return;
             (void)usleep(POLL_US); /* O_EXCL cannot block, so poll. */
         }
     }
     record(c, BENCH_OP_ACQUIRE, sent_ns, true);
-    if (!atomic_compare_exchange_strong(&sh->holder, &nobody, c->number + 1))
-        c->figures->overlaps++;
-    uint64_t given_back_ns = atomic_load(&sh->given_back_ns);
-    if (given_back_ns != 0)
-        record(c, BENCH_OP_HANDOFF, given_back_ns, true);
-    atomic_store(&sh->given_back_ns, now_ns());
+    if (!atomic_compare_exchange_strong(&sh->holder, &absent, c->number + 1))
+        c->results->overlaps++;
+    uint64_t released_ns = atomic_load(&sh->released_ns);
+    if (released_ns != 0)
+        record(c, BENCH_OP_HANDOFF, released_ns, true);
+    atomic_store(&sh->released_ns, now_ns());
     atomic_store(&sh->holder, 0);
     if (c->use_flock)
         record(c, BENCH_OP_RELEASE, now_ns(), flock(c->fd, LOCK_UN) == 0);
@@ -199,7 +199,7 @@ static bool mount_set_up(struct mount_client *c)
         return false;
     if (c->mode == BENCH_CONTEND) {
         c->use_flock = try_flock(c);
-        c->figures->how = c->use_flock ? "flock" : "O_EXCL, polled every millisecond";
+        c->results->how = c->use_flock ? "flock" : "O_EXCL, polled every millisecond";
         return true;
     }
     if ((c->mode == BENCH_READ || c->mode == BENCH_RENEW) && !mount_acquire(c, false)) {
@@ -239,7 +239,7 @@ static void clean_up(const struct bench_options *o)
 
 /* Start the measurement window once all clients are ready, and sleep until it ends. Return: false
  * if a client failed to start. */
-static bool run_window(const struct bench_options *o, struct shared *sh, struct bench_figures *f)
+static bool run_window(const struct bench_options *o, struct shared *sh, struct bench_results *f)
 {
     uint64_t until = now_ns() + DRAIN_MS_MAX * NS_PER_MS;
 
@@ -275,9 +275,9 @@ static void reap(pid_t *pids, unsigned n)
     }
 }
 
-int bench_mount_run(const struct bench_options *o, enum bench_mode mode, struct bench_figures *f)
+int bench_mount_run(const struct bench_options *o, enum bench_mode mode, struct bench_results *f)
 {
-    size_t size = sizeof(struct shared) + o->clients * sizeof(struct bench_figures);
+    size_t size = sizeof(struct shared) + o->clients * sizeof(struct bench_results);
     struct shared *sh = bench_shared_alloc(size);
     pid_t *pids = calloc(o->clients, sizeof *pids);
     unsigned n_started = 0;
@@ -297,7 +297,7 @@ int bench_mount_run(const struct bench_options *o, enum bench_mode mode, struct 
             struct mount_client c = {
                 .options = o,
                 .shared = sh,
-                .figures = &sh->figures[i],
+                .results = &sh->results[i],
                 .mode = mode,
                 .number = i,
                 .fd = -1,
@@ -311,7 +311,7 @@ int bench_mount_run(const struct bench_options *o, enum bench_mode mode, struct 
     reap(pids, n_started);
     clean_up(o);
     for (unsigned i = 0; i < n_started && ok; i++) {
-        const struct bench_figures *part = &sh->figures[i];
+        const struct bench_results *part = &sh->results[i];
         for (unsigned op = 0; op < BENCH_OP_N; op++) {
             histogram_merge(&f->ops[op], &part->ops[op]);
             f->errors[op] += part->errors[op];

@@ -44,7 +44,7 @@ TAILQ_HEAD(slot_list, slot);
 
 struct native {
     const struct bench_options *options;
-    struct bench_figures *figures;
+    struct bench_results *results;
     enum bench_mode mode;
     uv_loop_t loop;
     uv_timer_t window;       /* Fires at the start and the end of the measurement window. */
@@ -63,8 +63,8 @@ struct native {
     struct slot_list refused; /* Slots waiting to retry, oldest rejection first. */
     uv_timer_t pause;         /* Retry timer for the first rejected slot. */
     struct slot *last_holder;
-    uint64_t given_back_ns; /* CONTEND: when the last holder sent its release. */
-    bool gave_up;           /* The guard fired. */
+    uint64_t released_ns; /* CONTEND: when the last holder sent its release. */
+    bool gave_up;         /* The guard fired. */
 };
 
 static uint64_t now_ns(void)
@@ -113,9 +113,9 @@ static void record(struct native *n, enum bench_op op, uint64_t since_ns, bool o
     if (!inside)
         return;
     if (ok)
-        histogram_add(&n->figures->ops[op], now - since_ns);
+        histogram_add(&n->results->ops[op], now - since_ns);
     else
-        n->figures->errors[op]++;
+        n->results->errors[op]++;
 }
 
 static void close_timers(struct native *n)
@@ -159,10 +159,10 @@ static void contend_granted(struct slot *s)
     struct native *n = s->native;
 
     if (n->last_holder != NULL)
-        n->figures->overlaps++;
+        n->results->overlaps++;
     n->last_holder = s;
-    if (n->given_back_ns != 0)
-        record(n, BENCH_OP_HANDOFF, n->given_back_ns, true);
+    if (n->released_ns != 0)
+        record(n, BENCH_OP_HANDOFF, n->released_ns, true);
 }
 
 static void on_result(void *arg, const struct client_result *r)
@@ -260,7 +260,7 @@ static void slot_send(struct slot *s, enum bench_op op)
         c.op = op == BENCH_OP_RENEW ? WIRE_OP_RENEW : WIRE_OP_RELEASE;
         c.token = s->token;
         if (op == BENCH_OP_RELEASE && n->mode == BENCH_CONTEND) {
-            n->given_back_ns = s->sent_ns;
+            n->released_ns = s->sent_ns;
             n->last_holder = NULL;
         }
         slot_send_command(s, &c);
@@ -333,8 +333,8 @@ static void on_window(uv_timer_t *timer)
         return;
     }
     n->end_ns = now;
-    n->figures->elapsed_ns = n->end_ns - n->begin_ns;
-    n->figures->cpu_ns = cpu_ns - n->cpu_ns;
+    n->results->elapsed_ns = n->end_ns - n->begin_ns;
+    n->results->cpu_ns = cpu_ns - n->cpu_ns;
 }
 
 static int open_clients(struct native *n, uint64_t session_ttl_ms)
@@ -398,16 +398,16 @@ static int start_slots(struct native *n)
 /* Finalize the results of FILL, which has no fixed window and ends when all locks are held. */
 static void fill_finish(struct native *n, uint64_t began_ns)
 {
-    struct bench_figures *f = n->figures;
+    struct bench_results *f = n->results;
 
     f->elapsed_ns = now_ns() - began_ns;
     if (n->gave_up)
         f->errors[BENCH_OP_ACQUIRE] += n->options->locks - f->ops[BENCH_OP_ACQUIRE].n;
 }
 
-int bench_native_run(const struct bench_options *o, enum bench_mode mode, struct bench_figures *f)
+int bench_native_run(const struct bench_options *o, enum bench_mode mode, struct bench_results *f)
 {
-    struct native n = {.options = o, .figures = f, .mode = mode};
+    struct native n = {.options = o, .results = f, .mode = mode};
     uint64_t began_ns = now_ns();
     /* The timeout for FILL assumes at least 1000 acquires per second. */
     uint64_t guard_ms =

@@ -42,7 +42,7 @@ static void report_op(const struct bench_options *o,
                       const char *what,
                       unsigned in_flight,
                       enum bench_op op,
-                      const struct bench_figures *f)
+                      const struct bench_results *f)
 {
     const struct histogram *h = &f->ops[op];
     const char *format =
@@ -58,7 +58,7 @@ static void report_op(const struct bench_options *o,
 
 /* Print the total operation rate and the server CPU time per operation. */
 static void
-report_total(const struct bench_options *o, const char *what, const struct bench_figures *f)
+report_total(const struct bench_options *o, const char *what, const struct bench_results *f)
 {
     uint64_t n = 0;
 
@@ -85,10 +85,10 @@ report_total(const struct bench_options *o, const char *what, const struct bench
     printf("%s%s\n", f->how != NULL ? "; " : "", f->how != NULL ? f->how : "");
 }
 
-void report_figures(const struct bench_options *o,
+void report_results(const struct bench_options *o,
                     const char *what,
                     unsigned in_flight,
-                    const struct bench_figures *f)
+                    const struct bench_results *f)
 {
     for (unsigned op = 0; op < BENCH_OP_N; op++)
         if (f->ops[op].n > 0 || f->errors[op] > 0)

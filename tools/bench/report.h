@@ -12,10 +12,10 @@ const char *report_op_name(enum bench_op op);
 void report_begin(const struct bench_options *o);
 
 /* Print one mode's results. `what` labels the rows; `in_flight` is the total over all clients. */
-void report_figures(const struct bench_options *o,
+void report_results(const struct bench_options *o,
                     const char *what,
                     unsigned in_flight,
-                    const struct bench_figures *f);
+                    const struct bench_results *f);
 
 /* Print the ratio of two median latencies, unless either is 0. */
 void report_ratio(const struct bench_options *o,

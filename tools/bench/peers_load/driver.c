@@ -29,7 +29,7 @@
 #define MESSAGE_MAX 128u
 
 /* Results of one client, written only by that client. */
-struct client_figures {
+struct client_results {
     struct histogram acquires;
     uint64_t n_cycles;
     uint64_t n_reads;
@@ -48,14 +48,14 @@ struct load_shared {
     _Atomic uint64_t n_overlaps;  /* HANDOFF: two holders at once. */
     _Atomic uint64_t granted_ns;  /* GAP: time of the last grant to any client. */
     _Atomic uint64_t gap_ns;      /* GAP: longest time between grants. */
-    struct client_figures clients[];
+    struct client_results clients[];
 };
 
 struct load_client {
     const struct load_options *options;
     const struct load_service *service;
     struct load_shared *shared;
-    struct client_figures *figures;
+    struct client_results *results;
     unsigned number;
     unsigned n_failures; /* GAP: failed sessions and requests. */
     void *session;       /* NULL = none now. */
@@ -75,13 +75,13 @@ static bool in_window(const struct load_client *c, uint64_t at_ns)
 static void note_latency(struct load_client *c, uint64_t sent_ns, uint64_t held_ns)
 {
     if (in_window(c, sent_ns) && in_window(c, held_ns))
-        histogram_add(&c->figures->acquires, held_ns - sent_ns);
+        histogram_add(&c->results->acquires, held_ns - sent_ns);
 }
 
 static void failed(struct load_client *c, const char *what, int status)
 {
-    if (c->figures->n_errors++ == 0)
-        (void)snprintf(c->figures->error, sizeof c->figures->error, "%s: %s", what,
+    if (c->results->n_errors++ == 0)
+        (void)snprintf(c->results->error, sizeof c->results->error, "%s: %s", what,
                        strerror(-status));
 }
 
@@ -147,7 +147,7 @@ static int cycle(struct load_client *c)
         return r;
     }
     note_latency(c, sent_ns, held_ns);
-    c->figures->n_cycles += in_window(c, now_ns());
+    c->results->n_cycles += in_window(c, now_ns());
     return 0;
 }
 
@@ -157,7 +157,7 @@ static int handoff(struct load_client *c)
     struct load_shared *sh = c->shared;
     bool wait = c->service->queues && !c->options->poll;
     uint64_t sent_ns = now_ns();
-    unsigned nobody = 0;
+    unsigned absent = 0;
     int r;
 
     while ((r = c->service->acquire(c->session, c->lock, wait)) == -EEXIST) {
@@ -170,10 +170,10 @@ static int handoff(struct load_client *c)
         return r;
     }
     uint64_t held_ns = now_ns();
-    if (!atomic_compare_exchange_strong(&sh->holder, &nobody, c->number + 1))
+    if (!atomic_compare_exchange_strong(&sh->holder, &absent, c->number + 1))
         atomic_fetch_add(&sh->n_overlaps, 1);
     if (atomic_exchange(&sh->last_holder, c->number + 1) != c->number + 1 && in_window(c, held_ns))
-        c->figures->n_handovers++;
+        c->results->n_handovers++;
     note_latency(c, sent_ns, held_ns);
     atomic_store(&sh->holder, 0);
     r = c->service->release(c->session, c->lock);
@@ -189,7 +189,7 @@ static int read_lock(struct load_client *c)
     if (r != 0)
         failed(c, "read", r);
     else
-        c->figures->n_reads += in_window(c, now_ns());
+        c->results->n_reads += in_window(c, now_ns());
     return r;
 }
 
@@ -293,13 +293,13 @@ static void reap(const pid_t *pids, unsigned n)
 
 static void report(const struct load_options *o, struct load_shared *sh, uint64_t cpu_ns)
 {
-    struct client_figures *sum = calloc(1, sizeof *sum);
+    struct client_results *sum = calloc(1, sizeof *sum);
     double seconds = o->seconds;
 
     if (sum == NULL)
         abort();
     for (unsigned i = 0; i < o->clients; i++) {
-        const struct client_figures *f = &sh->clients[i];
+        const struct client_results *f = &sh->clients[i];
         histogram_merge(&sum->acquires, &f->acquires);
         sum->n_cycles += f->n_cycles;
         sum->n_reads += f->n_reads;
@@ -356,7 +356,7 @@ int load_run(const struct load_options *o)
                 .options = o,
                 .service = o->service,
                 .shared = sh,
-                .figures = &sh->clients[n_started],
+                .results = &sh->clients[n_started],
                 .number = n_started,
             };
             client_main(&c);

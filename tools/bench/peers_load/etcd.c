@@ -55,7 +55,7 @@ etcd_open(const struct load_options *o, unsigned client, unsigned attempt, void 
     return 0;
 }
 
-static int lock_in_turn(struct etcd_session *s, const char *lock)
+static int lock_blocking(struct etcd_session *s, const char *lock)
 {
     Etcd__LockRequest request = ETCD__LOCK_REQUEST__INIT;
     ProtobufCMessage *reply;
@@ -76,23 +76,23 @@ static int lock_in_turn(struct etcd_session *s, const char *lock)
 static int etcd_acquire(void *session, const char *lock, bool wait)
 {
     struct etcd_session *s = session;
-    Etcd__Compare nobody = ETCD__COMPARE__INIT;
+    Etcd__Compare absent = ETCD__COMPARE__INIT;
     Etcd__PutRequest put = ETCD__PUT_REQUEST__INIT;
     Etcd__RequestOp op = ETCD__REQUEST_OP__INIT;
     Etcd__TxnRequest request = ETCD__TXN_REQUEST__INIT;
     ProtobufCMessage *reply;
 
     if (wait)
-        return lock_in_turn(s, lock);
-    nobody.target = ETCD__COMPARE__TARGET__CREATE;
-    nobody.key = binary(lock);
-    nobody.value_case = ETCD__COMPARE__VALUE_CREATE_REVISION;
-    put.key = nobody.key;
+        return lock_blocking(s, lock);
+    absent.target = ETCD__COMPARE__TARGET__CREATE;
+    absent.key = binary(lock);
+    absent.value_case = ETCD__COMPARE__VALUE_CREATE_REVISION;
+    put.key = absent.key;
     put.lease = s->lease;
     op.request_case = ETCD__REQUEST_OP__REQUEST_PUT;
     op.put = &put;
     request.n_compare = 1;
-    request.compare = &(Etcd__Compare *){&nobody};
+    request.compare = &(Etcd__Compare *){&absent};
     request.n_success = 1;
     request.success = &(Etcd__RequestOp *){&op};
     int r = grpc_call(s->grpc, "/etcdserverpb.KV/Txn", &request.base,

@@ -9,8 +9,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define BODY_BYTES   256u
-#define ANSWER_BYTES 4096u
+#define BODY_BYTES     256u
+#define RESPONSE_BYTES 4096u
 
 struct http_session {
     int fd;
@@ -45,36 +45,37 @@ http_open(const struct load_options *o, unsigned client, unsigned attempt, void 
 
 /* Return the response's total size including headers; 0 if the headers are incomplete; -EPROTO
  * without Content-Length. */
-static ssize_t answer_size(const char *answer)
+static ssize_t response_size(const char *response)
 {
-    const char *body = strstr(answer, "\r\n\r\n");
-    const char *length = strcasestr(answer, "\r\nContent-Length:");
+    const char *body = strstr(response, "\r\n\r\n");
+    const char *length = strcasestr(response, "\r\nContent-Length:");
 
     if (body == NULL)
         return 0;
     if (length == NULL || length > body)
         return -EPROTO;
-    return body + 4 - answer + strtol(length + strlen("\r\nContent-Length:"), NULL, 10);
+    return body + 4 - response + strtol(length + strlen("\r\nContent-Length:"), NULL, 10);
 }
 
 /* Read one complete response. Return: the HTTP status or a negative errno. */
 static long receive(int fd)
 {
-    char answer[ANSWER_BYTES];
+    char response[RESPONSE_BYTES];
     size_t n = 0;
     ssize_t size = 0;
 
     while (size == 0 || n < (size_t)size) {
-        ssize_t r = n < sizeof answer - 1 ? recv(fd, answer + n, sizeof answer - 1 - n, 0) : 0;
+        ssize_t r =
+            n < sizeof response - 1 ? recv(fd, response + n, sizeof response - 1 - n, 0) : 0;
         if (r <= 0)
             return r == 0 ? -ECONNRESET : errno == EAGAIN ? -ETIMEDOUT : -errno;
         n += (size_t)r;
-        answer[n] = '\0';
-        size = answer_size(answer);
+        response[n] = '\0';
+        size = response_size(response);
         if (size < 0)
             return size;
     }
-    const char *status = strchr(answer, ' ');
+    const char *status = strchr(response, ' ');
     return status != NULL ? strtol(status, NULL, 10) : -EPROTO;
 }
 

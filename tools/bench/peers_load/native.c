@@ -21,7 +21,7 @@ struct native_session {
     char owner[32];
     uint64_t token; /* Fencing token of the held lock. */
     int status;     /* Result of the last request. */
-    bool answered;
+    bool responded;
 };
 
 static int
@@ -67,7 +67,7 @@ static void on_result(void *arg, const struct client_result *r)
 {
     struct native_session *s = arg;
 
-    s->answered = true;
+    s->responded = true;
     s->status = r->status;
     if (r->status != 0)
         return;
@@ -81,16 +81,16 @@ static void on_reply(void *arg, const struct client_reply *r)
 {
     struct native_session *s = arg;
 
-    s->answered = true;
+    s->responded = true;
     s->status = r->status == 0 && r->query->n_nodes != 1 ? -ENOENT : r->status;
 }
 
 /* Wait for the response, unless `status` shows that sending the request failed. */
-static int answer(struct native_session *s, int status)
+static int wait_for_response(struct native_session *s, int status)
 {
-    s->answered = status != 0;
+    s->responded = status != 0;
     s->status = status;
-    while (!s->answered)
+    while (!s->responded)
         (void)uv_run(&s->loop, UV_RUN_ONCE);
     return s->status;
 }
@@ -102,7 +102,7 @@ static int command(struct native_session *s, const char *lock, Hf__Command *c)
     c->paths = &path;
     c->n_paths = 1;
     c->owner = pack_binary(bytes_str(s->owner));
-    return answer(s, client_command(s->client, c, REQUEST_MS, on_result, s, NULL));
+    return wait_for_response(s, client_command(s->client, c, REQUEST_MS, on_result, s, NULL));
 }
 
 static int native_acquire(void *session, const char *lock, bool wait)
@@ -137,7 +137,7 @@ static int native_read(void *session, const char *lock)
     q.what = HF__QUERY__WHAT__SHOW;
     q.path = pack_binary(bytes_str(lock));
     q.brief = true;
-    return answer(s, client_query(s->client, &q, REQUEST_MS, false, on_reply, s));
+    return wait_for_response(s, client_query(s->client, &q, REQUEST_MS, false, on_reply, s));
 }
 
 const struct load_service load_native = {

@@ -77,10 +77,10 @@ redlock_open(const struct load_options *o, unsigned client, unsigned attempt, vo
 
 /* Send the queued commands to all servers, then read the responses.
  * Return: the number of positive responses, or a negative errno if no majority responded. */
-static int ask_all(struct redlock_session *s,
-                   bool (*is_yes)(const struct redlock_session *, const redisReply *))
+static int query_all(struct redlock_session *s,
+                     bool (*is_yes)(const struct redlock_session *, const redisReply *))
 {
-    unsigned n_answers = 0;
+    unsigned n_responses = 0;
     int n_yes = 0;
 
     for (unsigned i = 0; i < s->n_servers; i++) {
@@ -92,11 +92,11 @@ static int ask_all(struct redlock_session *s,
         void *reply = NULL;
         if (redisGetReply(s->servers[i], &reply) != REDIS_OK)
             continue;
-        n_answers++;
+        n_responses++;
         n_yes += is_yes(s, reply);
         freeReplyObject(reply);
     }
-    return n_answers > s->n_servers / 2 ? n_yes : -ECONNRESET;
+    return n_responses > s->n_servers / 2 ? n_yes : -ECONNRESET;
 }
 
 static bool is_set(const struct redlock_session *s, const redisReply *reply)
@@ -127,7 +127,7 @@ static int redlock_release(void *session, const char *lock)
 
     for (unsigned i = 0; i < s->n_servers; i++)
         (void)redisAppendCommand(s->servers[i], "EVALSHA %s 1 %s %s", s->script, lock, s->value);
-    return by_majority(s, ask_all(s, is_deleted), -ENOENT);
+    return by_majority(s, query_all(s, is_deleted), -ENOENT);
 }
 
 static int redlock_acquire(void *session, const char *lock, bool wait)
@@ -140,7 +140,7 @@ static int redlock_acquire(void *session, const char *lock, bool wait)
     for (unsigned i = 0; i < s->n_servers; i++)
         (void)redisAppendCommand(s->servers[i], "SET %s %s NX PX %u", lock, s->value,
                                  LOAD_TTL_S * 1000);
-    int n_yes = ask_all(s, is_set);
+    int n_yes = query_all(s, is_set);
     int r = by_majority(s, n_yes, -EEXIST);
     if (r == -EEXIST && n_yes > 0)
         (void)redlock_release(s, lock); /* Keys left on a minority would block other clients. */
@@ -153,7 +153,7 @@ static int redlock_read(void *session, const char *lock)
 
     for (unsigned i = 0; i < s->n_servers; i++)
         (void)redisAppendCommand(s->servers[i], "GET %s", lock);
-    return by_majority(s, ask_all(s, is_ours), -ENOENT);
+    return by_majority(s, query_all(s, is_ours), -ENOENT);
 }
 
 const struct load_service load_redlock = {

@@ -16,7 +16,7 @@
 struct zookeeper_session {
     zhandle_t *handle;
     char addresses[512];
-    bool answered;
+    bool responded;
     int status;              /* ZooKeeper result code of the last request. */
     bool gone;               /* The watch on the predecessor has fired. */
     char turn[PATH_BYTES];   /* Path of the znode this client created last. */
@@ -51,18 +51,18 @@ static int to_errno(int status)
 }
 
 /* Wait for the response, unless `sent` shows that sending the request failed. */
-static int answer(struct zookeeper_session *s, int sent)
+static int wait_for_response(struct zookeeper_session *s, int sent)
 {
-    s->answered = sent != ZOK;
+    s->responded = sent != ZOK;
     s->status = sent;
-    while (!s->answered)
+    while (!s->responded)
         zookeeper_turn(s);
     return to_errno(s->status);
 }
 
 static void done(struct zookeeper_session *s, int status)
 {
-    s->answered = true;
+    s->responded = true;
     s->status = status;
 }
 
@@ -113,7 +113,7 @@ static void on_before_changed(zhandle_t *handle, int type, int state, const char
 
 /* Find this client's predecessor in the queue. Names end in ten-digit numbers, so strcmp() orders
  * them. */
-static void on_line(int status, const struct String_vector *line, const void *arg)
+static void on_children(int status, const struct String_vector *line, const void *arg)
 {
     struct zookeeper_session *s = (struct zookeeper_session *)arg;
     const char *ours = strrchr(s->turn, '/') + 1;
@@ -184,11 +184,11 @@ static void to_path(const char *lock, char *path)
 
 static int create(struct zookeeper_session *s, const char *path, int flags)
 {
-    return answer(s,
-                  zoo_acreate(s->handle, path, "", 0, &ZOO_OPEN_ACL_UNSAFE, flags, on_created, s));
+    return wait_for_response(
+        s, zoo_acreate(s->handle, path, "", 0, &ZOO_OPEN_ACL_UNSAFE, flags, on_created, s));
 }
 
-static int wait_in_line(struct zookeeper_session *s, const char *path)
+static int wait_in_queue(struct zookeeper_session *s, const char *path)
 {
     char prefix[PATH_BYTES + 4];
 
@@ -200,11 +200,12 @@ static int wait_in_line(struct zookeeper_session *s, const char *path)
             r = create(s, prefix, ZOO_EPHEMERAL | ZOO_SEQUENCE);
     }
     while (r == 0) {
-        r = answer(s, zoo_aget_children(s->handle, path, 0, on_line, s));
+        r = wait_for_response(s, zoo_aget_children(s->handle, path, 0, on_children, s));
         if (r != 0 || s->before[0] == '\0')
             break;
         s->gone = false;
-        r = answer(s, zoo_awexists(s->handle, s->before, on_before_changed, s, on_exists, s));
+        r = wait_for_response(
+            s, zoo_awexists(s->handle, s->before, on_before_changed, s, on_exists, s));
         while (r == 0 && !s->gone)
             zookeeper_turn(s);
         if (r == -ENOENT)
@@ -219,7 +220,7 @@ static int zookeeper_acquire(void *session, const char *lock, bool wait)
     char path[PATH_BYTES];
 
     to_path(lock, path);
-    return wait ? wait_in_line(s, path) : create(s, path, ZOO_EPHEMERAL);
+    return wait ? wait_in_queue(s, path) : create(s, path, ZOO_EPHEMERAL);
 }
 
 static int zookeeper_release(void *session, const char *lock)
@@ -227,7 +228,7 @@ static int zookeeper_release(void *session, const char *lock)
     struct zookeeper_session *s = session;
 
     (void)lock; /* The session stores the path that acquire created. */
-    return answer(s, zoo_adelete(s->handle, s->turn, -1, on_void, s));
+    return wait_for_response(s, zoo_adelete(s->handle, s->turn, -1, on_void, s));
 }
 
 /* Sync before reading, since a plain read may be stale. */
@@ -238,7 +239,7 @@ static int zookeeper_read(void *session, const char *lock)
 
     to_path(lock, path);
     int sent = zoo_async(s->handle, path, on_synced, s);
-    return answer(s, sent == ZOK ? zoo_aget(s->handle, path, 0, on_value, s) : sent);
+    return wait_for_response(s, sent == ZOK ? zoo_aget(s->handle, path, 0, on_value, s) : sent);
 }
 
 const struct load_service load_zookeeper = {
