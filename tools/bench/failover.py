@@ -1,12 +1,12 @@
 #!/usr/bin/python3
-"""For how long nobody gets a lock when the leader of three nodes is killed with -9, and what takes so long.
+"""Measure how long no lock is granted after the leader of three nodes gets SIGKILL, and where the time goes.
 
     tools/bench/failover.py BUILDDIR [--rounds N] [--dir DIR]
 
-Clients on three mounts take and release locks of their own all the time.  Prints a Markdown table of
-milliseconds: first the steps from the death to the next lock, by the logs of the nodes, which have whole
-milliseconds; then the longest time in which no client got a lock, and the longest that one of them waited.
-DIR is where the nodes keep their data (the present directory).  Needs root (mounts).
+Clients on three mounts continuously acquire and release their own locks.  Prints a Markdown table in
+milliseconds: the steps from the kill to the next grant (from the node logs, with 1 ms resolution), the
+longest time without any grant, and the longest wait of a single client.
+DIR holds the nodes' data (default: the current directory).  Needs root (mounts).
 """
 import argparse
 import datetime
@@ -21,7 +21,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "..", "tests", "e2e", "lib"))
 import cluster as lib  # type: ignore[import]  # noqa: E402
 
-MOUNTS, CLIENTS = 3, 3  # So many clients on each mount.
+MOUNTS, CLIENTS = 3, 3  # CLIENTS is per mount.
 BEFORE_S, AFTER_S = 0.5, 2.0
 ROWS = ("the next leader hears that the old one has ended", "it is elected", "a client gets a lock from it",
         "together: nobody gets a lock for", "one client waits for")
@@ -29,11 +29,11 @@ STATE = re.compile(r'^ts=(\S+)Z level=info msg="state" role=(\w+) term=\d+ leade
 
 
 def now_ns() -> int:
-    return time.time_ns()  # As the logs have it.
+    return time.time_ns()  # Values used in the node logs.
 
 
 def client(path: str, log: str) -> None:
-    """Note the time of each lock."""
+    """Record the time of each grant."""
     times = [now_ns()]
     while times[-1] - times[0] < (BEFORE_S + AFTER_S) * 1e9:
         os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_RDWR, 0o600))
@@ -62,14 +62,14 @@ def longest_ms(times: list[int]) -> float:
 
 
 def states(node: lib.Node, since_ms: float) -> list[tuple[float, str, int]]:
-    """When it changed its state since then: milliseconds, its role, and the leader that it knew."""
+    """Return a node's state changes since the given time: milliseconds, role and known leader."""
     lines = [(datetime.datetime.fromisoformat(stamp + "+00:00").timestamp() * 1e3, role, int(leader))
              for stamp, role, leader in STATE.findall(node.process.text())]
     return [line for line in lines if line[0] >= since_ms - 1]
 
 
 def steps(others: list[lib.Node], killed_ms: float, locks_ms: list[float]) -> tuple[float, float, float]:
-    """Return: how long it took to find out, to elect another one, and until it had granted a lock."""
+    """Return the times to detect the failure, elect a new leader and grant the first lock."""
     elected_ms, winner = min((at, node.id) for node in others for at, role, _ in states(node, killed_ms)
                              if role == "leader")
     own = next(states(node, killed_ms) for node in others if node.id == winner)
@@ -79,7 +79,7 @@ def steps(others: list[lib.Node], killed_ms: float, locks_ms: list[float]) -> tu
 
 
 def kill_leader(cluster: lib.Cluster, mounts: list[lib.Mount], logs: str) -> tuple[float, ...]:
-    """Return: a figure for each of ROWS."""
+    """Return one measurement for each of ROWS."""
     names = [os.path.join(logs, f"{m}.{c}") for m in range(MOUNTS) for c in range(CLIENTS)]
     pids = [begin_client(mounts[int(os.path.basename(name)[0])].path(f"c{os.path.basename(name)}"), name)
             for name in names]

@@ -1,10 +1,10 @@
 #!/usr/bin/python3
-"""What fencing costs in PostgreSQL: two tables that are alike, one of them with the triggers, in turn.
+"""Measure the cost of fencing in PostgreSQL by alternating between identical tables with and without the triggers.
 
     tools/bench/fencing.py [--seconds N] [--rounds N] [--dir DIR] [--fsync]
 
-Prints a Markdown table: median times without and with the triggers, and the median of what each round's pair differs
-by.  DIR is where the server keeps its data (the present directory); only with --fsync does a commit wait for that disk.
+Prints a Markdown table: median times without and with the triggers, and the median difference per round.
+DIR holds the server's data (default: the current directory); commits wait for the disk only with --fsync.
 Needs root, PostgreSQL and its pgbench, but no cluster: the token is a number.
 """
 import argparse
@@ -27,7 +27,7 @@ ROWS = 100_000
 TABLES = ("plain", "fenced")
 TOKEN = {"PGOPTIONS": "-c holdfast.token_job=1797637602779192"}
 
-Server = Any  # Of postgres.py.
+Server = Any  # Defined in postgres.py.
 
 
 def find(pattern: str, text: str) -> float:
@@ -50,7 +50,7 @@ def set_up(server: Server, directory: str) -> None:
 
 def updates(server: Server, directory: str, clients: int, seconds: int) -> Callable[[str], float]:
     def measure(table: str) -> float:
-        """Milliseconds of a transaction."""
+        """Return the latency of a transaction in milliseconds."""
         argv = ["pgbench", "-n", "-M", "prepared", "-c", str(clients), "-T", str(seconds),
                 "-f", os.path.join(directory, table)]
         done = subprocess.run(argv, env=server.env(**TOKEN), capture_output=True, text=True, check=False,
@@ -61,7 +61,7 @@ def updates(server: Server, directory: str, clients: int, seconds: int) -> Calla
 
 def copy(server: Server, directory: str) -> Callable[[str], float]:
     def measure(table: str) -> float:
-        """Milliseconds, without the connection's begin."""
+        """Return the duration in milliseconds, excluding connection setup."""
         server.psql(f"TRUNCATE {table}", **TOKEN)
         text = server.psql("-c", "\\timing on", "-c", f"\\copy {table} FROM '{directory}/rows'", **TOKEN)
         return find(r"Time: ([\d.]+) ms", text)
@@ -71,7 +71,7 @@ def copy(server: Server, directory: str) -> Callable[[str], float]:
 def row(what: str, measure: Callable[[str], float], rounds: int) -> None:
     took: dict[str, list[float]] = {table: [] for table in TABLES}
     for i in range(rounds):
-        for table in TABLES if i % 2 == 0 else reversed(TABLES):  # ABBA: neither has the better place.
+        for table in TABLES if i % 2 == 0 else reversed(TABLES):  # ABBA order cancels out drift.
             took[table].append(measure(table))
     plain, fenced = (statistics.median(took[table]) for table in TABLES)
     more = statistics.median(b - a for a, b in zip(*took.values()))

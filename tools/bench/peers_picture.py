@@ -1,4 +1,4 @@
-"""The picture of tools/bench/peers' results: an SVG of bars, for light and dark pages and narrow screens."""
+"""Draw the results of tools/bench/peers as an SVG bar chart, for light and dark pages and narrow screens."""
 from typing import NamedTuple, Optional
 from xml.sax.saxutils import escape
 
@@ -13,7 +13,7 @@ TITLE_HEIGHT, PANEL_GAP, LEGEND_HEIGHT = 26, 14, 30
 class Bar(NamedTuple):
     side: str
     name: str
-    kind: str  # The class of its rectangle.
+    kind: str  # CSS class of the bar.
 
 
 class Panel(NamedTuple):
@@ -37,7 +37,7 @@ PANELS = [
     Panel("Leader killed: nobody gets a lock for", "less", "gap_ms", "ms"),
 ]
 
-# The card has a ground of its own: the page around it may be light while the reader's system is dark.
+# The chart has its own background: the page around it may be light while the reader's system is dark.
 STYLE = """
 text { font: 13px -apple-system, "Segoe UI", "Noto Sans", Helvetica, Arial, sans-serif; fill: #1f2328 }
 .title { font-weight: 600 }
@@ -59,7 +59,7 @@ text { fill: #f0f6fc }
 
 
 def absent(side: str, panel: Panel) -> str:
-    """What stands where a side has no such figure."""
+    """Return the label shown in place of a missing measurement."""
     return "has no leader" if panel.figure == "gap_ms" and side in LEADERLESS else "not measured"
 
 
@@ -88,7 +88,7 @@ def values(r: Results, panel: Panel) -> list[Optional[float]]:
 
 
 def sentence(r: Results, panel: Panel) -> str:
-    """The panel in words."""
+    """Return a text description of the panel."""
     parts = [f"{b.name} {absent(b.side, panel) if value is None else number(value, panel.unit)}"
              for b, value in zip(BARS, values(r, panel))]
     return f"{panel.title}: {'; '.join(parts)}."

@@ -1,7 +1,7 @@
-"""The lock services that tools/bench/peers measures: how each is started with three nodes on this machine.
+"""Start three-node clusters of the lock services that tools/bench/peers measures, on this machine.
 
-A service listens on 127.0.0.x only and keeps everything below the directory of its lib.Test, which also ends its
-processes.  GlusterFS has fixed ports and paths; it gets a network and a file system of its own.
+A service listens on 127.0.0.x only and keeps everything below the directory of its lib.Test, which also stops its
+processes.  GlusterFS has fixed ports and paths; it runs in its own network and mount namespaces.
 """
 import contextlib
 import glob
@@ -24,25 +24,25 @@ from gateway import Gateway  # type: ignore[import]  # noqa: E402
 
 NODES = 3
 HOST = "127.0.0.1"
-NEWER_ETCD = "/usr/local/lib/holdfast-peers/usr/bin/etcd"  # By tools/deps, where Debian's own is old.
+NEWER_ETCD = "/usr/local/lib/holdfast-peers/usr/bin/etcd"  # Installed by tools/deps if Debian's is old.
 ZOOKEEPER_JAR = "/usr/share/java/zookeeper.jar"
 
 Endings = list[Callable[[], None]]  # To be called before the lib.Test finishes.
 
 
 class Running:
-    """A service that answers.  Its targets are what peers-load wants; the leader's comes first."""
+    """A running service.  `targets` are the arguments for peers-load, with the leader first."""
 
     def __init__(self, targets: list[str], pids: Callable[[], list[int]],
                  kill_leader: Optional[Callable[[], Any]] = None, enter: Optional[list[str]] = None) -> None:
         self.targets = targets
-        self.pids = pids  # All its processes: nodes, mounts and gateways.
-        self.kill_leader = kill_leader  # None: it has no leader.
-        self.enter = enter or []  # The command line that runs a program where the service is.
+        self.pids = pids  # Lists all processes: nodes, mounts and gateways.
+        self.kill_leader = kill_leader  # None for a leaderless service.
+        self.enter = enter or []  # Command prefix to enter the service's namespaces.
 
 
 def family(processes: list[Any]) -> list[int]:
-    """With the children: a mount's keeper has its daemon for a child."""
+    """Return the pids including children, since a mount's daemon is a child of its supervisor."""
     return [pid for p in processes if p.alive() for pid in [p.pid, *p.children()]]
 
 
@@ -51,7 +51,7 @@ def ports(t: Any, n: int) -> list[int]:
 
 
 def with_leader(processes: list[Any], addresses: list[str], leads: Callable[[str], bool]) -> Running:
-    """Of a service whose nodes can be asked whether they lead."""
+    """Return a Running for a service whose nodes report whether they are the leader."""
     def leader() -> str:
         found: str = lib.wait_for("a leader", 60, lambda: next((a for a in addresses if leads(a)), None), 0.1)
         return found
@@ -169,11 +169,11 @@ def redlock(t: Any, _way: str, _at_end: Endings) -> Running:
 
 
 def inhabitants(pid: int) -> list[int]:
-    """The processes that share the network of process `pid`."""
+    """The processes that share the network namespace of process `pid`."""
     there = os.readlink(f"/proc/{pid}/ns/net")
     found = []
     for name in filter(str.isdigit, os.listdir("/proc")):
-        with contextlib.suppress(OSError):  # It may have ended meanwhile.
+        with contextlib.suppress(OSError):  # The process may have exited.
             if os.readlink(f"/proc/{name}/ns/net") == there:
                 found.append(int(name))
     return found
@@ -191,7 +191,7 @@ mkdir /run/gluster
 
 
 class GlusterPlace:
-    """A network with nothing but a loopback interface, and a /run of its own; gone with its last process."""
+    """A network namespace with only loopback, and a /run of its own; gone with its last process."""
 
     def __init__(self, t: Any) -> None:
         self.process = lib.Process(t, "gluster-place", [
@@ -213,7 +213,7 @@ class GlusterPlace:
         return [pid for pid in inhabitants(self.process.pid) if pid != self.process.pid]
 
     def end(self) -> None:
-        """End what daemons have started there."""
+        """Stop the processes that daemons started in the namespace."""
         for number in (signal.SIGTERM, signal.SIGKILL):
             for pid in self.processes():
                 with contextlib.suppress(ProcessLookupError):

@@ -7,19 +7,19 @@ END = "<!-- to here -->"
 
 
 class Results(TypedDict):
-    """Of all rounds.  A round's figures of a side are empty if it could not be measured."""
+    """Results of all rounds.  A service's entry for a round is empty if the measurement failed."""
     date: str
     machine: str
     rounds: int
-    seconds: int  # For each figure.
-    entry_ms: list[float]  # Two of three logs on the disk have an entry.
+    seconds: int  # Duration of each measurement.
+    entry_ms: list[float]  # Time to sync an entry to two of three logs.
     versions: dict[str, str]  # By side; "" for Holdfast.
     rows: dict[str, list[dict[str, float]]]  # By side, for each round.
 
 
 class Label(NamedTuple):
     table: str
-    polls: bool  # It has no queue for those who wait.
+    polls: bool  # The service has no wait queue.
 
 
 LABELS = {
@@ -45,19 +45,19 @@ HEAD = """\
 
 
 def median(r: Results, side: str, figure: str) -> Optional[float]:
-    """Over the rounds; None if it was never measured."""
+    """Return the median over all rounds, or None if never measured."""
     values = [figures[figure] for figures in r["rows"].get(side, []) if figure in figures]
     return statistics.median(values) if values else None
 
 
 def missing(r: Results) -> list[str]:
-    """The sides of which no round has every figure that is to be."""
+    """Return the services for which no round has a complete set of measurements."""
     wanted = {side: FIGURES - ({"gap_ms"} if side in LEADERLESS else set()) for side in LABELS}
     return [side for side in LABELS if not any(wanted[side] <= set(figures) for figures in r["rows"].get(side, []))]
 
 
 def number(value: Optional[float], unit: str = "") -> str:
-    """With three digits that count: more would be noise."""
+    """Format with three significant digits; more would be noise."""
     if value is None:
         return "–"
     text = f"{value:.2f}" if value < 10 else f"{float(f'{value:.3g}'):,.0f}".replace(",", " ")
@@ -65,7 +65,7 @@ def number(value: Optional[float], unit: str = "") -> str:
 
 
 def handed_on(r: Results, side: str) -> str:
-    """The faster way where there are two."""
+    """Format the handover rate, using the faster of queueing and polling."""
     waiting, polled = median(r, side, "handovers"), median(r, side, "handovers_polled")
     if waiting is None:
         return "–"
@@ -89,7 +89,7 @@ def row(r: Results, side: str) -> str:
 
 
 def other_work(r: Results) -> str:
-    """What else the machine did, if it matters."""
+    """Return a warning if unrelated load was significant."""
     shares = [figures["others_percent"] for rounds in r["rows"].values() for figures in rounds if figures]
     percent = statistics.median(shares) if shares else 0.0
     return f" **Other work took {percent:.0f} % of the machine**, so the figures are too low." if percent >= 10 else ""
@@ -104,7 +104,7 @@ def table(r: Results) -> str:
 
 
 def replace(page: str, new: str) -> str:
-    """The page with the table between its two marks."""
+    """Return the page with the table between its two markers replaced."""
     before, begin, rest = page.partition(BEGIN)
     _, end, after = rest.partition(END)
     if not begin or not end:

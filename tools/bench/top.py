@@ -1,9 +1,9 @@
 #!/usr/bin/python3
-"""What `holdfast top` needs for many locks: its first picture, the whole list, memory, CPU.
+"""Measure `holdfast top` with many locks: time to the first frame and the full list, memory and CPU.
 
     tools/bench/top.py BUILDDIR [--locks N] [--dir DIR]
 
-One node holds N locks (100000) and keeps its data in DIR (the present directory).  Prints a Markdown row.
+One node holds N locks (100000) and keeps its data in DIR (default: the current one).  Prints a Markdown row.
 """
 import argparse
 import os
@@ -18,7 +18,7 @@ sys.path.insert(0, os.path.join(HERE, "..", "..", "tests", "e2e", "lib"))
 import cluster as lib  # type: ignore[import]  # noqa: E402
 import screen as terminal  # type: ignore[import]  # noqa: E402
 
-TOGETHER = 16  # Locks of one request.
+TOGETHER = 16  # Locks per request.
 LONG_MS = 24 * 3600 * 1000
 WATCHED_S = 10.0
 SECONDS = 300
@@ -44,7 +44,7 @@ def memory_mib(pid: int) -> int:
 
 
 def watch(top: terminal.Screen, seconds: float) -> float:
-    """Return: the part of a CPU that it takes, in percent."""
+    """Return the CPU usage of `holdfast top`, in percent of one CPU."""
     before, end = cpu_s(top.process.pid), time.monotonic() + seconds
     while time.monotonic() < end:
         top.read(0.1)
@@ -52,7 +52,7 @@ def watch(top: terminal.Screen, seconds: float) -> float:
 
 
 def change(client: lib.wire.Client, stop: threading.Event, counts: list[int]) -> None:
-    """Take and release locks, until it is told to stop."""
+    """Acquire and release locks until `stop` is set."""
     while not stop.is_set():
         name = b"team%03d/hot" % (counts[0] % 300)
         client.release(name, client.acquire(name, owner=b"me")["token"])

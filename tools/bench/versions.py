@@ -1,12 +1,12 @@
 #!/usr/bin/python3
-"""What a change of the mount's program costs: mounts of several builds at one node, in turn.
+"""Compare the mount performance of several builds, alternating between them on one node.
 
     tools/bench/versions.py BUILDDIR BUILDDIR... [--seconds N] [--dir DIR] [--options LIST] [--own-nodes]
 
-Prints a Markdown table: the median time of a lock's cycle, how much longer it takes than with the first build (median
-of the pairs that were measured one after the other), and the CPU time that the daemon needs for one.  The node is of
-the last build, unless --own-nodes gives each mount a node of its own build.  DIR is where a node keeps its data: the
-disk to be measured (the present directory), or /dev/shm.  Needs root (mounts).
+Prints a Markdown table: the median time of a lock cycle, the difference from the first build (median over
+consecutive pairs), and the daemon's CPU time per cycle.  The node runs the last build, unless --own-nodes gives
+each mount a node of its own build.  DIR holds the node's data: the disk to measure (default: the current
+directory), or /dev/shm.  Needs root (mounts).
 """
 import argparse
 import fcntl
@@ -24,10 +24,10 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "..", "tests", "e2e", "lib"))
 import cluster as lib  # type: ignore[import]  # noqa: E402
 
-Mount = Any  # Of cluster.py.
+Mount = Any  # Defined in cluster.py.
 
-CYCLES = 10  # On one mount, before it is the next one's turn.
-WARM_UP = 20  # Turns.
+CYCLES = 10  # Cycles per turn on one mount.
+WARM_UP = 20  # Unmeasured turns.
 
 
 def flock(mount: Mount) -> Callable[[], None]:
@@ -51,7 +51,7 @@ def excl(mount: Mount) -> Callable[[], None]:
 
 
 def cpu_ns(mount: Mount) -> int:
-    """Of the daemon: with builds that have a keeper, its child."""
+    """Return the CPU time of the daemon, which is the supervisor's child in builds that have one."""
     pid = mount.daemon() or mount.process.pid
     total = 0
     for task in os.listdir(f"/proc/{pid}/task"):
@@ -87,7 +87,7 @@ def measure(mounts: list[Mount], make: Callable[[Mount], Callable[[], None]], se
     while time.monotonic() < end:
         for side in sides:
             side.turn()
-        sides.reverse()  # ABBA: neither has the better place.
+        sides.reverse()  # ABBA order cancels out drift.
     for side in sides:
         side.cpu += cpu_ns(side.mount)
     return sorted(sides, key=lambda side: mounts.index(side.mount))

@@ -1,4 +1,4 @@
-# peers-load: a client library that is missing costs only its service.
+# peers-load: a missing client library disables only its service.
 load_files = files(
   '../histogram.c',
   '../processes.c',
@@ -25,7 +25,7 @@ if nghttp2_dep.found()
     'etcd-pb',
     etcd_pb,
     dependencies: protobuf_c_dep,
-    c_args: ['-Wno-error'], # Generated code is not ours to mend.
+    c_args: ['-Wno-error'], # Tolerate warnings in generated code.
   )
   load_files += [files('etcd.c', 'grpc.c'), etcd_pb[1]]
   load_args += '-DLOAD_ETCD'
