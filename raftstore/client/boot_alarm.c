@@ -12,7 +12,7 @@ static void on_fd(uv_poll_t *poll, int status, int events)
     uint64_t n;
     (void)status;
     (void)events;
-    if (read(a->fd, &n, sizeof n) == (ssize_t)sizeof n) /* Else EAGAIN: moved meanwhile. */
+    if (read(a->fd, &n, sizeof n) == (ssize_t)sizeof n) /* EAGAIN: the alarm was rearmed. */
         a->on_alarm(a->arg);
 }
 
@@ -29,14 +29,14 @@ int boot_alarm_init(struct boot_alarm *a, uv_loop_t *loop, void (*on_alarm)(void
     }
     a->fd = fd;
     a->poll.data = a;
-    (void)uv_poll_start(&a->poll, UV_READABLE, on_fd); /* A fresh, open handle. */
+    (void)uv_poll_start(&a->poll, UV_READABLE, on_fd); /* Cannot fail on a new handle. */
     return 0;
 }
 
 void boot_alarm_set(struct boot_alarm *a, uint64_t left_ns)
 {
     if (left_ns == 0)
-        left_ns = 1; /* 0 would disarm it. */
+        left_ns = 1; /* 0 would disarm the timerfd. */
     struct itimerspec spec = {.it_value = {.tv_sec = (time_t)(left_ns / NS_PER_S),
                                            .tv_nsec = (long)(left_ns % NS_PER_S)}};
     if (left_ns / NS_PER_S > UINT32_MAX)

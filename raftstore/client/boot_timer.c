@@ -10,8 +10,8 @@ static int boot_timer_compare(struct boot_timer *a, struct boot_timer *b)
 RB_PROTOTYPE(boot_timer_tree, boot_timer, link, boot_timer_compare);
 RB_GENERATE(boot_timer_tree, boot_timer, link, boot_timer_compare)
 
-/* Set the alarm for the first timer, unless it goes off early enough already: an early wake-up
- * costs less than a system call at each change. */
+/* Arm the alarm for the earliest timer, unless it already fires early enough: a spurious wakeup is
+ * cheaper than a system call for every change. */
 static void arm(struct boot_timers *ts)
 {
     struct boot_timer *first = RB_MIN(boot_timer_tree, &ts->tree);
@@ -61,7 +61,7 @@ void boot_timers_run(struct boot_timers *ts)
     if (now < ts->next_ns)
         return;
     ts->running = true;
-    uint64_t order_end = ts->n_set; /* What is set meanwhile waits for the next turn. */
+    uint64_t order_end = ts->n_set; /* Timers set by callbacks wait for the next iteration. */
     while ((t = RB_MIN(boot_timer_tree, &ts->tree)) != NULL && t->due_ns <= now) {
         if (t->order >= order_end)
             break;
@@ -90,5 +90,5 @@ void boot_timer_stop(struct boot_timers *ts, struct boot_timer *t)
         return;
     RB_REMOVE(boot_timer_tree, &ts->tree, t);
     t->armed = false;
-    /* next_ns may now be too early; that costs one look at the clock, no more. */
+    /* next_ns may now be too early, which costs only one clock read. */
 }

@@ -12,7 +12,7 @@ static uint64_t later(uint64_t ns, uint64_t by_ns)
     return __builtin_add_overflow(ns, by_ns, &sum) ? UINT64_MAX : sum;
 }
 
-/* Doubled `times` times, at most max_ns, half of it random. */
+/* Return `ns` doubled `times` times and capped at max_ns, with up to half subtracted as jitter. */
 static uint64_t pause_ns(uint64_t ns, uint64_t max_ns, unsigned times, uint64_t random)
 {
     for (; times > 0 && ns < max_ns; times--)
@@ -75,7 +75,7 @@ bool breaker_fail(struct breaker *b,
                   uint64_t random)
 {
     if (b->state == BREAKER_OPEN)
-        return false; /* An attempt from before it opened. */
+        return false; /* The attempt began before the breaker opened. */
     b->failures++;
     if (b->state == BREAKER_HALF_OPEN || b->failures >= rule->failures_max)
         return breaker_trip(b, rule, now_ns, random);

@@ -1,20 +1,18 @@
-/* A circuit breaker: is a node worth trying?
+/* A circuit breaker that decides when a client may try to reach a node.
  *
- *     CLOSED --failures_max in a row, or breaker_trip()--> OPEN --its pause is over--> HALF_OPEN
- *        ^                                                  ^                              |  |
- *        `--- it answers ----------------------------------- `----- the attempt fails -----'  |
- *        `------------------------------------------------------------- it answers ----------'
+ *     CLOSED    -> OPEN       failures_max consecutive failures, or breaker_trip()
+ *     OPEN      -> HALF_OPEN  an attempt begins, normally after the backoff
+ *     HALF_OPEN -> OPEN       the attempt fails or is abandoned
+ *     any       -> CLOSED     the node responds
  *
- * Closed: it may be tried, after a short pause that doubles with each failure in a row.  Open: not
- * before a pause is over that doubles each time it opens again.  Half-open: one attempt is under
- * way, and no other begins.  Half of each pause is random, so that many clients don't come at one
- * moment.  Whoever has nothing better may cut a pause short (`pause_max_ns` below): a breaker
- * spares attempts that others would have to wait for; it must not be why nothing is tried at all.
- * (The states are those of M. Nygard, "Release It!", 2007; the pauses those of gRPC's connection
- * backoff.)
+ * A closed breaker allows attempts after a short backoff that doubles with each consecutive
+ * failure. An open breaker has a longer backoff that doubles each time it reopens. A half-open
+ * breaker has one attempt in flight and allows no other. Half of each backoff is random, to spread
+ * out clients. A caller with no alternative may cap the backoff (`pause_max_ns`), so that a breaker
+ * never prevents all attempts. The states follow M. Nygard, "Release It!", 2007; the delays follow
+ * gRPC's connection backoff.
  *
- * Pure: no clock, no randomness, no memory of its own.  Instants are nanoseconds of one clock that
- * does not run back. */
+ * Pure: no clock, randomness or allocation. Times are nanoseconds of one monotonic clock. */
 #ifndef HOLDFAST_CLIENT_BREAKER_H
 #define HOLDFAST_CLIENT_BREAKER_H
 
@@ -23,7 +21,7 @@
 #include <stdint.h>
 
 enum breaker_state {
-    BREAKER_CLOSED, /* As it begins (all zero). */
+    BREAKER_CLOSED, /* Initial state (all zero). */
     BREAKER_OPEN,
     BREAKER_HALF_OPEN,
     BREAKER_STATES,
@@ -31,59 +29,56 @@ enum breaker_state {
 extern const char *const breaker_state_names[BREAKER_STATES]; /* "closed", ... */
 
 struct breaker_rule {
-    unsigned failures_max; /* In a row: so many open it. */
-    uint64_t retry_ns;     /* Pause after the first failure of a closed one. */
-    uint64_t open_ns;      /* Pause when it opens; doubles each time that it opens again, */
-    uint64_t open_max_ns;  /* up to this. */
+    unsigned failures_max; /* Consecutive failures that open the breaker. */
+    uint64_t retry_ns;     /* Backoff after the first failure while closed. */
+    uint64_t open_ns;      /* Backoff on opening; doubles with each reopening. */
+    uint64_t open_max_ns;  /* Upper bound of the backoff while open. */
 };
 
 struct breaker {
     enum breaker_state state;
-    unsigned failures; /* In a row, while closed. */
-    unsigned n_again;  /* Opened so often since it was closed. */
-    uint64_t since_ns; /* When the last failure was. */
-    uint64_t until_ns; /* End of the pause after it. */
-    uint64_t n_opened; /* Since it was made: from closed, or from half-open. */
+    unsigned failures; /* Consecutive failures. */
+    unsigned n_again;  /* Times opened since the breaker was last closed. */
+    uint64_t since_ns; /* Time of the last failure. */
+    uint64_t until_ns; /* End of the current backoff. */
+    uint64_t n_opened; /* Total transitions to BREAKER_OPEN. */
 };
 
-/* May an attempt begin now?  Never while one is under way (half-open).
- *
- * @pause_max_ns: the longest pause that the caller puts up with; UINT64_MAX = any. */
+/* Return true if an attempt may begin now. Always false while half-open.
+ * @pause_max_ns: the longest backoff that the caller accepts; UINT64_MAX = any. */
 bool breaker_allows(const struct breaker *b, uint64_t now_ns, uint64_t pause_max_ns);
 
-/* When an attempt may begin; UINT64_MAX: one is under way. */
+/* Return the earliest time for the next attempt; UINT64_MAX if one is in flight. */
 uint64_t breaker_due_ns(const struct breaker *b, uint64_t pause_max_ns);
 
-/* An attempt begins: an open one is half-open from here on.  (The caller may overrule what
- * breaker_allows() says.) */
+/* Record the start of an attempt: an open breaker becomes half-open. The caller may ignore
+ * breaker_allows(). */
 void breaker_begin(struct breaker *b);
 
-/* The attempt was given up, without an outcome: as open as before. */
+/* Record an attempt that ended without an outcome: a half-open breaker is open again. */
 void breaker_abandon(struct breaker *b);
 
-/* It answered. */
+/* Record a response from the node, which closes the breaker. */
 void breaker_succeed(struct breaker *b);
 
-/* It could not be reached, broke the connection, or did not answer in time.
- *
- * @random: any number, for the pause.
- * Return: true when it has opened by that. */
+/* Record a failed connect, a broken connection or a timeout.
+ * @random: any number, for jitter.
+ * Return: true if this failure opened the breaker. */
 bool breaker_fail(struct breaker *b,
                   const struct breaker_rule *rule,
                   uint64_t now_ns,
                   uint64_t random);
 
-/* The same, so clear that it opens at once.  Nothing happens when it is open. */
+/* Open the breaker immediately. Return: false if it was already open. */
 bool breaker_trip(struct breaker *b,
                   const struct breaker_rule *rule,
                   uint64_t now_ns,
                   uint64_t random);
 
-/* Which one to try when none is allowed?  A closed one before others, fewer failures before more,
- * the longest left alone before others; never one with an attempt under way.
- *
- * @list: `n` of them; NULL is skipped.
- * Return: index; `n` = none can be tried. */
+/* Choose a breaker to try when none allows an attempt. Prefers closed ones, then fewer failures,
+ * then the oldest failure. Never chooses a half-open one.
+ * @list: `n` breakers; NULL entries are skipped.
+ * Return: an index, or `n` if none can be tried. */
 size_t breaker_best(const struct breaker *const list[], size_t n);
 
 #endif

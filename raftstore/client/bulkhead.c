@@ -2,8 +2,8 @@
 
 #include <assert.h>
 
-/* A line of that length is gone through within a second or so.  Waits may be many: they cost the
- * cluster memory only.  Upkeep is bounded by what a session can hold (131 072), twice. */
+/* A full read or write queue drains in about a second. Waits cost the cluster only memory, so more
+ * are allowed. The upkeep limit is twice the holds that a session can have (131072). */
 #define READS_FLIGHT 4096u
 #define READS_MAX    16384u
 #define WRITES_MAX   16384u

@@ -1,13 +1,12 @@
-/* Bounds on what a client has under way, for each class of requests by itself: one class that is
- * full neither delays nor refuses another.
+/* Per-class limits on a client's outstanding requests, so that a full class neither delays nor
+ * rejects requests of another.
  *
- *     (new) --enter--> LINE --start--> FLIGHT --(answered) leave-->
- *                        ^---- back ------'  `--settle--> SETTLED --leave-->
+ *     (new) --> UNSENT <--> FLIGHT --> SETTLED
  *
- * LINE: waits to be sent.  FLIGHT: sent, no answer yet.  SETTLED: its first answer came, and the
- * final one may take long (a blocking wait in the cluster's queue).
+ * UNSENT: in the send queue. FLIGHT: sent, no response yet. SETTLED: waiting in the cluster's queue
+ * for the final response. A request can leave from any state.
  *
- * Pure: it only counts. */
+ * Pure: this module only counts. */
 #ifndef HOLDFAST_CLIENT_BULKHEAD_H
 #define HOLDFAST_CLIENT_BULKHEAD_H
 
@@ -22,7 +21,7 @@ enum bulkhead_place { BULKHEAD_LINE, BULKHEAD_FLIGHT, BULKHEAD_SETTLED, BULKHEAD
 
 struct bulkhead_limit {
     unsigned flight_max;
-    unsigned all_max; /* In all places together; more are refused. */
+    unsigned all_max; /* Limit across all states; further requests are rejected. */
 };
 
 struct bulkhead {
@@ -31,29 +30,29 @@ struct bulkhead {
     uint64_t n_refused[CLIENT_CLASSES];
 };
 
-/* Bounds of a client that may have `flight_max` writes in flight, half as many waits and half as
- * much upkeep (at least one of each). */
+/* Allow `flight_max` writes in flight, and half as many (at least one) waits and upkeep commands.
+ */
 void bulkhead_init(struct bulkhead *b, unsigned flight_max);
 
-/* One more, in LINE.  Return: false: the class is full; counted as refused. */
+/* Count a new unsent request. Return: false if the class is full, which counts as a refusal. */
 bool bulkhead_enter(struct bulkhead *b, enum client_class class);
 
-/* One more in LINE, whatever the bounds say (what the client itself has to do). */
+/* Count a new unsent request regardless of the limits. For the client's internal commands. */
 void bulkhead_force(struct bulkhead *b, enum client_class class);
 
-/* May one of LINE go on to FLIGHT? */
+/* Return true if another request of the class may be sent. */
 bool bulkhead_has_room(const struct bulkhead *b, enum client_class class);
 
-/* From one place to another; the same one is fine. */
+/* Move a request between states. `from` may equal `to`. */
 void bulkhead_move(struct bulkhead *b,
                    enum client_class class,
                    enum bulkhead_place from,
                    enum bulkhead_place to);
 
-/* Answered, or given up. */
+/* Remove a request that has completed or was abandoned. */
 void bulkhead_leave(struct bulkhead *b, enum client_class class, enum bulkhead_place from);
 
-/* In all places. */
+/* Return the number of requests of a class in all states. */
 unsigned bulkhead_n(const struct bulkhead *b, enum client_class class);
 
 #endif

@@ -1,13 +1,12 @@
-/* Classes of requests, each with bounds of its own: one that is full neither delays nor refuses
- * another (bulkhead.h). */
+/* Classes of client requests. Each class has its own limits (bulkhead.h). */
 #ifndef HOLDFAST_CLIENT_CLASS_H
 #define HOLDFAST_CLIENT_CLASS_H
 
 enum client_class {
     CLIENT_READ,   /* Queries. */
-    CLIENT_WRITE,  /* Commands that are answered at once: acquires that don't wait, mkdir, ... */
+    CLIENT_WRITE,  /* Commands that never wait: non-blocking acquire, mkdir, ... */
     CLIENT_WAIT,   /* Commands that may wait in the cluster's queue. */
-    CLIENT_UPKEEP, /* What keeps or ends holds: renew, release, cancel. */
+    CLIENT_UPKEEP, /* Commands that keep or release holds: renew, release, cancel. */
     CLIENT_CLASSES,
 };
 

@@ -15,10 +15,10 @@
 #define CONNECT_TIMEOUT_MS 1000
 #define INFLIGHT           2048u
 #define RETRY_PERCENT      20u
-#define RETRY_FLOOR        100u /* In ten seconds. */
+#define RETRY_FLOOR        100u /* Retries per ten seconds. */
 #define BURST_MS           500u
 
-/* ---- Small things for all parts -------------------------------------------------------- */
+/* ---- Shared helpers ---- */
 
 void client_wake(struct client *c)
 {
@@ -80,14 +80,14 @@ size_t client_put_varint(uint8_t *p, uint64_t value)
 
 size_t client_put_field(uint8_t *p, unsigned field, uint64_t value)
 {
-    if (value == 0) /* The default of proto3 is not written. */
+    if (value == 0) /* proto3 omits default values. */
         return 0;
     p[0] = (uint8_t)(field << 3);
     return 1 + client_put_varint(p + 1, value);
 }
 
-/* The fields of a message may come in any order: what changes with each send goes behind the body,
- * which is packed once. */
+/* Protobuf fields may appear in any order, so the fields that change with each send are appended to
+ * a body that is packed only once. */
 void client_add_command(struct buf *out,
                         uint64_t id,
                         struct bytes body,
@@ -111,14 +111,14 @@ void client_add_command(struct buf *out,
     frame_end(out, mark);
 }
 
-/* ---- The parts told of each other ------------------------------------------------------ */
+/* ---- Event dispatch ---- */
 
 void client_on_primary(struct client *c)
 {
     if (c->stopped)
         return;
     session_on_primary(c);
-    watch_update(c); /* Before the commands: what they cause is not missed. */
+    watch_update(c); /* Subscribe before sending commands, so that their events are not missed. */
     commands_on_primary(c);
     requests_pump(c);
 }
@@ -135,7 +135,7 @@ static void on_failure(struct client *c, struct client_peer *p, const Hf__NodeFr
     const Hf__Failure *f = frame->failure;
     if (!session_on_failure(c, frame->id, f) && !watch_on_failure(c, frame->id) &&
         !commands_on_failure(c, p, frame->id, f))
-        (void)requests_on_frame(c, p, frame); /* Else nobody's any more. */
+        (void)requests_on_frame(c, p, frame); /* Unknown ids are ignored. */
     if (!c->stopped &&
         (f->code == HF__FAILURE__CODE__NOT_LEADER || f->code == HF__FAILURE__CODE__SHUTTING_DOWN))
         route_not_leader(c, p, f->leader_id, f->leader_client_address);
@@ -146,7 +146,7 @@ void client_on_frame(struct client *c, struct client_peer *p, const Hf__NodeFram
     switch (frame->body_case) {
     case HF__NODE_FRAME__BODY_RESULT:
         if (!session_on_result(c, frame->id, frame->result))
-            (void)commands_on_result(c, frame->id, frame->result); /* Else answered before. */
+            (void)commands_on_result(c, frame->id, frame->result); /* Duplicates are ignored. */
         break;
     case HF__NODE_FRAME__BODY_EVENTS:
         if (p == c->route.primary)
@@ -159,12 +159,12 @@ void client_on_frame(struct client *c, struct client_peer *p, const Hf__NodeFram
         on_failure(c, p, frame);
         break;
     default:
-        (void)requests_on_frame(c, p, frame); /* What is new to us is ignored. */
+        (void)requests_on_frame(c, p, frame); /* Unknown frame types are ignored. */
         break;
     }
 }
 
-/* ---- Making and closing ---------------------------------------------------------------- */
+/* ---- Lifecycle ---- */
 
 static void on_close_timer(struct boot_timer *t);
 
@@ -211,12 +211,12 @@ int client_new(const struct client_config *config, struct client **ret_client)
         c->config.connect_timeout_ms = CONNECT_TIMEOUT_MS;
     if (config->trace != NULL)
         trace_copy(&c->trace, config->trace);
-    c->config.trace = NULL; /* The caller's. */
+    c->config.trace = NULL; /* Owned by the caller. */
     c->agent = xstrdup(config->agent != NULL ? config->agent : "holdfast-client");
     c->host = host_name(config->host);
     c->random.state = config->seed != 0 ? config->seed : random_system();
     c->id_next = 1;
-    c->n_refs = 1; /* The timers. */
+    c->n_refs = 1; /* Held by the timers. */
     c->close_timer.cb = on_close_timer;
     c->close_timer.arg = c;
     arena_init(&c->arena);
@@ -233,7 +233,7 @@ int client_new(const struct client_config *config, struct client **ret_client)
         client_free(c);
         return rc;
     }
-    c->config.addresses = c->config.agent = c->config.host = NULL; /* The caller's. */
+    c->config.addresses = c->config.agent = c->config.host = NULL; /* Owned by the caller. */
     c->config.event_prefixes = NULL;
     resume_init(c);
     route_start(c);
@@ -265,7 +265,7 @@ static void on_timers_closed(void *arg)
     client_unref(arg);
 }
 
-/* Fail and close everything; the last handle that is gone frees the client. */
+/* Fail all requests and close all handles. The last close callback frees the client. */
 static void stop(struct client *c)
 {
     c->stopped = true;
@@ -289,7 +289,7 @@ void client_on_session_closed(struct client *c)
 
 static void close_with(struct client *c, uint64_t grace_ms, void (*cb)(void *arg), void *arg)
 {
-    assert(!c->closing); /* Closing twice is the caller's mistake. */
+    assert(!c->closing); /* The caller must not close a client twice. */
     c->closing = true;
     c->close_cb = cb;
     c->close_arg = arg;
@@ -308,7 +308,7 @@ void client_abandon(struct client *c, void (*cb)(void *arg), void *arg)
     close_with(c, 0, cb, arg);
 }
 
-/* ---- What it knows --------------------------------------------------------------------- */
+/* ---- Accessors ---- */
 
 uint64_t client_deadline_boot_ns(const struct client *c, uint64_t deadline_ns)
 {
@@ -345,7 +345,8 @@ struct client_info client_info(const struct client *c)
     }
     (void)snprintf(info.address, sizeof info.address, "%s", p != NULL ? p->text : "");
     (void)snprintf(info.error, sizeof info.error, "%s", c->route.error);
-    if (info.error[0] == '\0') /* Perhaps a name server is silent. */
+    /* No attempt has failed yet, for example because DNS is not responding. */
+    if (info.error[0] == '\0')
         client_reason(c, info.error, sizeof info.error);
     return info;
 }

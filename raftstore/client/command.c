@@ -1,23 +1,24 @@
-/* Commands: what changes the lock table.
+/* Sends, retries and completes the client's commands, the requests that change the lock table.
  *
- *     IN_LINE --session, leader, room--> SENT --answer--> (callback)
- *                                          |  ^
- *            busy, not leader, lost conn.  v  |  timer, next leader
- *                                         PAUSED
- *     SENT --"queued"--> QUEUED --event or answer to a repetition--> (callback)
+ *     UNSENT --session, leader, capacity--> SENT --response--> (callback)
+ *                                            |  ^
+ *         busy, not leader, connection lost  v  |  timer, new leader
+ *                                           PAUSED
+ *     SENT --"queued"--> QUEUED --event or response to a retry--> (callback)
  *
- * The session keeps a result for each number above the lowest unanswered one, and a bounded number
- * of them; so a request that waits for long would hold up all others.  It is therefore "parked":
- * its number is acknowledged like an answered one, it stays in the cluster's queue, and its outcome
- * comes by event only.  Should events be missed (a gap), it is canceled and asked for anew.
+ * The cluster keeps a bounded number of results per session, starting at the lowest unacknowledged
+ * sequence number, so a long wait would block all other commands. Such a command is "parked": its
+ * number is acknowledged, it stays in the cluster's queue, and its outcome arrives only as an
+ * event. If events are missed, it is canceled and resubmitted.
  *
- * A command gets its number when it is sent first and keeps it: repetitions are recognised by
- * (session, seq), also by the next leader.  It never moves to another session once it may have
- * been executed.  An acquire whose caller gave up stays as an orphan until its outcome is known,
- * and what was granted is released.  The same owner's next acquire is held back until that release
- * is answered: it would be granted the orphan's hold, which the release then takes away.  A renewal
- * with a ttl of its own stays likewise, but is not undone: as long as it may be done yet, a lease
- * may end by it (lease.c). */
+ * A command gets its sequence number when it is first sent and keeps it, so that any leader
+ * deduplicates retries by (session, seq). It never moves to another session once it may have been
+ * executed.
+ *
+ * An acquire that times out stays as an orphan until its outcome is known, and any grant is
+ * released. The owner's next acquire is held back until that release completes; otherwise it would
+ * be granted the orphan's hold and lose it to the release. A renewal with its own ttl also becomes
+ * an orphan, because it may still shorten the lease (lease.c), but it is not undone. */
 #include "raftstore/client/internal.h"
 #include "raftstore/client/resume.h"
 
@@ -28,16 +29,16 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define FRAME_EXTRA_BYTES    80u /* What is added to a command's body at most. */
+#define FRAME_EXTRA_BYTES    80u /* Maximum framing overhead of a command. */
 #define BUSY_BACKOFF_MS      4
 #define BUSY_MAX_MS          500
 #define UNKNOWN_BACKOFF_MS   20
-#define REPEAT_MS            3000 /* Unanswered on a connection that is otherwise alive. */
+#define REPEAT_MS            3000 /* Retry timeout on a live connection. */
 #define REPEAT_BACKLOG_BYTES (64u * 1024u)
-#define QUEUED_REPEAT_MS     30000 /* Queued: the event can't be lost, but if it is. */
-#define CANCEL_REPEAT_MS     200   /* Canceled: likewise. */
-#define DENIED_MS            500   /* No repetition left in the budget: ask it again after that. */
-#define PARK_WINDOW          1024u /* Numbers behind a queued request: park it. */
+#define QUEUED_REPEAT_MS     30000 /* Poll interval while queued, in case an event is lost. */
+#define CANCEL_REPEAT_MS     200   /* Poll delay after a cancel, in case an event is lost. */
+#define DENIED_MS            500   /* Delay when the retry budget is exhausted. */
+#define PARK_WINDOW          1024u /* Park a waiter after this many later commands. */
 
 static void on_timer(struct boot_timer *t);
 static void send_command(struct client *c, struct command *k, uint64_t now);
@@ -75,11 +76,11 @@ struct command *commands_find(struct client *c, uint64_t id)
     return k;
 }
 
-/* The next instant that matters: a repeat at `again_ns`, or the deadline if that is earlier. */
+/* Set the command's timer to the retry time `again_ns`, or to its deadline if that is earlier. */
 static void set_timer(struct client *c, struct command *k, uint64_t again_ns)
 {
-    uint64_t due = k->too_new ? 0 : again_ns; /* Its refusal must not wait for a retry. */
-    /* Once queued, the command's own wait_ms bounds it. */
+    uint64_t due = k->too_new ? 0 : again_ns; /* A feature level error must not wait for a retry. */
+    /* A queued command is limited by its wait_ms instead. */
     if (k->state != COMMAND_QUEUED && !k->orphan && k->deadline_ns < due)
         due = k->deadline_ns;
     if (due == UINT64_MAX)
@@ -88,9 +89,9 @@ static void set_timer(struct client *c, struct command *k, uint64_t again_ns)
         boot_timer_set(&c->timers, &k->timer, due);
 }
 
-/* ---- Birth and end --------------------------------------------------------------------- */
+/* ---- Creation and completion ---- */
 
-/* A collision only delays. */
+/* A hash collision only delays a command. */
 static uint64_t hash_owner(const Hf__Command *command)
 {
     return bytes_hash(BYTES_HASH_BEGIN, pack_bytes(command->owner));
@@ -171,10 +172,10 @@ void commands_enroll(struct client *c, struct command *k)
     }
     line_add(c, k);
     client_record_command(c, k);
-    commands_pump(c); /* Those before it may only wait for others of their owner. */
+    commands_pump(c); /* The commands ahead may be blocked only by their own owners. */
 }
 
-/* It has its number: `seq` of `session_id`. */
+/* Index a command that has been given a sequence number. */
 static void assign(struct client *c, struct command *k)
 {
     TAILQ_INSERT_TAIL(k->parked ? &c->commands.parked : &c->commands.assigned, k, link);
@@ -238,7 +239,7 @@ static void remove_command(struct client *c, struct command *k)
     boot_timer_stop(&c->timers, &k->timer);
 }
 
-/* Answer and free.  Nothing of `k` may be used after it. */
+/* Run the callback and free `k`. */
 static void
 finish_with(struct client *c, struct command *k, int status, const Hf__Result *r, const char *text)
 {
@@ -270,7 +271,7 @@ void commands_drop(struct client *c, struct command *k)
     finish(c, k, 0, NULL);
 }
 
-/* The cluster has answered a request for the first time. */
+/* Record the latency of a command's first response. */
 static void count_answer(struct client *c, struct command *k)
 {
     if (!k->internal && !k->orphan && !k->counted)
@@ -289,7 +290,7 @@ static void finish_code(struct client *c, struct command *k, uint32_t code)
 struct command *commands_new_internal(struct client *c, const Hf__Command *command)
 {
     struct command *k = commands_new(c, command, NULL);
-    assert(k != NULL); /* Made of parts of what was small enough once. */
+    assert(k != NULL); /* Internal commands are built from parts of a command that fit. */
     k->internal = true;
     bulkhead_force(&c->bulkhead, k->class);
     return k;
@@ -306,8 +307,8 @@ uint64_t commands_ack_seq(const struct client *c)
 static void send_command(struct client *c, struct command *k, uint64_t now)
 {
     struct client_peer *p = c->route.primary;
-    /* Old nodes would do a part of it.  (The cluster's level never falls: one that has just been started tells
-     * a lower one until it has read its log.) */
+    /* Older nodes would execute only part of the command. The highest known feature level also
+     * counts, because a restarted node reports a lower one until it has read its log. */
     if (k->level > p->level && k->level > c->route.level && k->sent_boot_ns == 0) {
         k->too_new = true;
         boot_timer_set(&c->timers, &k->timer, 0);
@@ -345,11 +346,12 @@ void commands_start(struct client *c, struct command *k, uint64_t now)
     client_record_command(c, k);
 }
 
-/* How does the queued request stand?  Repeated until it is answered, as its event may be missed. */
+/* Resend a queued command to learn its state. Retried until a response arrives, because the event
+ * may have been missed. */
 static void ask(struct client *c, struct command *k, uint64_t now)
 {
     k->asks = true;
-    if (c->route.primary != NULL) /* Else commands_on_primary() does. */
+    if (c->route.primary != NULL) /* Otherwise commands_on_primary() sends it. */
         send_command(c, k, now);
     set_timer(c, k, now + REPEAT_MS * NS_PER_MS);
 }
@@ -360,14 +362,14 @@ void commands_pump(struct client *c)
         line_pump(c, now_boot(c));
 }
 
-/* Not bounded by the budget: what keeps or ends holds, what nobody can be told of, and the rare
- * questions after what waits in the cluster. */
+/* The retry budget does not limit upkeep, commands without a caller, or the rare polls of queued
+ * commands. */
 static bool is_exempt(const struct command *k)
 {
     return k->class == CLIENT_UPKEEP || k->internal || k->orphan || k->state == COMMAND_QUEUED;
 }
 
-/* May it be sent once more?  If so, that is taken from the budget. */
+/* Return true if the command may be retried now, and charge the retry budget. */
 static bool may_repeat(struct client *c, struct command *k, uint64_t now)
 {
     bool paid = k->paid;
@@ -380,7 +382,7 @@ static bool may_repeat(struct client *c, struct command *k, uint64_t now)
     return true;
 }
 
-/* Not now: later, if there is time. */
+/* Postpone a retry that the budget denied. */
 static void repeat_later(struct client *c, struct command *k)
 {
     commands_set_state(c, k, COMMAND_PAUSED);
@@ -410,7 +412,7 @@ void commands_on_primary(struct client *c)
 
 void commands_on_primary_lost(struct client *c)
 {
-    (void)c; /* What is on the wire is sent again by commands_on_primary(). */
+    (void)c; /* commands_on_primary() resends the commands in flight. */
 }
 
 void commands_ask_anew(struct client *c, struct command *k)
@@ -420,8 +422,8 @@ void commands_ask_anew(struct client *c, struct command *k)
     command.cancel_seq = k->seq;
     unassign(c, k);
     commands_set_state(c, k, COMMAND_IN_LINE);
-    k->deadline_ns = UINT64_MAX; /* It was queued: its own wait_ms bounds it. */
-    /* Cancels go first, so it is before it on the wire. */
+    k->deadline_ns = UINT64_MAX; /* The command was queued, so its wait_ms limits it. */
+    /* Cancels have priority, so the cancel is sent before the resubmitted command. */
     commands_enroll(c, commands_new_internal(c, &command));
     line_add(c, k);
     client_record_command(c, k);
@@ -441,7 +443,7 @@ void commands_on_gap(struct client *c)
     commands_pump(c);
 }
 
-/* ---- Answers --------------------------------------------------------------------------- */
+/* ---- Responses ---- */
 
 static void on_queued(struct client *c, struct command *k)
 {
@@ -456,15 +458,15 @@ static void on_queued(struct client *c, struct command *k)
     commands_pump(c);
 }
 
-/* A cancel was answered: if it found its target in the queue, that is the target's outcome; else
- * the outcome was decided before, and its event is on the way. */
+/* Handle the response to a cancel. If the cancel found its target in the queue, the target is
+ * canceled. Otherwise the target was already decided and its event is in flight. */
 static void on_cancel_done(struct client *c, uint64_t target_id, uint32_t code)
 {
     struct command *k = commands_find(c, target_id);
     if (k == NULL || !k->cancel_sent)
         return;
     if (k->state != COMMAND_QUEUED) {
-        k->cancel_sent = false; /* It came before its target; once that is queued, again. */
+        k->cancel_sent = false; /* The cancel overtook its target; repeat it once that is queued. */
         return;
     }
     if (code == WIRE_CODE_OK)
@@ -500,7 +502,7 @@ bool commands_on_result(struct client *c, uint64_t id, const Hf__Result *r)
     if (k == NULL)
         return false;
     if (k->seq == 0 || k->state == COMMAND_ANSWERED)
-        return true; /* An answer to nothing that we sent, or to a repetition: ignored. */
+        return true; /* Ignore a stale or duplicate response. */
     deadline_learn(&c->pair, k->sent_boot_ns, r->stamp_ns);
     if (r->code == WIRE_CODE_QUEUED) {
         on_queued(c, k);
@@ -510,7 +512,8 @@ bool commands_on_result(struct client *c, uint64_t id, const Hf__Result *r)
             commands_set_state(c, k, COMMAND_PAUSED);
         session_doubt(c); /* Leads to commands_on_session_kept() or _ended(). */
     } else if (r->code == WIRE_CODE_STALE_SEQ && k->parked) {
-        commands_ask_anew(c, k); /* A repetition of before it was parked. */
+        /* The response is to a retry sent before the command was parked. */
+        commands_ask_anew(c, k);
         commands_pump(c);
     } else {
         on_final(c, k, r);
@@ -528,7 +531,8 @@ void commands_on_event(struct client *c, const Hf__Event *e)
     HASH_FIND(hh_seq, c->commands.by_seq, &e->seq, sizeof e->seq, k);
     if (k == NULL || k->state == COMMAND_ANSWERED)
         return;
-    if (granted && k->many) { /* One event a path: the kept result says it all at once. */
+    /* There is one event per path, so fetch the complete cached result. */
+    if (granted && k->many) {
         if (k->state == COMMAND_QUEUED)
             ask(c, k, now_boot(c));
         return;
@@ -544,7 +548,7 @@ void commands_on_event(struct client *c, const Hf__Event *e)
     on_final(c, k, &r);
 }
 
-/* The last send surely did nothing. */
+/* Schedule a retry after an attempt that certainly had no effect. */
 static void on_not_done(struct client *c, struct command *k, uint64_t again_ms)
 {
     if (k->n_unresolved > 0)
@@ -554,8 +558,8 @@ static void on_not_done(struct client *c, struct command *k, uint64_t again_ms)
     set_timer(c, k, client_after_ms(c, again_ms));
 }
 
-/* Refused for load.  When the budget has no repetition left, the caller is told at once; to let
- * it wait would only be refused again. */
+/* Handle an overload response. If the retry budget is exhausted and no attempt can have taken
+ * effect, fail immediately: a later attempt would probably be rejected too. */
 static void on_busy(struct client *c, struct command *k)
 {
     uint64_t now = now_boot(c);
@@ -578,7 +582,7 @@ bool commands_on_failure(struct client *c, struct client_peer *p, uint64_t id, c
     if (k == NULL)
         return false;
     if (k->seq == 0 || k->serial != p->serial || k->state == COMMAND_ANSWERED)
-        return true; /* It was sent elsewhere meanwhile, or is answered. */
+        return true; /* The command was resent on another connection or has completed. */
     k->was_busy = f->code == HF__FAILURE__CODE__BUSY;
     switch (f->code) {
     case HF__FAILURE__CODE__BAD_REQUEST:
@@ -596,7 +600,7 @@ bool commands_on_failure(struct client *c, struct client_peer *p, uint64_t id, c
         break;
     case HF__FAILURE__CODE__NOT_LEADER:
     case HF__FAILURE__CODE__SHUTTING_DOWN:
-        on_not_done(c, k, REPEAT_MS); /* The next leader comes first. */
+        on_not_done(c, k, REPEAT_MS); /* Usually a new leader triggers the retry earlier. */
         break;
     case HF__FAILURE__CODE__BUSY:
         on_busy(c, k);
@@ -609,9 +613,10 @@ bool commands_on_failure(struct client *c, struct client_peer *p, uint64_t id, c
     return true;
 }
 
-/* ---- Time ------------------------------------------------------------------------------ */
+/* ---- Timeouts ---- */
 
-/* The caller's time is up. */
+/* Fail a command whose timeout has expired. It becomes an orphan if it may still create or shorten
+ * a hold. */
 static void time_out(struct client *c, struct command *k)
 {
     bool undone = k->was_busy && k->n_unresolved == 0;
@@ -648,7 +653,7 @@ static void on_timer(struct boot_timer *t)
         time_out(c, k);
     } else if (k->seq != 0 && c->route.primary != NULL &&
                client_conn_backlog_bytes(c->route.primary->conn) < REPEAT_BACKLOG_BYTES) {
-        /* With a long backlog it would only lengthen that. */
+        /* The backlog is short enough that a retry can help. */
         if (!may_repeat(c, k, now)) {
             repeat_later(c, k);
             return;
@@ -662,20 +667,20 @@ static void on_timer(struct boot_timer *t)
     }
 }
 
-/* ---- Session and end ------------------------------------------------------------------- */
+/* ---- Session changes and shutdown ---- */
 
-/* Leases outlive the session, and to release one by its token once more does no harm. */
+/* Leases outlive the session, and releasing one by token is idempotent. */
 static bool outlives_session(const struct command *k)
 {
     return k->op == WIRE_OP_RELEASE && k->by_token && k->cb == NULL && k->state != COMMAND_ANSWERED;
 }
 
-/* What surely was not executed may go to the next session; the rest is answered. */
+/* Move commands that were certainly not executed to the next session, and fail the rest. */
 void commands_on_session_ended(struct client *c, uint64_t session_id)
 {
     struct commands *all = &c->commands;
     struct command *k, *next;
-    /* From the last one on, each to the front: so they keep their order. */
+    /* Iterate backwards and insert at the front to preserve the order. */
     TAILQ_FOREACH_REVERSE_SAFE(k, &all->assigned, command_list, link, next)
     {
         if (k->session_id != session_id)
@@ -690,16 +695,16 @@ void commands_on_session_ended(struct client *c, uint64_t session_id)
         client_record_command(c, k);
         set_timer(c, k, UINT64_MAX);
     }
-    /* A callback may do anything but free the client: always from the front. */
+    /* Restart from the front each time, because a callback may change the lists. */
     while (((k = TAILQ_FIRST(&all->assigned)) != NULL && k->session_id == session_id) ||
            ((k = TAILQ_FIRST(&all->parked)) != NULL && k->session_id == session_id)) {
-        if (k->granted_token != 0) /* Nobody was told. */
+        if (k->granted_token != 0) /* No caller has seen this grant. */
             commands_undo_grant(c, k, k->granted_token);
         finish_code(c, k, WIRE_CODE_NO_SESSION);
     }
 }
 
-/* The first of those in line that was there before frame `end` and is the caller's. */
+/* Return the first unsent command that has a caller and an id below `end`. */
 static struct command *first_in_line(struct client *c, uint64_t end)
 {
     struct command *k;
@@ -715,7 +720,7 @@ static struct command *first_in_line(struct client *c, uint64_t end)
 
 void commands_on_session_denied(struct client *c, const char *text)
 {
-    uint64_t end = c->id_next; /* Callbacks may send more. */
+    uint64_t end = c->id_next; /* Callbacks may submit more commands. */
     struct command *k;
     while ((k = first_in_line(c, end)) != NULL)
         finish_with(c, k, -EPERM, NULL, text);
@@ -755,7 +760,7 @@ void commands_init(struct client *c)
     TAILQ_INIT(&c->commands.parked);
 }
 
-/* ---- The public face ------------------------------------------------------------------- */
+/* ---- Public API ---- */
 
 static bool for_clients(uint32_t op)
 {
@@ -811,7 +816,7 @@ static int command_give(struct client *c,
     return 0;
 }
 
-/* The same, unless a dead client has given it already. */
+/* Claim a matching command of the previous process, or else submit a new one. */
 static int claim_or_give(struct client *c,
                          const Hf__Command *command,
                          const struct trace_context *trace,
@@ -836,7 +841,7 @@ void commands_claim(
     k->cb = cb;
     k->arg = arg;
     k->deadline_ns = client_after_ms(c, timeout_ms);
-    /* What it was granted may have ended since, which the cluster says if it is asked again. */
+    /* The granted hold may have ended since. Resending the command reveals that. */
     if (k->state == COMMAND_ANSWERED)
         commands_set_state(c, k, COMMAND_PAUSED);
     if (k->state == COMMAND_PAUSED && c->route.primary != NULL)

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #define READ_BYTES      (64u * 1024u)
-#define USER_TIMEOUT_MS 10000 /* Unacknowledged data: the connection is dead (tcp(7)). */
+#define USER_TIMEOUT_MS 10000 /* TCP_USER_TIMEOUT; see tcp(7). */
 #define KEEPALIVE_S     5     /* Idle time before the kernel probes. */
 #define OUT_KEEP_BYTES  (256u * 1024u)
 
@@ -27,24 +27,24 @@ struct client_conn {
         uv_tcp_t tcp;
         uv_pipe_t pipe;
     } u;
-    uv_timer_t timer;        /* The node's hello is due. */
+    uv_timer_t timer;        /* Timeout for the node's hello. */
     uv_prepare_t prepare;    /* Runs only while there is something to write. */
     uv_connect_t connect;    /* While connecting to a Unix socket. */
     uv_write_t write;        /* While writing. */
-    struct reach *reach;     /* TCP, until the hello comes: the host's addresses. */
-    struct tls_session *tls; /* NULL: in the clear. */
-    struct buf raw;          /* TLS: what is being received. */
+    struct reach *reach;     /* Iterates over the host's TCP addresses until the hello arrives. */
+    struct tls_session *tls; /* NULL = plaintext. */
+    struct buf raw;          /* Received TLS ciphertext. */
     struct buf in;           /* Received, not yet a whole frame. */
     struct buf out;          /* To be sent. */
-    struct buf writing;      /* Held by the uv_write() under way. */
+    struct buf writing;      /* Owned by the uv_write() in flight. */
     uint64_t heard_mono_ns;
-    int error;        /* A Unix socket that failed at once; else why the last address was left. */
-    unsigned n_busy;  /* Handles and requests that still refer to us. */
-    bool stream_open; /* u is initialised and not being closed. */
+    int error;        /* Immediate error of a Unix socket, or why the last address failed. */
+    unsigned n_busy;  /* Handles and requests that refer to this connection. */
+    bool stream_open; /* `u` is initialized and not closing. */
     bool write_busy;
-    bool heard; /* Somebody speaks at this address. */
+    bool heard; /* Data was received from this address. */
     bool ready;
-    bool closed; /* client_conn_close() was called, or on_lost given. */
+    bool closed; /* client_conn_close() or on_lost was called. */
 };
 
 static void conn_unref(struct client_conn *k)
@@ -79,13 +79,13 @@ static void close_all(struct client_conn *k)
     k->reach = NULL;
 }
 
-/* What is to go on the wire: plain output, or what it was encrypted to. */
+/* Return the buffer to write to the socket: ciphertext with TLS, otherwise plaintext. */
 static struct buf *wire_of(struct client_conn *k)
 {
     return k->tls != NULL ? tls_wire(k->tls) : &k->out;
 }
 
-/* Encrypt what waits, once it can be.  Return: 0, or a negative errno. */
+/* Encrypt pending output if the handshake is complete. Return: 0 or a negative errno. */
 static int encrypt(struct client_conn *k)
 {
     if (k->tls == NULL || !tls_session_open(k->tls) || k->out.size == 0)
@@ -97,7 +97,7 @@ static int encrypt(struct client_conn *k)
     return rv;
 }
 
-/* As far as the kernel takes them at once. */
+/* Before closing, write as much pending output as the kernel accepts without blocking. */
 static void last_words(struct client_conn *k)
 {
     if (k->tls != NULL && encrypt(k) == 0)
@@ -117,7 +117,7 @@ void client_conn_close(struct client_conn *k)
     close_all(k);
 }
 
-/* The address that was left is closed: to the next one, as if nothing had been. */
+/* The socket of a failed address is closed: reset the state and try the next address. */
 static void on_stream_closed(uv_handle_t *handle)
 {
     struct client_conn *k = handle->data;
@@ -132,7 +132,8 @@ static void on_stream_closed(uv_handle_t *handle)
     conn_unref(k);
 }
 
-/* Whoever answers is the one; but what takes a connection and is silent, or ends it, need not be. */
+/* An address that accepts the connection but sends nothing may not be the node, so the next address
+ * is tried. */
 static bool may_leave_address(const struct client_conn *k)
 {
     return k->stream_open && !k->heard && k->reach != NULL && reach_has_next(k->reach);
@@ -153,7 +154,7 @@ static void lose(struct client_conn *k, int error, const char *text)
     k->config.handler->on_lost(k->config.arg, error, text != NULL ? text : names_error_text(error));
 }
 
-/* ---- Out ------------------------------------------------------------------------------- */
+/* ---- Output ---- */
 
 static void on_prepare(uv_prepare_t *prepare);
 
@@ -217,11 +218,11 @@ static void on_prepare(uv_prepare_t *prepare)
 struct buf *client_conn_out(struct client_conn *k)
 {
     if (!k->closed && !k->write_busy)
-        (void)uv_prepare_start(&k->prepare, on_prepare); /* Already started: no harm. */
+        (void)uv_prepare_start(&k->prepare, on_prepare); /* Idempotent. */
     return &k->out;
 }
 
-/* ---- In -------------------------------------------------------------------------------- */
+/* ---- Input ---- */
 
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 {
@@ -240,7 +241,7 @@ static void on_first_frame(struct client_conn *k, const Hf__NodeFrame *frame)
         (void)snprintf(text, sizeof text, "refused: %.140s", f->text);
         lose(k,
              f->code == HF__FAILURE__CODE__VERSION  ? UV_EPROTONOSUPPORT
-             : f->code == HF__FAILURE__CODE__DENIED ? UV_EPERM /* By a relay, as all others. */
+             : f->code == HF__FAILURE__CODE__DENIED ? UV_EPERM /* Only a proxy sends these. */
              : f->code == HF__FAILURE__CODE__BUSY   ? UV_EBUSY
                                                     : UV_EHOSTUNREACH,
              text);
@@ -299,7 +300,7 @@ static void take_frames(struct client_conn *k)
     buf_consume(&k->in, at);
 }
 
-/* Why would somebody who takes connections hang up? */
+/* Describe a connection closed by the peer, with the likely cause. */
 static const char *why_closed(const struct client_conn *k)
 {
     if (k->ready || k->in.size > 0 || k->address.is_unix)
@@ -312,7 +313,7 @@ static const char *why_closed(const struct client_conn *k)
 static void tls_read(struct client_conn *k, size_t n)
 {
     int rv = tls_input(k->tls, bytes_of(k->raw.data, n), &k->in);
-    (void)client_conn_out(k); /* The handshake goes on, or what waited for it can go. */
+    (void)client_conn_out(k); /* Continue the handshake, or send the output that waited for it. */
     take_frames(k);
     if (rv == -EPIPE)
         lose(k, UV_EOF, why_closed(k));
@@ -322,8 +323,8 @@ static void tls_read(struct client_conn *k, size_t n)
         lose(k, UV_EPROTO, tls_session_error(k->tls));
 }
 
-/* A node that speaks TLS answers our hello in the clear with an alert (RFC 8446, 5.1), which looks
- * like the beginning of a long frame, and closes.  Return: NULL: that's not how it is. */
+/* Detect a TLS node. It responds to a plaintext hello with an alert (RFC 8446, 5.1), which looks
+ * like the start of a long frame, and closes. Return: an error message, or NULL. */
 static const char *wants_tls(const struct client_conn *k)
 {
     bool alert =
@@ -367,7 +368,7 @@ static void set_options(struct client_conn *k)
     int ms = USER_TIMEOUT_MS;
     if (k->address.is_unix || uv_fileno(&k->u.handle, &fd) < 0)
         return;
-    /* Refinements: where the kernel refuses one, pings and time-outs of our own still work. */
+    /* Errors are ignored: the client's own pings and timeouts still detect dead connections. */
     (void)uv_tcp_nodelay(&k->u.tcp, 1);
     (void)uv_tcp_keepalive(&k->u.tcp, 1, KEEPALIVE_S);
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, sizeof ms);
@@ -396,7 +397,7 @@ static void on_timeout(uv_timer_t *timer)
     lose(timer->data, UV_ETIMEDOUT, "no answer to the connection attempt");
 }
 
-/* There is a connection: the hello is due. */
+/* Start reading on a connected socket, send the hello, and wait for the node's hello. */
 static void begin(struct client_conn *k)
 {
     int rc = uv_read_start(&k->u.stream, on_alloc, on_read);
@@ -416,7 +417,7 @@ static void on_reached(void *arg, int status, int fd)
         lose(k, status, NULL);
         return;
     }
-    (void)uv_tcp_init(k->config.loop, &k->u.tcp); /* Always 0: it makes no socket. */
+    (void)uv_tcp_init(k->config.loop, &k->u.tcp); /* Cannot fail: it creates no socket. */
     k->u.handle.data = k;
     k->stream_open = true;
     k->n_busy++;
@@ -451,7 +452,7 @@ static int connect_unix(struct client_conn *k)
     return 0;
 }
 
-/* What failed at once is told from the loop, by way of the timer. */
+/* Report an immediate connect error from the loop. */
 static void on_failed_early(uv_timer_t *timer)
 {
     struct client_conn *k = timer->data;
@@ -466,7 +467,7 @@ struct client_conn *client_conn_new(const struct client_conn_config *config)
     k->connect.data = k;
     k->n_busy = 2;
     k->heard_mono_ns = clock_mono_ns(config->clock);
-    (void)uv_timer_init(config->loop, &k->timer); /* These two always succeed. */
+    (void)uv_timer_init(config->loop, &k->timer); /* These two calls cannot fail. */
     (void)uv_prepare_init(config->loop, &k->prepare);
     k->timer.data = k;
     k->prepare.data = k;

@@ -1,10 +1,8 @@
-/* One connection to one node: resolve, connect, exchange hellos, frames in and out.
+/* A client's connection to one node: name resolution, connect, hello exchange and framing.
  *
- * A name may have several addresses: one that can't be reached, or where nobody says a word, is left
- * for the next (raftstore/net/connect.h).
- *
- * No policy: which node, when to try again and what to send is decided above (route.c and
- * further).  Frames are collected and written once per turn of the loop.  Threading: the loop's. */
+ * If an address of the node is unreachable or silent, the next one is tried
+ * (raftstore/net/connect.h). Node selection and retries are left to route.c. Frames are batched and
+ * written once per loop iteration. Use a connection only on the loop thread. */
 #ifndef HOLDFAST_CLIENT_CONN_H
 #define HOLDFAST_CLIENT_CONN_H
 
@@ -18,19 +16,20 @@
 
 struct client_conn;
 
-/* All called from the loop, never from inside a function below. */
+/* Connection callbacks. They run from the loop, except that client_conn_close() may call on_write.
+ */
 struct client_conn_handler {
-    void (*on_wake)(void *arg); /* Before anything else of a wake-up is looked at. */
-    /* Before anything is given to the kernel to be sent.  Return: false: nothing may be any more. */
+    void (*on_wake)(void *arg); /* Called before received data is processed. */
+    /* Called before each socket write. Return: false to suppress the write. */
     bool (*on_write)(void *arg);
-    /* The node's hello came: it is ready for requests. */
+    /* The node's hello has arrived, so requests may be sent. */
     void (*on_hello)(void *arg, const Hf__NodeHello *hello);
-    /* A message, until return. client_conn_close() may be called from within. */
+    /* A frame has arrived, valid during the call. The callback may call client_conn_close(). */
     void (*on_frame)(void *arg, const Hf__NodeFrame *frame);
-    /* The connection is over and frees itself: drop the pointer.  `text`: why, for people. Not
+    /* The connection has failed and frees itself: drop the pointer. `text` is an error message. Not
      * called after client_conn_close(). */
     void (*on_lost)(void *arg, int error, const char *text);
-    /* Its memory is gone; comes last, always, with client_conn_config.freed_arg. */
+    /* Always the last callback. Receives client_conn_config.freed_arg. */
     void (*on_freed)(void *arg);
 };
 
@@ -38,42 +37,41 @@ struct client_conn_config {
     uv_loop_t *loop;
     const struct clock *clock;
     const struct address *address; /* Copied. */
-    const char *agent;             /* Lives as long as the connection. */
-    const char *host;              /* Likewise. */
-    uint64_t connect_timeout_ms;   /* For each address: to connect; and again for the hello. */
-    struct tls_context *tls;       /* NULL = in the clear; else a reference is taken. */
-    struct arena *arena;           /* For messages while they are looked at. */
+    const char *agent;             /* Must outlive the connection. */
+    const char *host;              /* Must outlive the connection. */
+    uint64_t connect_timeout_ms;   /* Per address; applies to the connect and again to the hello. */
+    struct tls_context *tls;       /* A reference is taken. NULL = plaintext. */
+    struct arena *arena;           /* Holds each received message while it is processed. */
     const struct client_conn_handler *handler;
-    const char *member;    /* `address` is a relay's: ask it for this node, "" = any; else NULL. */
-    const char *relay_key; /* Likewise; both live as long as the connection. */
+    /* If `address` is a proxy, the node to request ("" = any); otherwise NULL. */
+    const char *member;
+    const char *relay_key; /* Key for the proxy. This and `member` must outlive the connection. */
     void *arg;
     void *freed_arg;
 };
 
-/* Start connecting.  Always succeeds: what goes wrong comes as on_lost. */
+/* Start connecting. Errors are reported through on_lost. */
 struct client_conn *client_conn_new(const struct client_conn_config *config);
 
-/* A connection to there may be wanted: have the addresses of its name at hand, in case that the
- * name server is away by then. */
+/* Resolve and cache the address in advance, in case DNS is down when a connection is needed. */
 void client_conn_foresee(const struct address *address);
 
-/* Close; no callback but on_freed follows. */
+/* Close the connection. Only on_freed is called afterwards. */
 void client_conn_close(struct client_conn *k);
 
-/* Where frames are to be appended (frame_begin() ...); they are written before the loop waits the
- * next time. */
+/* Return the buffer to append frames to. It is flushed before the loop next blocks. */
 struct buf *client_conn_out(struct client_conn *k);
 
-/* Has the node's hello come? */
+/* Return true if the node's hello has arrived and the connection is open. */
 bool client_conn_ready(const struct client_conn *k);
 
-/* Is its node's name being resolved? */
+/* Return true while the node's name is being resolved. */
 bool client_conn_resolving(const struct client_conn *k);
 
-/* Is anything of what was appended not yet given to the kernel? */
+/* Return the number of output bytes not yet passed to the kernel. */
 size_t client_conn_backlog_bytes(const struct client_conn *k);
 
-/* When something was last received (connected: the hello); mono_ns. */
+/* Return the monotonic time of the last received data, initially the time of creation. */
 uint64_t client_conn_heard_mono_ns(const struct client_conn *k);
 
 #endif

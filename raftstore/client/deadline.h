@@ -1,26 +1,26 @@
-/* From cluster time to this machine's CLOCK_BOOTTIME: the arithmetic of client.h, "Deadlines".
+/* Converts deadlines from cluster time to the local CLOCK_BOOTTIME. See "Deadlines" in client.h.
  * Pure. */
 #ifndef HOLDFAST_CLIENT_DEADLINE_H
 #define HOLDFAST_CLIENT_DEADLINE_H
 
 #include <stdint.h>
 
-/* An answer with cluster time stamp_ns was to a request first sent at sent_boot_ns or later. */
+/* A local send time and the cluster time of a response to a request first sent then or later. */
 struct deadline_pair {
     uint64_t sent_boot_ns;
     uint64_t stamp_ns; /* 0 = no pair yet. */
 };
 
-/* Take the new pair if it says more than the kept one.
+/* Replace `best` if the new pair yields later deadlines.
  *
- * A pair promises, for a deadline D, sent + (D - stamp) * 127/128 - 5 ms; so of two pairs the one
- * with the greater sent - stamp * 127/128 is better for every D. */
+ * For a deadline D, a pair guarantees sent + (D - stamp) * 127/128 - 5 ms. The pair with the
+ * greater sent - stamp * 127/128 is therefore better for every D. */
 void deadline_learn(struct deadline_pair *best, uint64_t sent_boot_ns, uint64_t stamp_ns);
 
-/* The boot time until which a hold that ends at deadline_ns can surely be relied on.
- *
- * Return: 0 when there is no pair or no deadline; 1 (long past) when it was over at the stamp;
- *         saturates at UINT64_MAX. */
+/* Return the boot time until which a hold that expires at cluster time `deadline_ns` is safe to
+ * use.
+ * Return: 0 without a pair or deadline; 1 (long past) if it had expired at the pair's stamp.
+ * Saturates at UINT64_MAX. */
 uint64_t deadline_boot_ns(const struct deadline_pair *pair, uint64_t deadline_ns);
 
 /* Return the deadline that leaves a grace period before `end_boot_ns`, a result of

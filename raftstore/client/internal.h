@@ -1,23 +1,21 @@
-/* The parts of a client and how they hang together; for the files of this folder only.
+/* Private declarations shared by the source files of the client library.
  *
- *     route.c    which nodes there are, which one leads; connections, liveness, backoff
- *     session.c  our session: open, keepalives, own deadline
- *     command.c  commands: sequence numbers, repeats, waits, orphans
- *     send_queue.c     commands that wait to be sent: which one is next
- *     orphan.c   commands that nobody waits for any more
- *     request.c  queries and admin requests
- *     watch.c    the subscription: what the cluster pushes, resumed by index
- *     stats.c    figures; metrics.c writes them down
- *     tracing.c  the requests' places in traces, and their spans
- *     record.c   what another process needs to go on in the place of this one, written down;
- *     resume.c   read again, with commands that wait for whoever wants them now
- *     client.c   the public functions and what ties the parts together
+ *     route.c       known nodes, leader discovery, liveness, backoff
+ *     session.c     opening the session, keepalives, the local deadline
+ *     command.c     sequence numbers, retries, waits
+ *     send_queue.c  ordering of unsent commands
+ *     orphan.c      cleanup of commands whose caller has given up
+ *     request.c     queries and admin requests
+ *     watch.c       the event subscription
+ *     stats.c       counters, which metrics.c formats
+ *     tracing.c     trace spans of requests
+ *     record.c      writing crash-recovery records
+ *     resume.c      resuming from those records
+ *     client.c      lifecycle and event dispatch
  *
- * What it does not do, so that a cluster in trouble is not kept there, is decided by breaker.c
- * (nodes), retry_budget.c (repetitions) and bulkhead.c (bounds by class).
+ * breaker.c, retry_budget.c and bulkhead.c keep the client from overloading a failing cluster.
  *
- * A frame's id comes from one counter, so an answer is looked up without knowing what it answers.
- */
+ * All frame ids come from one counter, so a response can be matched without knowing its type. */
 #ifndef HOLDFAST_CLIENT_INTERNAL_H
 #define HOLDFAST_CLIENT_INTERNAL_H
 
@@ -36,46 +34,47 @@
 #include <uthash.h>
 
 #define PEERS_MAX             (2 * CLIENT_ADDRESSES_MAX)
-#define ADMINS_MAX            64u /* Admin requests without an answer; more: -EBUSY. */
+#define ADMINS_MAX            64u /* Pending admin requests; more fail with -EBUSY. */
 #define CLIENT_HOST_BYTES_MAX 64u
 
 /* ---- route.c ---------------------------------------------------------------------------- */
 
-/* A node's address that we know. */
+/* One known address of a node. */
 struct client_peer {
     struct client *client;
     struct address address;
-    char text[300];           /* address, as people write it. */
-    bool seed;                /* From the configuration: never forgotten. */
-    bool listed;              /* In the member list that came last. */
-    bool says_leader;         /* Its last word on who leads was: me. */
-    uint64_t leader_id;       /* Who leads, by its last word; 0 = it did not know. */
+    char text[300];           /* `address` as text. */
+    bool seed;                /* Configured address, never removed. */
+    bool listed;              /* In the latest member list. */
+    bool says_leader;         /* The node last reported itself as leader. */
+    uint64_t leader_id;       /* The leader that the node last reported; 0 = unknown. */
     uint64_t node_id;         /* From its hello or a member list; 0 = not known yet. */
     struct client_conn *conn; /* NULL = none. */
-    uint64_t serial;          /* Of the connection; commands remember it. */
-    struct breaker breaker;   /* Is it worth trying? */
-    bool greeted;             /* Its hello came, on this connection. */
-    bool refused;             /* The last connection ended in a way that it will repeat. */
-    bool direct;              /* The current or next attempt bypasses the relay. */
-    uint32_t level;           /* Of the cluster, as it told last (wire/level.h). */
-    char why[180];            /* Why the last connection failed; "" since it was greeted. */
+    uint64_t serial;          /* Identifies the current connection. */
+    struct breaker breaker;   /* Limits connection attempts. */
+    bool greeted;             /* The hello has arrived on this connection. */
+    bool refused;             /* The last connection failed with a permanent error. */
+    bool direct;              /* The current or next attempt bypasses the proxy. */
+    uint32_t level;           /* Feature level that the node last reported (wire/level.h). */
+    char why[180];            /* Last connection error; cleared by a hello. */
     uint64_t tried_mono_ns;   /* Last attempt. */
-    uint64_t pinged_mono_ns;  /* When the unanswered ping was sent; 0 = none. */
+    uint64_t pinged_mono_ns;  /* Send time of the outstanding ping; 0 = none. */
 };
 
 struct route {
     struct client_peer *peers[PEERS_MAX];
     unsigned n_peers;
-    struct client_peer *primary; /* Leads, and is connected: commands go there; NULL = seeking. */
-    struct boot_timer tick;      /* Next look at everything. */
-    uint64_t seek_mono_ns;       /* Since when no leader is known; 0 = one is. */
-    bool idle;                   /* `tick` may be far away. */
-    uint32_t level;              /* Highest level of the cluster that was told. */
-    uint64_t era;                /* The latest of a cluster that was told (NodeHello); 0 = none. */
-    uint64_t leader_id;          /* Last that was heard; 0 = unknown. */
-    uint64_t n_connections;      /* Made so far: source of peer.serial. */
-    uint64_t foreseen_mono_ns;   /* When the nodes' names were resolved in advance; 0 = not yet. */
-    char error[320];             /* Why the last attempt failed. */
+    /* The connected leader, which receives commands; NULL while searching. */
+    struct client_peer *primary;
+    struct boot_timer tick;    /* Periodic check of all connections. */
+    uint64_t seek_mono_ns;     /* Start of the search for a leader; 0 = not searching. */
+    bool idle;                 /* `tick` uses the long idle interval. */
+    uint32_t level;            /* Highest feature level reported. */
+    uint64_t era;              /* Highest takeover era reported (NodeHello); 0 = none. */
+    uint64_t leader_id;        /* Last reported leader; 0 = unknown. */
+    uint64_t n_connections;    /* Connections created; the source of client_peer.serial. */
+    uint64_t foreseen_mono_ns; /* Time of the last DNS prefetch; 0 = none. */
+    char error[320];           /* Why the last attempt failed. */
 };
 
 int route_init(struct client *c, const char *addresses);
@@ -83,17 +82,17 @@ void route_start(struct client *c);
 void route_stop(struct client *c);
 void route_deinit(struct client *c);
 
-/* A connected node that queries may be asked of: the leader if there is one and it is not silent;
- * else one that answers; else any.  NULL = none is connected. */
+/* Choose a connected node for a query: the leader if it responds, else a responsive node, else any.
+ * Return: NULL if none is connected. */
 struct client_peer *route_any(struct client *c);
 
-/* The peer says that it doesn't lead (any more). */
+/* Handle a node's report that it is not the leader. */
 void route_not_leader(struct client *c,
                       struct client_peer *p,
                       uint64_t leader_id,
                       const char *address);
 
-/* Something was sent and an answer is due: look after it soon. */
+/* Note that a response is expected, so that liveness is checked sooner. */
 void route_expect(struct client *c);
 
 #define SESSION_FRAMES 8u
@@ -101,46 +100,46 @@ void route_expect(struct client *c);
 /* ---- session.c -------------------------------------------------------------------------- */
 
 enum session_state {
-    SESSION_NONE,    /* Wanted (ttl_ms > 0) but not there. */
-    SESSION_OPENING, /* The request is on its way. */
-    SESSION_OPEN,    /* There is one, as far as we know. */
-    SESSION_CLOSING, /* client_close(). */
+    SESSION_NONE,    /* No session yet. */
+    SESSION_OPENING, /* SESSION_OPEN is in flight. */
+    SESSION_OPEN,    /* Open, as far as the client knows. */
+    SESSION_CLOSING, /* client_close() is closing the session. */
 };
 
 struct client_session {
     enum session_state state;
-    uint64_t ttl_ms;           /* Wanted; 0 = no session. */
+    uint64_t ttl_ms;           /* Requested ttl; 0 = no session. */
     uint64_t id;               /* 0 = none. */
     uint64_t seq_next;         /* Next sequence number. */
-    uint64_t seq_end;          /* So far a successor takes them for used. */
+    uint64_t seq_end;          /* A successor process treats all lower sequence numbers as used. */
     uint64_t granted_ttl_ms;   /* As granted, without the grace period. */
-    uint64_t grace_ms;         /* Of this session; an inherited one may differ from the config. */
+    uint64_t grace_ms;         /* An inherited session's grace period may differ from the config. */
     uint64_t acked_boot_ns;    /* When the last acknowledged keepalive was sent. */
-    uint64_t deadline_boot_ns; /* Own deadline. */
-    bool lost;                 /* Own deadline passed. */
-    bool told_lost;            /* And that is told, but not yet what follows from it. */
-    bool over;          /* It ended before a dead client was done with it: still to be told. */
-    uint64_t ending_id; /* That of one whose end is just being told; else 0. */
+    uint64_t deadline_boot_ns; /* Local deadline. */
+    bool lost;                 /* The local deadline has passed. */
+    bool told_lost;            /* LOST was reported, but not yet RESUMED or ENDED. */
+    bool over;                 /* An inherited session had ended, which is still to be reported. */
+    uint64_t ending_id;        /* Session whose end is being reported; otherwise 0. */
     bool jeopardy;
-    uint64_t frame_id; /* Of the newest open, keepalive or close, if unanswered; or 0. */
+    uint64_t frame_id; /* Newest open, keepalive or close without a response; or 0. */
     struct session_frame {
         uint64_t id;
         uint64_t sent_boot_ns;
-        uint64_t stamp_ns;       /* What `stamp_ns` below was then. */
-    } frames[SESSION_FRAMES];    /* The latest sent, of which answers may come; id 0 = none. */
-    unsigned n_frames;           /* Counts on; modulo SESSION_FRAMES it is the next place. */
-    uint64_t stamp_ns;           /* Newest cluster time that was told, in whatever session. */
-    unsigned failures;           /* Opens refused in a row. */
+        uint64_t stamp_ns;       /* client_session.stamp_ns at send time. */
+    } frames[SESSION_FRAMES];    /* Ring of recent frames that await a response; id 0 = free. */
+    unsigned n_frames;           /* Frames sent; modulo SESSION_FRAMES, the next ring slot. */
+    uint64_t stamp_ns;           /* Latest cluster time received in any session. */
+    unsigned failures;           /* Consecutive failures to open a session. */
     struct boot_timer keepalive; /* Next open or keepalive. */
-    struct boot_timer watch;     /* Jeopardy, then the own deadline. */
+    struct boot_timer watch;     /* Fires at jeopardy, then at the local deadline. */
 };
 
 void session_init(struct client *c, uint64_t ttl_ms);
 
-/* The next sequence number. */
+/* Allocate the next sequence number. */
 uint64_t session_take_seq(struct client *c);
 
-/* A dead client's, as far as it is filled in: go on with it. */
+/* Activate a session that was restored from the previous process's records. */
 void session_take_over(struct client *c);
 void session_stop(struct client *c);
 void session_on_primary(struct client *c);
@@ -148,74 +147,75 @@ void session_on_primary_lost(struct client *c);
 bool session_on_result(struct client *c, uint64_t id, const Hf__Result *r);
 bool session_on_failure(struct client *c, uint64_t id, const Hf__Failure *f);
 
-/* A command was answered "no such session": it ended, or has only run out and can be resumed. A
- * keepalive tells. */
+/* After a "no such session" result, send a keepalive to learn whether the session can be resumed.
+ */
 void session_doubt(struct client *c);
 
-/* The cluster said that the session `id` is no more. */
+/* Handle the cluster's report that session `id` has ended. */
 void session_on_ended(struct client *c, uint64_t id);
 
-/* Ask the cluster to end it.  Return: true when an answer is to be waited for. */
+/* Send SESSION_CLOSE. Return: true if the caller should wait for the response. */
 bool session_close(struct client *c);
 
 /* ---- command.c -------------------------------------------------------------------------- */
 
 enum command_state {
-    COMMAND_IN_LINE,  /* No sequence number yet. */
-    COMMAND_SENT,     /* On the wire. */
-    COMMAND_PAUSED,   /* Has its number, to be sent again at `timer` or with the next leader. */
-    COMMAND_QUEUED,   /* Waits in the cluster's queue. */
-    COMMAND_ANSWERED, /* Unclaimed: whoever claims it will have it asked once more. */
+    COMMAND_IN_LINE,  /* In the send queue, without a sequence number. */
+    COMMAND_SENT,     /* In flight. */
+    COMMAND_PAUSED,   /* Numbered; resent when `timer` fires or the leader changes. */
+    COMMAND_QUEUED,   /* Waiting in the cluster's queue. */
+    COMMAND_ANSWERED, /* Completed but unclaimed; resent when it is claimed. */
 };
 
 struct command {
-    TAILQ_ENTRY(command) link;     /* In a line, or in commands.assigned by seq. */
-    TAILQ_ENTRY(command) key_link; /* In line: in its line_key. */
+    TAILQ_ENTRY(command) link;     /* In a send queue, commands.assigned or commands.parked. */
+    TAILQ_ENTRY(command) key_link; /* In its send_queue_key while unsent. */
     UT_hash_handle hh;             /* In commands.by_id. */
     UT_hash_handle hh_seq;         /* In commands.by_seq, while it may wait. */
     uint64_t id;                   /* Handle and frame id. */
     enum command_state state;
     uint8_t op;
     bool waits;       /* May be queued (wait_ms). */
-    bool canceled;    /* client_cancel(). */
-    bool cancel_sent; /* The cluster was asked to cancel it, under its present seq. */
+    bool canceled;    /* client_cancel() was called. */
+    bool cancel_sent; /* A cancel was sent for the current seq. */
     bool parked;      /* In commands.parked. */
-    bool asks;        /* Queued, and how it stands was asked: its event may be missed, or is not
-                         all.  To be repeated until it is answered. */
-    bool no_session;  /* Refused so; the next keepalive's answer decides. */
-    bool orphan;      /* Nobody waits; to be undone if it was granted, or until it is known. */
-    bool internal;    /* Ours: cancel and release of orphans; or nobody's. */
-    bool unclaimed;   /* Of a dead client, and nobody has said yet that he wants its outcome. */
-    bool matches;     /* It is claimed by giving the same command. */
-    bool bars_owner;  /* No acquire of its owner is sent meanwhile. */
-    bool shortens;    /* A renewal with a ttl of its own: it may let a lease end earlier. */
-    bool by_token;    /* It names a hold. */
-    bool many;        /* Several paths. */
-    bool too_new;     /* Not sent: the cluster is of a lower level. */
-    uint32_t level;   /* It needs this one. */
-    bool was_busy;    /* Refused for load last. */
-    bool paid;        /* The next repetition is taken from the budget already. */
+    /* Queued, and being resent until a response reports its state, because its event may be missing
+     * or incomplete. */
+    bool asks;
+    bool no_session; /* Got "no such session"; the next keepalive decides the outcome. */
+    bool orphan;     /* The caller gave up. Kept until the outcome is known; a grant is undone. */
+    bool internal;   /* Has no caller: issued by the library, or inherited and never claimed. */
+    bool unclaimed;  /* Inherited from the previous process and not yet claimed. */
+    bool matches;    /* Submitting an identical command claims this one. */
+    bool bars_owner; /* Blocks other acquires of the same owner. */
+    bool shortens;   /* A renewal with its own ttl, which may shorten the lease. */
+    bool by_token;   /* Identifies a hold by its fencing token. */
+    bool many;       /* Has several paths. */
+    bool too_new;    /* Not sent because the cluster's feature level is too low. */
+    uint32_t level;  /* Required feature level. */
+    bool was_busy;   /* The last attempt was rejected for overload. */
+    bool paid;       /* The next retry is already charged to the budget. */
     enum client_class class;
-    bool counted;           /* In the statistics: it was queued. */
-    uint64_t session_id;    /* Of seq. */
+    bool counted;           /* The latency is already recorded. */
+    uint64_t session_id;    /* The session that `seq` belongs to. */
     uint64_t seq;           /* 0 = not yet assigned. */
-    uint64_t target_id;     /* A cancel: the command that is to be canceled. */
-    uint64_t serial;        /* Connection that it was sent on last. */
-    uint64_t sent_boot_ns;  /* First sent; 0 = never. */
-    uint64_t last_boot_ns;  /* Sent last. */
-    uint64_t owner_key;     /* An acquire, a release, or the undoing of one: hash of its owner. */
-    uint64_t order_key;     /* Those with the same one are sent in the order given; 0 = none. */
-    bool undo;              /* Releases what an orphan was granted. */
-    uint64_t token_before;  /* Highest token seen when it was sent first. */
+    uint64_t target_id;     /* For a cancel, the id of the command to cancel. */
+    uint64_t serial;        /* Connection of the last send. */
+    uint64_t sent_boot_ns;  /* Time of the first send; 0 = never sent. */
+    uint64_t last_boot_ns;  /* Time of the last send. */
+    uint64_t owner_key;     /* Hash of the lock owner, for an acquire, release or undo. */
+    uint64_t order_key;     /* Commands with equal keys are sent in order; 0 = unordered. */
+    bool undo;              /* Releases a hold granted to an orphan. */
+    uint64_t token_before;  /* Highest fencing token seen before the first send. */
     uint64_t deadline_ns;   /* Boot time; UINT64_MAX = none. */
-    uint64_t granted_token; /* ANSWERED: of the hold that it made; 0 = none. */
-    uint64_t record;        /* Place of its record; 0 = none. */
-    uint64_t match_key;     /* Unclaimed: of what it is about, */
-    uint64_t match_hash;    /* and of all of it. */
-    TAILQ_ENTRY(command) match_link; /* In a match_list, if it matches. */
-    unsigned n_unresolved;           /* Sends whose outcome is unknown: 0 = surely not executed. */
-    unsigned n_tries;                /* For the backoff. */
-    struct boot_timer timer;         /* The deadline or the next repeat. */
+    uint64_t granted_token; /* In COMMAND_ANSWERED, the granted fencing token; 0 = none. */
+    uint64_t record;        /* Offset of the recovery record; 0 = none. */
+    uint64_t match_key;     /* While unclaimed, hash of the owner, hold or path. */
+    uint64_t match_hash;    /* While unclaimed, hash of the whole command. */
+    TAILQ_ENTRY(command) match_link; /* In a match_list if `matches` is set. */
+    unsigned n_unresolved;           /* Sends with unknown outcome; 0 = certainly not executed. */
+    unsigned n_tries;                /* Backoff exponent. */
+    struct boot_timer timer;         /* Fires at the deadline or the next retry. */
     struct client_trace *trace;      /* Owned; NULL = none. */
     client_result_cb cb;
     void *arg;
@@ -225,14 +225,14 @@ struct command {
 };
 TAILQ_HEAD(command_list, command);
 
-/* An owner of whom an orphan, or the undoing of one, is on its way. */
+/* A lock owner whose acquires are blocked by a pending orphan or undo. */
 struct busy_owner {
     uint64_t key;
     unsigned n;
     UT_hash_handle hh;
 };
 
-/* Those in line with one order_key, in the order given. */
+/* The unsent commands with one order_key, in submission order. */
 struct line_key {
     uint64_t key;
     struct command_list list;
@@ -243,57 +243,57 @@ struct line_key {
 #define LINES        (LINE_CANCELS + 1u)
 
 struct commands {
-    struct command_list lines[LINES]; /* By class, and cancels; each in the order given. */
-    struct line_key *line_keys;       /* By key. */
-    unsigned n_line;                  /* In all lines. */
-    bool waits_next;                  /* They go before writes this time. */
-    struct command_list assigned;     /* By seq. */
-    struct command_list parked;       /* Queued long ago: acknowledged, see command.c. */
+    struct command_list lines[LINES]; /* One FIFO per class, and one for cancels. */
+    struct line_key *line_keys;       /* Hash table by order_key. */
+    unsigned n_line;                  /* Total in all send queues. */
+    bool waits_next;                  /* Waits precede writes in the next pass. */
+    struct command_list assigned;     /* Numbered commands, ordered by seq. */
+    struct command_list parked;       /* Long waiters whose seq is acknowledged; see command.c. */
     struct command *by_id;
-    struct busy_owner *busy_owners; /* By key. */
-    struct command *by_seq;         /* Assigned ones that may wait: events name them so. */
-    unsigned n;                     /* All of them. */
+    struct busy_owner *busy_owners; /* Hash table by owner_key. */
+    struct command *by_seq;         /* Numbered commands that may wait, for matching events. */
+    unsigned n;                     /* Commands in any state. */
     unsigned n_wire;                /* In state SENT or PAUSED. */
-    unsigned n_lost_renewals;       /* Orphans that shorten. */
-    uint64_t token_max;             /* Highest token seen. */
-    uint64_t burst_boot_ns;         /* When all in flight were sent to another leader last. */
+    unsigned n_lost_renewals;       /* Pending renewals with no caller that may shorten a lease. */
+    uint64_t token_max;             /* Highest fencing token seen. */
+    uint64_t burst_boot_ns;         /* When all commands in flight were last resent together. */
 };
 
 void commands_init(struct client *c);
 
-/* One in no list yet, of class and all as its content says.  Return: NULL: too large. */
+/* Allocate a command that is not yet in any list. Return: NULL if it is too large. */
 struct command *
 commands_new(struct client *c, const Hf__Command *command, struct client_trace *trace);
 
-/* One of our own, without a caller; counted in the bulkhead's line. */
+/* Allocate a command without a caller and count it in the bulkhead as unsent. */
 struct command *commands_new_internal(struct client *c, const Hf__Command *command);
 
-/* Send it, or put it in line; it is counted in the bulkhead's line already. */
+/* Send or queue a command that the bulkhead already counts as unsent. */
 void commands_enroll(struct client *c, struct command *k);
 
-/* One that a dead client had; sent again with the next leader if it has a number (session_id, seq).
- * Those with numbers come by them. */
+/* Adopt a command of the previous process. A numbered command is resent to the next leader. Adopt
+ * numbered commands in sequence order. */
 void commands_take_over(struct client *c, struct command *k);
 struct command *commands_find(struct client *c, uint64_t id);
 void commands_set_state(struct client *c, struct command *k, enum command_state state);
 
-/* Commands with the same one are about the same owner or hold; 0: about neither. */
+/* Return a key that is equal for commands on the same owner or hold; 0 if there is neither. */
 uint64_t commands_order_key(const Hf__Command *command);
 uint64_t commands_hold_key(uint64_t token);
 bool command_makes_hold(const struct command *k);
 
-/* A parked request of which events may have been missed: out of the queue, if it is in there, and
- * asked for anew.  If it was granted, its owner has the lock and gets the same hold again. */
+/* Cancel and resubmit a parked command whose event may have been missed. If it was already granted,
+ * its owner receives the same hold again. */
 void commands_ask_anew(struct client *c, struct command *k);
 
-/* It is answered to this caller. */
+/* Attach a callback and a timeout to an inherited command. */
 void commands_claim(
     struct client *c, struct command *k, uint64_t timeout_ms, client_result_cb cb, void *arg);
 
-/* Answer nobody, and free. */
+/* Free a command that has no callback. */
 void commands_drop(struct client *c, struct command *k);
 
-/* As client_command(), but never one that a dead client has sent: it is done later than now. */
+/* Like client_command(), but never claims an inherited command, so it executes after this call. */
 int commands_give_anew(struct client *c,
                        const Hf__Command *command,
                        uint64_t timeout_ms,
@@ -310,72 +310,72 @@ bool commands_on_failure(struct client *c,
 void commands_on_event(struct client *c, const Hf__Event *e);
 void commands_on_gap(struct client *c);
 void commands_on_session_ended(struct client *c, uint64_t session_id);
-/* There will be no session: who waits for one is told so.  Of these commands nothing was done. */
+/* The cluster denied the session: fail the callers' unsent commands with -EPERM. */
 void commands_on_session_denied(struct client *c, const char *text);
-/* A keepalive says that the session is there (again). */
+/* A keepalive confirmed the session: resend the commands that got "no such session". */
 void commands_on_session_kept(struct client *c);
 void commands_fail_all(struct client *c);
 
-/* Everything up to this number is answered. */
+/* Return the sequence number up to which all results can be acknowledged. */
 uint64_t commands_ack_seq(const struct client *c);
 
-/* For send_queue.c: give it its number and send it; it is in no line any more. */
+/* Number and send a command that is not in a send queue. */
 void commands_start(struct client *c, struct command *k, uint64_t now);
 
-/* Requests that have waited for long must not keep results from being acknowledged. */
+/* Park long waiters so that they do not block the acknowledgment of later results. */
 void commands_park_old(struct client *c);
 
 /* ---- orphan.c ----------------------------------------------------------------------------- */
 
-/* Is an orphan of this owner about, or the undoing of one? */
+/* Return true if a pending orphan or undo blocks this owner's acquires. */
 bool commands_owner_busy(const struct client *c, uint64_t owner_key);
 
-/* That is so because of this command, until it ends or is unbarred. */
+/* Block the acquires of the command's owner until the command completes or is unbarred. */
 void commands_bar_owner(struct client *c, struct command *k);
 void commands_unbar_owner(struct client *c, struct command *k);
 
-/* Take it out of the cluster's queue. */
+/* Send a cancel that removes the command from the cluster's queue. */
 void commands_cancel(struct client *c, struct command *k);
 
-/* Release what it was granted. */
+/* Release the holds that were granted to the command. */
 void commands_undo_grant(struct client *c, const struct command *k, uint64_t token);
 
-/* ---- send_queue.c ------------------------------------------------------------------------------- */
+/* ---- send_queue.c ---- */
 
 void line_init(struct client *c);
 
-/* At the end of its line, or at the front. */
+/* Insert a command at the back, or the front, of its send queue. */
 void line_add(struct client *c, struct command *k);
 void line_add_front(struct client *c, struct command *k);
 void line_remove(struct client *c, struct command *k);
 
-/* May it be sent at once, past the line? */
+/* Return true if the command can be sent immediately without being queued. */
 bool line_may_pass(struct client *c, const struct command *k);
 
-/* Start those that may go: what keeps or ends holds before all else. */
+/* Send all eligible queued commands, cancels and upkeep first. */
 void line_pump(struct client *c, uint64_t now);
 
 /* ---- request.c -------------------------------------------------------------------------- */
 
 struct client_request {
-    TAILQ_ENTRY(client_request) link; /* In requests.line or requests.list. */
+    TAILQ_ENTRY(client_request) link; /* In requests.unsent or requests.list. */
     UT_hash_handle hh;
     uint64_t id;
     bool admin;
     bool snapshot;
     bool on_leader;
-    bool in_line;             /* To be sent as soon as it can be. */
-    bool asked;               /* It was sent once. */
-    bool paid;                /* The next repetition is taken from the budget already. */
-    bool started;             /* A chunk has come. */
-    struct client_peer *peer; /* Whom it was asked of; NULL = in line, or waits for its timer. */
-    uint64_t serial;          /* On which connection. */
+    bool in_line;             /* In requests.unsent. */
+    bool asked;               /* Sent at least once. */
+    bool paid;                /* The next retry is already charged to the budget. */
+    bool started;             /* A snapshot chunk has arrived. */
+    struct client_peer *peer; /* Node that has the request; NULL while unsent or backing off. */
+    uint64_t serial;          /* Connection of the last send. */
     uint64_t timeout_ms;
     uint64_t began_boot_ns;
     uint64_t deadline_ns; /* Boot time; UINT64_MAX = none. */
     unsigned n_tries;
-    char text[200]; /* The last failure's sentence. */
-    int failure;    /* What it becomes when time is up. */
+    char text[200]; /* Last error message. */
+    int failure;    /* Status to report on timeout. */
     struct boot_timer timer;
     struct client_trace *trace; /* Owned; NULL = none. */
     client_reply_cb cb;
@@ -387,31 +387,31 @@ struct client_request {
 TAILQ_HEAD(request_list, client_request);
 
 struct client_requests {
-    struct request_list line; /* Those in_line, in the order given. */
-    struct request_list list; /* All others. */
+    struct request_list line; /* Requests ready to send, in submission order. */
+    struct request_list list; /* Requests in flight or backing off. */
     struct client_request *by_id;
     unsigned n;
     unsigned n_admin;
-    uint64_t burst_boot_ns; /* When all of a connection were asked again last. */
+    uint64_t burst_boot_ns; /* When all requests of a connection were last retried together. */
 };
 
 void requests_init(struct client *c);
 
-/* Send what waits for a node. */
+/* Send queued requests if a suitable node is connected. */
 void requests_pump(struct client *c);
 void requests_on_lost(struct client *c, struct client_peer *p);
 
-/* It does not answer: ask its queries elsewhere, as far as they can be. */
+/* Retry the queries of an unresponsive node on other nodes where possible. */
 void requests_on_silent(struct client *c, struct client_peer *p);
 bool requests_on_frame(struct client *c, struct client_peer *p, const Hf__NodeFrame *frame);
 void requests_fail_all(struct client *c);
 
 /* ---- watch.c ---------------------------------------------------------------------------- */
 
-/* A set of prefixes, shared by those who name it. */
+/* A reference-counted set of path prefixes. */
 struct prefix_set {
     unsigned n_refs;
-    uint64_t version; /* Of the call that wanted it; the first one: 0. */
+    uint64_t version; /* As returned by client_watch(); 0 for the initial set. */
     size_t n;
     char *list[]; /* Owned. */
 };
@@ -421,37 +421,37 @@ struct subscription {
     TAILQ_ENTRY(subscription) link;
     uint64_t frame_id;
     uint64_t session_id;    /* 0 = none. */
-    struct prefix_set *set; /* With a reference. */
-    bool resumes;           /* An acknowledged one, on another connection. */
+    struct prefix_set *set; /* Holds a reference. */
+    bool resumes;           /* Resumes an acknowledged subscription on a new connection. */
 };
 TAILQ_HEAD(subscription_list, subscription);
 
 struct watch {
-    bool session_wanted;           /* Somebody waits, or the owner asked. */
-    bool events_wanted;            /* The owner wants its session's events. */
-    struct prefix_set *wanted;     /* With a reference. */
-    uint64_t told_version;         /* config.on_watch was told of sets up to this one. */
-    struct subscription *acked;    /* The last that was acknowledged, perhaps on a connection that
-                                      is gone: what the position is one of.  NULL = none. */
-    struct subscription_list sent; /* On this connection, not acknowledged yet; in order. */
-    uint64_t acked_serial;         /* Connection that it is in force on; 0 = none. */
-    uint64_t serial;               /* Connection that is subscribed on; 0 = none. */
-    uint64_t index;                /* Events up to here were seen; 0 = no position yet. */
-    uint64_t stamp_ns;             /* Cluster time of the event at `index`, or of one before; 0 =
-                                      not known. */
-    uint64_t n_at_index;           /* So many of those at `index`; 0 = all. */
-    uint64_t skip;                 /* So many that come now at `index` are known already. */
-    uint64_t told_index;           /* `index` and */
-    uint64_t n_told_at_index;      /* `n_at_index` before the event that is just being told. */
-    bool anew;                     /* The position was given up: the next one is behind a gap. */
-    bool checking;                 /* The leader was asked whether its log has the position: */
-    uint64_t checked_index;        /* `index` and */
-    uint64_t checked_stamp_ns;     /* `stamp_ns` then. */
+    bool session_wanted;       /* Session events are needed for a waiter or the application. */
+    bool events_wanted;        /* The application receives session events. */
+    struct prefix_set *wanted; /* Holds a reference. */
+    uint64_t told_version;     /* Highest version passed to config.on_watch. */
+    /* Last acknowledged subscription, to which the position refers. Its connection may be closed.
+     * NULL = none. */
+    struct subscription *acked;
+    struct subscription_list sent; /* Unacknowledged on this connection, in send order. */
+    uint64_t acked_serial;         /* Connection on which `acked` is active; 0 = none. */
+    uint64_t serial;               /* Connection on which a subscription was sent; 0 = none. */
+    uint64_t index;                /* Log index of the last event seen; 0 = no position yet. */
+    uint64_t stamp_ns;   /* Cluster time of the event at `index` or an earlier one; 0 = unknown. */
+    uint64_t n_at_index; /* Events seen at `index`; 0 = all. */
+    uint64_t skip;       /* Duplicate events at `index` still to skip. */
+    uint64_t told_index; /* `index` before the event being delivered. */
+    uint64_t n_told_at_index; /* `n_at_index` before the event being delivered. */
+    bool anew;                /* The position was discarded: report a gap with the next one. */
+    bool checking;            /* A query is verifying that the leader's log reaches the position. */
+    uint64_t checked_index;   /* `index` when that query was sent. */
+    uint64_t checked_stamp_ns; /* `stamp_ns` when that query was sent. */
 };
 
 void watch_init(struct client *c, const struct client_config *config);
 
-/* Go on where a dead client was, with what it had subscribed to; 0: nowhere. */
+/* Restore the previous process's subscription and position. `index` 0 means no position. */
 void watch_take_over(struct client *c,
                      uint64_t session_id,
                      const char *const *prefixes,
@@ -460,14 +460,14 @@ void watch_take_over(struct client *c,
                      uint64_t n_at_index);
 void watch_deinit(struct client *c);
 
-/* Subscribe, if something is wanted and not subscribed on this connection. */
+/* Send a subscription if the wanted one is not yet active on this connection. */
 void watch_update(struct client *c);
 
-/* Somebody is going to wait: session events are needed from before the command on. */
+/* Subscribe to session events. Call before sending a command that may wait. */
 void watch_want_session(struct client *c);
 void watch_on_primary_lost(struct client *c);
 
-/* Our session was opened, by the log entry `index`. */
+/* Note that log entry `index` opened this client's session. */
 void watch_on_session_opened(struct client *c, uint64_t index);
 bool watch_on_reply(struct client *c, uint64_t id, const Hf__SubscribeReply *r);
 bool watch_on_failure(struct client *c, uint64_t id);
@@ -475,54 +475,56 @@ void watch_on_events(struct client *c, const Hf__Events *events);
 
 /* ---- stats.c ---------------------------------------------------------------------------- */
 
-/* Answered by the cluster just now.
- *
- * @sent_boot_ns: when it was sent first; 0 = it never was, and does not count. */
+/* Record the latency of a response.
+ * @sent_boot_ns: time of the first send; 0 = never sent, so nothing is recorded. */
 void stats_answered(struct client *c, struct client_latency *l, uint64_t sent_boot_ns);
 
-/* Not answered, or refused as a request. */
+/* Count a request that timed out or was rejected. */
 void stats_failed(struct client_latency *l, int status);
 
 /* ---- tracing.c -------------------------------------------------------------------------- */
 
-/* A request's place in a trace. */
+/* The trace state of one request. */
 struct client_trace {
-    struct span *span;   /* Until it is answered; NULL: not recorded. */
+    struct span *span;   /* Open until the response; NULL if not recorded. */
     struct bytes packed; /* ClientFrame.trace, tag and length included. */
 };
 
-/* @parent: NULL: the client's own.  @path: for the span; may be empty.
- * Return: NULL: it is in no trace. */
+/* Begin tracing a request.
+ * @parent: NULL = the client's default context.
+ * @path: span attribute; may be empty.
+ * Return: NULL if the request is not traced. */
 struct client_trace *client_trace_new(struct client *c,
                                       const char *name,
                                       const struct trace_context *parent,
                                       struct bytes path);
-/* What goes with each frame of it; all of these accept NULL. */
+/* Return the bytes to append to each frame of the request. This function and the next three accept
+ * a NULL `t`. */
 struct bytes client_trace_packed(const struct client_trace *t);
-/* It was sent (again). */
+/* Add a span event for a send or retry. */
 void client_trace_sent(struct client_trace *t, const struct client_peer *p);
-/* It was answered, or given up (status below 0). @r: may be NULL. */
+/* End the span. A negative `status` marks an error; `r` may be NULL. */
 void client_trace_end(struct client_trace *t, int status, const Hf__Result *r);
-/* Ends it, too, if need be. */
+/* Free the trace state, ending the span if it is still open. */
 void client_trace_free(struct client_trace *t);
 
-/* "SHOW", "LIST", ...; "MEMBER_ADD", ... */
+/* Return the name of the request type, such as "SHOW" or "MEMBER_ADD". */
 const char *client_query_name(const Hf__Query *query);
 const char *client_admin_name(const Hf__Admin *admin);
 
 /* ---- record.c --------------------------------------------------------------------------- */
 
-/* Nothing happens here without client_config.records. */
+/* Offsets of the client's recovery records. Unused without client_config.records. */
 struct client_records {
-    uint64_t session; /* Places; 0 = none. */
+    uint64_t session; /* 0 = not written. */
     uint64_t position;
     uint64_t subscription;
 };
 
-/* Numbers of the kinds, for ever. */
+/* Record kinds. The values are stored and must never change. */
 enum client_record { RECORD_SESSION = 1, RECORD_POSITION, RECORD_SUBSCRIPTION, RECORD_COMMAND };
 
-/* It was changed: write what is to be found of it. */
+/* Update the corresponding recovery record after a state change. */
 void client_record_session(struct client *c);
 void client_record_position(struct client *c);
 void client_record_subscription(struct client *c);
@@ -531,7 +533,7 @@ void client_record_end(struct client *c, struct command *k);
 
 /* ---- resume.c --------------------------------------------------------------------------- */
 
-/* Unclaimed commands that are about the same thing, in the order given. */
+/* Unclaimed commands on the same owner, hold or path, in submission order. */
 struct match_list {
     uint64_t key;
     struct command_list list;
@@ -539,109 +541,107 @@ struct match_list {
 };
 
 struct client_resume {
-    uint64_t first_id; /* The handles of all that a dead client had: from here */
-    uint64_t end_id;   /* to here. */
+    uint64_t first_id; /* First handle of an inherited command. */
+    uint64_t end_id;   /* One past the last inherited handle. */
     unsigned n_unclaimed;
-    struct match_list *matches; /* By key. */
-    Hf__Command *shown;         /* To whom it may claim; owned. */
+    struct match_list *matches; /* Hash table by match_key. */
+    Hf__Command *shown;         /* Last result of client_claimable_next(); owned. */
 };
 
-/* Go on with what the records have, which were checked. */
+/* Restore the client from records that passed client_check_records(). */
 void resume_init(struct client *c);
 void resume_deinit(struct client *c);
 
-/* An unclaimed command with this content.  What is about the same, and is none, can't be claimed by its
- * content any more: it would be taken for what came after this.
- *
- * Return: its handle; 0: none. */
+/* Find an unclaimed command with the same content. If there is none, unclaimed commands on the same
+ * owner, hold or path stop matching, so that they are not mistaken for later commands.
+ * Return: the handle, or 0. */
 uint64_t resume_match(struct client *c, const Hf__Command *command);
 
-/* An unclaimed one was answered. */
+/* Handle the final response to an unclaimed command. */
 void resume_on_answer(struct client *c, struct command *k, uint64_t granted_token);
 
-/* May a renewal of this lease that a dead client has sent be done yet? */
+/* Return true if an inherited renewal of this lease may still take effect. */
 bool resume_renews(struct client *c, uint64_t token);
 
-/* It is claimed, or goes; nothing happens if it is claimed already. */
+/* Remove a command from the unclaimed set, if it is in it. */
 void resume_unclaim(struct client *c, struct command *k);
 
 /* ---- client.c --------------------------------------------------------------------------- */
 
 struct client {
-    struct client_config config; /* Pointers in it are not kept, but for loop and clock. */
-    struct trace_context trace;  /* Of requests that name none. */
+    struct client_config config; /* Addresses, agent, host, trace and prefixes are cleared. */
+    struct trace_context trace;  /* Default trace context for requests. */
     char *agent;                 /* Owned. */
     char *host;                  /* Owned. */
     struct random random;
     struct arena arena; /* Received messages. */
-    struct buf packed;  /* Memory for one that is written. */
+    struct buf packed;  /* Scratch buffer for packing messages. */
     struct boot_timers timers;
     struct route route;
     struct client_session session;
     struct commands commands;
     struct client_requests requests;
     struct watch watch;
-    struct bulkhead bulkhead;                    /* Of commands and queries. */
-    struct retry_budget budget;                  /* Of both; boot time. */
+    struct bulkhead bulkhead;                    /* Covers commands and queries. */
+    struct retry_budget budget;                  /* Covers commands and queries; uses boot time. */
     RB_HEAD(lease_tree, client_lease) leases[2]; /* By deadline; the index is `keep`. */
     struct deadline_pair pair;
     struct client_records records;
     struct client_resume resume;
     struct client_stats stats;
     uint64_t id_next;
-    struct address relay;          /* Of config.relay, */
-    bool has_relay;                /* unless it has denied access. */
-    uint64_t relay_absent_mono_ns; /* Since when it cannot be reached; 0 = it can. */
-    uint64_t n_clusters; /* How often cluster time ran back: stamps of then say nothing now. */
+    struct address relay;          /* config.relay as an address. */
+    bool has_relay;                /* A proxy is configured and has not denied access. */
+    uint64_t relay_absent_mono_ns; /* When the proxy became unreachable; 0 = reachable. */
+    uint64_t n_clusters; /* Times cluster time went backwards, invalidating older stamps. */
     uint64_t n_keepalives;
     uint64_t n_retries;
     uint64_t n_reconnects;
-    unsigned n_refs; /* What must be gone before the client is. */
+    unsigned n_refs; /* Open connections, plus one for the timers. */
     bool closing;    /* No new requests. */
-    bool abandoned;  /* As if the process was killed: a successor finds what it would find then. */
-    bool stopped;    /* Everything failed and closed. */
+    bool abandoned;  /* Records and writes are frozen, as if the process were killed. */
+    bool stopped;    /* All requests have failed and all handles are closing. */
     struct boot_timer close_timer;
     void (*close_cb)(void *arg);
     void *close_arg;
 };
 
-/* At every wake-up, first thing. */
+/* Run on_wake and expired timers. Call first at every wakeup. */
 void client_wake(struct client *c);
 
-/* Something is about to be written to a node.  Return: false: it must not be. */
+/* Commit the records before a write to a node. Return: false if the write must not happen. */
 bool client_may_write(struct client *c);
 
-/* The primary connection is there, or no more. */
+/* Notify all modules that the connection to the leader was established or lost. */
 void client_on_primary(struct client *c);
 void client_on_primary_lost(struct client *c);
 void client_on_frame(struct client *c, struct client_peer *p, const Hf__NodeFrame *frame);
 
-/* SESSION_CLOSE was answered, or can't be. */
+/* Finish closing after SESSION_CLOSE has completed or failed. */
 void client_on_session_closed(struct client *c);
 
 void client_unref(struct client *c);
 
-/* A time-out, from now or from an instant on, as an instant of boot time, saturating. */
+/* Return the boot time `ms` after now, or after `boot_ns`. Saturates. */
 uint64_t client_after_ms(const struct client *c, uint64_t ms);
 uint64_t client_later_ms(uint64_t boot_ns, uint64_t ms);
 
-/* A connection broke, or another leader came: may all that was on its way be sent again at once?
- * Not if that was so half a second ago; then each one asks the budget.
- *
- * @last_boot_ns: when it was so last; set. */
+/* Return true if all requests in flight may be resent together after a failover. This is allowed
+ * once per half second; otherwise each retry needs the budget.
+ * @last_boot_ns: time of the last such burst; updated. */
 bool client_burst(uint64_t *last_boot_ns, uint64_t now_boot_ns);
 
-/* base_ms doubled `tries` times, at most max_ms, half of it random. */
+/* Return base_ms doubled `tries` times and capped at max_ms, with up to half subtracted as jitter.
+ */
 uint64_t client_backoff_ms(struct client *c, uint64_t base_ms, uint64_t max_ms, unsigned tries);
 
-/* Fields of protobuf, for messages that are packed too often for the library's general way.
- *
- * @p: room for 10 bytes, and 1 more for a field, whose number is at most 15.
- * Return: how many were written. */
+/* Encode a protobuf varint or varint field, for hot paths where protobuf-c is too slow.
+ * @p: room for 10 bytes, or 11 for a field. Field numbers must not exceed 15.
+ * Return: the number of bytes written. */
 size_t client_put_varint(uint8_t *p, uint64_t value);
 size_t client_put_field(uint8_t *p, unsigned field, uint64_t value);
 
-/* Append a frame with a command in it; body as in struct command; trace: client_trace_packed(). */
+/* Append a command frame. `body` is command.body; `trace` comes from client_trace_packed(). */
 void client_add_command(struct buf *out,
                         uint64_t id,
                         struct bytes body,

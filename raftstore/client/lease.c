@@ -13,33 +13,33 @@ struct client_lease {
     uint64_t token;
     uint64_t ttl_ms;
     uint64_t grace_ms;         /* Already subtracted from ttl_ms and the deadlines. */
-    uint64_t deadline_boot_ns; /* The earlier one of `until` and `cap`; 0 = lost. */
-    uint64_t until_boot_ns;    /* By the newest news of it. */
-    uint64_t stamp_ns;         /* Cluster time of the renewal that gave it; 0 = the grant. */
-    uint64_t n_clusters;       /* The client's, when it did. */
-    uint64_t cap_boot_ns;      /* Announced renewals may let it end then; 0 = none. */
-    unsigned n_announced;      /* Those under way. */
-    bool later;                /* The only one under way was sent when ends_doubt() held. */
-    bool doubt;                /* Of one it is not known whether and when it is done. */
-    uint64_t n_doubts;         /* So many times. */
+    uint64_t deadline_boot_ns; /* Minimum of until_boot_ns and cap_boot_ns; 0 = lost. */
+    uint64_t until_boot_ns;    /* Deadline according to the latest grant or renewal. */
+    uint64_t stamp_ns;         /* Cluster time of the latest renewal; 0 = none. */
+    uint64_t n_clusters;       /* client.n_clusters when stamp_ns was set. */
+    uint64_t cap_boot_ns;      /* Earliest expiry that an announced renewal may cause; 0 = none. */
+    unsigned n_announced;      /* Announced renewals in flight. */
+    bool later;        /* The only announced renewal was sent while resolves_uncertainty() held. */
+    bool doubt;        /* An announced renewal has an unknown outcome. */
+    uint64_t n_doubts; /* Number of unknown outcomes so far. */
     bool keep;
-    struct lease_renewal *renewal; /* Under way; NULL = none. */
-    struct boot_timer end;         /* At the deadline. */
+    struct lease_renewal *renewal; /* Auto-renewal in flight; NULL = none. */
+    struct boot_timer end;         /* Fires at the deadline. */
     struct boot_timer renew;       /* Next renewal. */
     void (*on_lost)(void *arg, struct client_lease *l, uint32_t reason);
-    void (*on_change)(void *arg); /* NULL: nobody wants to know. */
+    void (*on_change)(void *arg); /* May be NULL. */
     void *arg;
     RB_ENTRY(client_lease) by_deadline; /* In client.leases while deadline_boot_ns is not 0. */
 };
 
-/* A renewal under way outlives a lease that is freed meanwhile. */
+/* An auto-renewal in flight. It may outlive its lease. */
 struct lease_renewal {
-    struct client_lease *lease; /* NULL once that is gone or lost. */
+    struct client_lease *lease; /* NULL once the lease is freed or lost. */
     struct client *client;
-    bool ends_doubt;   /* Its success does, ... */
-    uint64_t n_doubts; /* ... if there was none since. */
+    bool ends_doubt;   /* Success clears client_lease.uncertain. */
+    uint64_t n_doubts; /* The lease's count at send time; a change voids the flag above. */
     uint64_t token;
-    uint8_t *path; /* Owned, from the moment that the lease is lost; else NULL. */
+    uint8_t *path; /* Owned copy, set when the lease is lost; otherwise NULL. */
     size_t path_bytes;
 };
 
@@ -81,7 +81,7 @@ static void renewal_free(struct lease_renewal *n)
     free(n);
 }
 
-/* Nobody relies on the hold any more, and a renewal may have succeeded after that was so. */
+/* Release a lost lease that a late renewal may have kept alive. */
 static void give_back(struct client *c, struct bytes path, uint64_t token)
 {
     Hf__Command command = HF__COMMAND__INIT;
@@ -93,7 +93,7 @@ static void give_back(struct client *c, struct bytes path, uint64_t token)
     command.paths = &packed;
     command.n_paths = 1;
     command.token = token;
-    /* Refused (closing, full): then it ends at its deadline. */
+    /* If the client is closing or full, the lease simply expires. */
     (void)commands_give_anew(c, &command, CLIENT_NO_TIMEOUT, NULL, NULL);
 }
 
@@ -138,8 +138,8 @@ static uint64_t retry_ms(const struct client_lease *l)
     return ms > RENEW_RETRY_MIN_MS ? ms : RENEW_RETRY_MIN_MS;
 }
 
-/* Several renewals may fall into one instant: which was the last is not known, so the earliest end
- * counts, unless they say the same. */
+/* Return true if a renewal result is older than the lease's state. The order of renewals with equal
+ * stamps is unknown, so the earliest deadline wins unless their ttls are equal. */
 static bool
 is_old(const struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t deadline_boot_ns)
 {
@@ -183,15 +183,14 @@ extend(struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t dead
     plan(l, ttl_ms / 3);
 }
 
-/* Is a command that is given from now on done after the doubtful ones, if these are done at all?
- * It is when none of them is still repeated: then its outcome is known to the client's commands,
- * though nobody was told. */
+/* Return true if a command submitted now executes after every renewal with an unknown outcome. That
+ * holds once none of those renewals is still being retried. */
 static bool ends_doubt(const struct client_lease *l)
 {
     return !l->doubt || l->client->commands.n_lost_renewals == 0;
 }
 
-/* The newest news is of after all that was announced. */
+/* Remove the deadline cap: the latest result postdates all announced renewals. */
 static void uncap(struct client_lease *l)
 {
     l->doubt = false;
@@ -229,7 +228,7 @@ static void on_renewed(void *arg, const struct client_result *r)
     case WIRE_CODE_INVALID:
         lose(l, r->result->code);
         break;
-    default: /* Our session ended (the lease did not), a bound, ...: try again. */
+    default: /* Transient, for example an ended session or a limit: retry. */
         plan(l, retry_ms(l));
         break;
     }
@@ -242,7 +241,7 @@ static void on_renew(struct boot_timer *t)
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = {l->path_bytes, l->path};
     command.op = WIRE_OP_RENEW;
-    command.flags = WIRE_F_ANYWHERE; /* It may be renamed just now. */
+    command.flags = WIRE_F_ANYWHERE; /* A rename may be in flight. */
     if (!l->client->config.renewals_touch && client_level(l->client) >= WIRE_LEVEL_IDENTITY)
         command.flags |= WIRE_F_SAME_TIME;
     command.paths = &path;
@@ -311,7 +310,7 @@ void client_lease_resume(struct client_lease *l, const struct client_lease_state
     l->stamp_ns = state->stamp_ns;
     l->n_clusters = state->n_clusters;
     l->cap_boot_ns = state->cap_boot_ns;
-    l->doubt = state->cap_boot_ns != 0; /* Whoever announced it may not come again. */
+    l->doubt = state->cap_boot_ns != 0; /* The announced renewal's outcome may never be reported. */
     set_deadline(l);
     plan(l, 0);
 }
@@ -351,7 +350,7 @@ void client_lease_renewed(struct client_lease *l,
 
 void client_lease_shorten(struct client_lease *l, uint64_t ttl_ms)
 {
-    /* As of a grant at this instant. */
+    /* Compute the deadline as if the lease were granted now. */
     struct deadline_pair now = {clock_boot_ns(l->client->config.clock), 1};
     uint64_t ttl_ns, end_ns;
     l->later = l->n_announced++ == 0 && ends_doubt(l);

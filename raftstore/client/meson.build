@@ -1,4 +1,4 @@
-# What a client leaves to its successor.
+# Crash-recovery records.
 resume_pb = custom_target(
   'resume-pb',
   input: 'resume.proto',
@@ -14,7 +14,7 @@ resume_pb_lib = static_library(
   'resume-pb',
   resume_pb,
   dependencies: protobuf_c_dep,
-  c_args: ['-Wno-error'], # Generated code is not ours to mend.
+  c_args: ['-Wno-error'], # Generated code.
 )
 resume_pb_dep = declare_dependency(
   link_with: resume_pb_lib,
@@ -23,7 +23,7 @@ resume_pb_dep = declare_dependency(
   dependencies: protobuf_c_dep,
 )
 
-# All but sockets and timers of the system.
+# Everything except sockets and system timers, which the simulator replaces.
 client_logic_sources = files(
   'boot_timer.c',
   'breaker.c',

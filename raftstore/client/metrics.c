@@ -1,5 +1,4 @@
-/* What a client does, leaves undone, and why, for those who watch it.  Everything is counted where
- * it happens; here it is only written down. */
+/* Formats the client library's counters as Prometheus metrics. */
 #include "raftstore/client/internal.h"
 
 #include "raftstore/base/prometheus.h"

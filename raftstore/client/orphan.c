@@ -1,11 +1,11 @@
-/* Commands that nobody waits for any more, and what becomes of them: those in the queue are canceled,
- * and what was granted all the same is released.  See command.c. */
+/* Cleans up commands whose caller has given up: cancels queued ones and releases late grants. See
+ * command.c. */
 #include "raftstore/client/internal.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
-/* ---- Owners that have to wait ---------------------------------------------------------- */
+/* ---- Blocked owners ---- */
 
 bool commands_owner_busy(const struct client *c, uint64_t key)
 {
@@ -67,24 +67,24 @@ void client_cancel(struct client *c, uint64_t handle)
     k->canceled = true;
     client_record_command(c, k);
     if (k->n_unresolved == 0 && k->state != COMMAND_QUEUED)
-        boot_timer_set(&c->timers, &k->timer, 0); /* Surely not executed: answered by itself. */
+        boot_timer_set(&c->timers, &k->timer, 0); /* Certainly not executed: complete it locally. */
     else if (k->waits)
         commands_cancel(c, k);
 }
 
-/* By token.  Where the owner held the lock before, its older token came back: that hold is not ours
- * to end.  Nor is a lease that the owner acquired again or renewed meanwhile, through another
- * client. */
+/* Release by fencing token. A token no higher than token_before belongs to a hold that the owner
+ * already had, which must stay. So must a lease that the owner has since reacquired or renewed
+ * through another client. */
 void commands_undo_grant(struct client *c, const struct command *k, uint64_t token)
 {
     Hf__Command *was = hf__command__unpack(NULL, k->body_bytes, k->body);
-    assert(was != NULL); /* Packed by ourselves. */
+    assert(was != NULL); /* This client packed the body. */
     bool lease = was->ttl_ms != 0 || k->op == WIRE_OP_LINK;
-    /* It may have got another name since, with the directory that it is in or by our own session.  But a
-     * lock directory that somebody has put something into must stay, as it does without the flag. */
+    /* WIRE_F_ANYWHERE finds a lock that has since been renamed. Lock directories omit the flag,
+     * because a non-empty one must stay. */
     bool is_directory = was->kind == WIRE_KIND_MKDIR || was->kind == WIRE_KIND_DIRECTORY;
-    size_t first = k->op == WIRE_OP_LINK ? 1 : 0; /* Its first path is where it linked from. */
-    /* One lock of a pool was granted, and the token finds it. */
+    size_t first = k->op == WIRE_OP_LINK ? 1 : 0; /* The first path of a link is its source. */
+    /* With WIRE_F_ANY only one lock was granted, and the token identifies it. */
     size_t end = (was->flags & WIRE_F_ANY) != 0 ? 1 : was->n_paths;
     for (size_t i = first; i < end && token > k->token_before; i++) {
         Hf__Command command = HF__COMMAND__INIT;

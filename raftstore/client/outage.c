@@ -6,8 +6,8 @@
 #include <string.h>
 
 #define LOOK_MS  500u
-#define GRACE_MS 3000u  /* An election is no outage. */
-#define AGAIN_MS 60000u /* Another reason is told so soon. */
+#define GRACE_MS 3000u  /* Longer than a leader election. */
+#define AGAIN_MS 60000u /* Minimum interval between warnings. */
 
 static void on_look(uv_timer_t *timer)
 {
@@ -39,7 +39,7 @@ static void on_look(uv_timer_t *timer)
 void client_outage_open(struct client_outage *o, uv_loop_t *loop, const struct client *client)
 {
     *o = (struct client_outage){.client = client};
-    (void)uv_timer_init(loop, &o->timer); /* These never fail. */
+    (void)uv_timer_init(loop, &o->timer); /* These calls cannot fail. */
     uv_unref((uv_handle_t *)&o->timer);
     o->timer.data = o;
     (void)uv_timer_start(&o->timer, on_look, LOOK_MS, LOOK_MS);

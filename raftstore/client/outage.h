@@ -1,25 +1,24 @@
-/* Log lines of a program that gets no answer from its cluster. */
+/* Logs when a client loses and regains contact with its cluster. */
 #ifndef HOLDFAST_CLIENT_OUTAGE_H
 #define HOLDFAST_CLIENT_OUTAGE_H
 
 #include "raftstore/client/client.h"
 
-/* A watch on a client: it logs a warning when nobody has answered for a moment, with the reason, and
- * another one when that is over. */
+/* Polls a client. Logs a warning with the cause after a few seconds without a leader, and another
+ * on recovery. */
 struct client_outage {
     uv_timer_t timer;
     const struct client *client; /* NULL: not open. */
-    uint64_t since_mono_ns;      /* Nobody answers since then; 0: somebody does. */
-    uint64_t told_mono_ns;       /* When that was told last; 0: not yet. */
+    uint64_t since_mono_ns;      /* Start of the outage; 0 = no outage. */
+    uint64_t told_mono_ns;       /* Time of the last warning; 0 = none. */
     char told[CLIENT_REASON_BYTES];
 };
 
-/* Begin.  The timer does not keep the loop going.
- *
- * @client: until client_outage_close(). */
+/* Start monitoring. The timer does not keep the loop alive.
+ * @client: must stay valid until client_outage_close(). */
 void client_outage_open(struct client_outage *o, uv_loop_t *loop, const struct client *client);
 
-/* Also when it was never opened. */
+/* Stop monitoring. Safe on a zeroed struct. */
 void client_outage_close(struct client_outage *o);
 
 #endif

@@ -1,9 +1,9 @@
-/* Why no leader can be worked with, as far as the nodes that were tried tell. */
+/* Builds the message that explains why a client cannot reach a leader. */
 #include "raftstore/client/internal.h"
 
 #include <stdio.h>
 
-/* What there is to say of a node. Return: NULL: nothing. */
+/* Return why a node is not usable as the leader, or NULL if nothing is known. */
 static const char *why_not(const struct client_peer *p)
 {
     if (p->conn != NULL && client_conn_ready(p->conn))
@@ -29,7 +29,7 @@ void client_reason(const struct client *c, char *out, size_t size)
         if (why[i] == NULL)
             continue;
         buf_printf(&text, "%s%s", text.size > 0 ? "; " : "", r->peers[i]->text);
-        for (unsigned k = i + 1; k < n; k++) { /* The same is to be said of them. */
+        for (unsigned k = i + 1; k < n; k++) { /* Group nodes with the same cause. */
             if (why[k] == NULL || strcmp(why[k], why[i]) != 0)
                 continue;
             buf_printf(&text, ", %s", r->peers[k]->text);

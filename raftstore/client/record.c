@@ -1,6 +1,7 @@
-/* What another process needs to go on in the place of this one: written down at each change, into the
- * batch that the owner of the records commits.  Messages are those of resume.proto; two of them are
- * packed by hand, as each command costs some of them. */
+/* Writes the client's crash-recovery records (resume.proto) at every state change.
+ *
+ * Changes join the batch that the owner of the records commits. Position and Command are packed by
+ * hand because every command updates them. */
 #include "raftstore/client/internal.h"
 
 #include "raftstore/base/records.h"
@@ -9,7 +10,7 @@
 
 #include <stdlib.h>
 
-#define FIELD_BYTES_MAX 11u /* Of a number in protobuf. */
+#define FIELD_BYTES_MAX 11u /* Tag plus varint. */
 
 static struct records *records_of(const struct client *c)
 {
@@ -78,8 +79,8 @@ void client_record_subscription(struct client *c)
     free(prefixes);
 }
 
-/* What was never sent is nothing, also if it has a number: who wants it asks for it again.  But who gave
- * something back may have forgotten it. */
+/* A command that was never sent needs no record, because its caller submits it again. Upkeep and
+ * commands without a caller are the exception: nothing would resubmit them. */
 static bool is_needed(const struct command *k)
 {
     return k->sent_boot_ns != 0 || k->class == CLIENT_UPKEEP || k->internal || k->orphan;

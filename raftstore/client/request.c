@@ -1,12 +1,12 @@
-/* Queries and an operator's requests.
+/* Sends and retries the client's queries and admin requests.
  *
- *     in line --node and room--> asked --answer--> (callback)
- *        ^                         |
- *        |       refused, lost     v
- *        `--timer, budget---- waits for its timer
+ *     unsent --node, capacity--> in flight --response--> (callback)
+ *        ^                          |
+ *        |          rejected, lost  v
+ *        `--timer, budget------- backoff
  *
- * A query can be asked again anywhere, so it is, until its time is up or the retry budget is.  An
- * admin request is repeated only while it surely was not done; operators have no budget. */
+ * Queries are idempotent and are retried on any node, within the timeout and the retry budget. An
+ * admin request is retried only if it certainly had no effect, and needs no budget. */
 #include "raftstore/client/internal.h"
 
 #include "raftstore/wire/frame.h"
@@ -17,9 +17,9 @@
 
 #define RETRY_MS     10
 #define RETRY_MAX_MS 300
-#define DENIED_MS    500 /* No repetition left in the budget: ask it again after that. */
+#define DENIED_MS    500 /* Delay when the retry budget is exhausted. */
 
-/* Varint of protobuf, for the id in front of the packed body. */
+/* Append a protobuf varint. */
 static void add_varint(struct buf *out, uint64_t value)
 {
     uint8_t *p = buf_reserve(out, 10);
@@ -39,7 +39,7 @@ static void set_timer(struct client_request *q, uint64_t again_ns)
         boot_timer_set(&q->client->timers, &q->timer, due);
 }
 
-/* ---- In line and asked ------------------------------------------------------------------ */
+/* ---- Sending ---- */
 
 static void enter_line(struct client_request *q)
 {
@@ -57,7 +57,7 @@ static void leave_line(struct client_request *q)
     q->in_line = false;
 }
 
-/* It is asked of this node, or (NULL) of none any more. */
+/* Set the node that has the request (NULL = none) and update the bulkhead. */
 static void set_peer(struct client_request *q, struct client_peer *p)
 {
     struct bulkhead *b = &q->client->bulkhead;
@@ -67,7 +67,7 @@ static void set_peer(struct client_request *q, struct client_peer *p)
     q->peer = p;
 }
 
-/* Where it could be asked now; NULL = nowhere. */
+/* Return a node that the request can be sent to now, or NULL. */
 static struct client_peer *where(const struct client_request *q)
 {
     struct client *c = q->client;
@@ -98,7 +98,7 @@ static void send_to(struct client_request *q, struct client_peer *p)
     route_expect(c);
 }
 
-/* Ask now, or as soon as it can be. */
+/* Send the request now, or queue it. */
 static void ask(struct client_request *q)
 {
     struct client_peer *p = TAILQ_EMPTY(&q->client->requests.line) ? where(q) : NULL;
@@ -121,13 +121,13 @@ void requests_pump(struct client *c)
         if (!q->admin && !bulkhead_has_room(&c->bulkhead, CLIENT_READ))
             break;
         if ((p = where(q)) == NULL)
-            continue; /* For the leader, which is not known. */
+            continue; /* The request needs the leader, which is unknown. */
         leave_line(q);
         send_to(q, p);
     }
 }
 
-/* Answer and free. */
+/* Run the callback and free the request. */
 static void finish(struct client_request *q, struct client_reply *reply)
 {
     struct client *c = q->client;
@@ -160,11 +160,10 @@ static void finish_status(struct client_request *q, int status)
     finish(q, &(struct client_reply){.status = status});
 }
 
-/* ---- Again ------------------------------------------------------------------------------ */
+/* ---- Retries ---- */
 
-/* Whom it was asked of will not answer: ask it elsewhere, at the next turn.
- *
- * @free: whatever the budget says. */
+/* Take a request away from an unresponsive node and retry it in the next loop iteration.
+ * @free: retry even if the budget is exhausted. */
 static void take_back(struct client_request *q, bool free, uint64_t now)
 {
     set_peer(q, NULL);
@@ -188,7 +187,7 @@ void requests_on_lost(struct client *c, struct client_peer *p)
             burst = client_burst(&c->requests.burst_boot_ns, now);
         first = false;
         take_back(q, burst, now);
-        if (q->admin) { /* Answered from the loop, like all others. */
+        if (q->admin) { /* Not safe to retry: fail it from the loop. */
             (void)snprintf(q->text, sizeof q->text, "the connection broke; it may have been done");
             q->failure = -ECONNRESET;
             q->deadline_ns = 0;
@@ -203,10 +202,10 @@ void requests_on_silent(struct client *c, struct client_peer *p)
     uint64_t now = clock_boot_ns(c->config.clock);
     TAILQ_FOREACH(q, &c->requests.list, link)
     if (q->peer == p && !q->admin && !q->on_leader)
-        take_back(q, true, now); /* Once for a silence: the next ones are asked elsewhere. */
+        take_back(q, true, now); /* Happens once per outage: new queries avoid the node. */
 }
 
-/* May it be asked once more?  If so, that is taken from the budget. */
+/* Return true if the request may be retried now, and charge the retry budget. */
 static bool may_repeat(struct client_request *q, uint64_t now)
 {
     bool free = q->paid || q->admin || !q->asked;
@@ -214,7 +213,7 @@ static bool may_repeat(struct client_request *q, uint64_t now)
     return free || retry_budget_take(&q->client->budget, now);
 }
 
-/* Failed, but it can be asked again. */
+/* Schedule a retry with backoff. */
 static void again(struct client_request *q)
 {
     struct client *c = q->client;
@@ -223,7 +222,7 @@ static void again(struct client_request *q)
     set_timer(q, client_after_ms(c, ms));
 }
 
-/* Refused for load.  When the budget has no repetition left, the caller is told at once. */
+/* Handle an overload response. A query fails immediately if the retry budget is exhausted. */
 static void on_busy(struct client_request *q)
 {
     struct client *c = q->client;
@@ -253,12 +252,12 @@ static void on_failure(struct client_request *q, const Hf__Failure *f)
         return;
     case HF__FAILURE__CODE__UNKNOWN:
     case HF__FAILURE__CODE__NO_QUORUM:
-        if (q->admin) { /* Perhaps done: the caller has to look. */
+        if (q->admin) { /* The outcome is unknown, so the caller must check it. */
             finish_status(q, f->code == HF__FAILURE__CODE__UNKNOWN ? -ECONNRESET : -ETIMEDOUT);
             return;
         }
         break;
-    default: /* Not done: NOT_LEADER, BUSY, SHUTTING_DOWN. */
+    default: /* Not executed: NOT_LEADER, BUSY, SHUTTING_DOWN. */
         break;
     }
     if (q->started)
@@ -292,7 +291,7 @@ bool requests_on_frame(struct client *c, struct client_peer *p, const Hf__NodeFr
     if (q == NULL)
         return false;
     if (q->peer != p || q->serial != p->serial)
-        return true; /* Asked again elsewhere meanwhile. */
+        return true; /* The request has since been resent elsewhere. */
     if (frame->body_case == HF__NODE_FRAME__BODY_FAILURE)
         on_failure(q, frame->failure);
     else if (frame->body_case == HF__NODE_FRAME__BODY_QUERY && !q->admin)
@@ -337,9 +336,9 @@ void requests_init(struct client *c)
     TAILQ_INIT(&c->requests.list);
 }
 
-/* ---- The public face -------------------------------------------------------------------- */
+/* ---- Public API ---- */
 
-/* Is there room for one more? */
+/* Return true if the limits allow another request. */
 static bool admit(struct client *c, bool admin)
 {
     if (admin)
@@ -386,7 +385,7 @@ static int request_add(struct client *c,
     return 0;
 }
 
-/* The same, and the place in a trace is given back if it fails. */
+/* Like request_add(), but ends and frees the trace state on failure. */
 static int request_add_traced(struct client *c,
                               Hf__ClientFrame *frame,
                               uint64_t timeout_ms,

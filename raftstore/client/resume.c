@@ -8,7 +8,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define NEEDS_KNOWN 0u /* Highest Session.needs that is understood here. */
+#define NEEDS_KNOWN 0u /* Highest supported Session.needs. */
 
 /* ---- Reading the records --------------------------------------------------------------- */
 
@@ -24,11 +24,12 @@ static const ProtobufCMessageDescriptor *descriptor_of(uint32_t kind)
     case RECORD_COMMAND:
         return &resume__command__descriptor;
     default:
-        return NULL; /* The mount's, or new: what we must know stands in Session.needs. */
+        /* A record of the mount or an unknown kind. Session.needs covers required kinds. */
+        return NULL;
     }
 }
 
-/* Return: to be freed by free_unpacked(); NULL: it is damaged, or not ours. */
+/* Return: a message for free_unpacked(); NULL if the record is corrupt or of another kind. */
 static ProtobufCMessage *unpack(const struct record *at)
 {
     const ProtobufCMessageDescriptor *d = descriptor_of(at->kind);
@@ -80,7 +81,7 @@ uint64_t client_records_deadline_boot_ns(const struct records *r)
     return deadline_ns;
 }
 
-/* ---- What a command is about ----------------------------------------------------------- */
+/* ---- Matching commands ---- */
 
 static uint64_t hash_bytes(struct bytes b)
 {
@@ -93,7 +94,8 @@ static uint64_t match_key(const Hf__Command *command)
     return key != 0 || command->n_paths == 0 ? key : hash_bytes(pack_bytes(command->paths[0]));
 }
 
-/* All that its caller decides: who gives a command once more has a later time. */
+/* Pack the fields that identify a command. mtime_ns is omitted because a resubmission has a later
+ * one. */
 static void pack_content(const Hf__Command *command, struct buf *out)
 {
     Hf__Command bare = *command;
@@ -105,7 +107,7 @@ static bool has_content(const struct command *k, const struct buf *content)
 {
     struct buf own = BUF_INIT;
     Hf__Command *command = hf__command__unpack(NULL, k->body_bytes, k->body);
-    assert(command != NULL); /* Packed by ourselves. */
+    assert(command != NULL); /* This client packed the body. */
     pack_content(command, &own);
     hf__command__free_unpacked(command, NULL);
     bool same = bytes_equal(bytes_of(own.data, own.size), bytes_of(content->data, content->size));
@@ -160,7 +162,7 @@ struct found_commands {
     size_t n_alloc;
 };
 
-/* By number, and those without one behind. */
+/* Sort by sequence number, with unnumbered commands last. */
 static int order(const void *a, const void *b)
 {
     const Resume__Command *x = ((const struct found_command *)a)->message;
@@ -187,7 +189,7 @@ static void take_session(struct client *c, const Resume__Session *m)
     s->granted_ttl_ms = m->ttl_ms;
     s->grace_ms = m->grace_ms;
     s->acked_boot_ns = m->acked_boot_ns;
-    /* Who has told of a loss may not have told of what follows: both are told again. */
+    /* The previous process may have died while reporting a loss, so report it again. */
     s->deadline_boot_ns = m->ended || m->lost ? 1 : m->deadline_boot_ns;
     session_take_over(c);
 }
@@ -196,7 +198,7 @@ static void
 take_subscription(struct client *c, const Resume__Subscription *m, const Resume__Position *position)
 {
     const char **prefixes = xcalloc(m != NULL ? m->n_prefixes + 1 : 1, sizeof *prefixes);
-    struct buf text = BUF_INIT; /* All of them, each with its NUL. */
+    struct buf text = BUF_INIT; /* All prefixes, each NUL-terminated. */
     for (size_t i = 0; m != NULL && i < m->n_prefixes; i++) {
         buf_add(&text, m->prefixes[i].data, m->prefixes[i].len);
         buf_add(&text, "", 1);
@@ -211,7 +213,7 @@ take_subscription(struct client *c, const Resume__Subscription *m, const Resume_
     free(prefixes);
 }
 
-/* A cancel of a dead client's: what it is of. */
+/* Link an inherited cancel to its target command. */
 static void find_target(struct client *c, struct command *k, const Hf__Command *command)
 {
     struct command *target = NULL;
@@ -219,14 +221,15 @@ static void find_target(struct client *c, struct command *k, const Hf__Command *
         return;
     HASH_FIND(hh_seq, c->commands.by_seq, &command->cancel_seq, sizeof target->seq, target);
     if (target == NULL)
-        return; /* It was asked for anew, or has its answer. */
+        return; /* The target was resubmitted or has completed. */
     k->target_id = target->id;
     target->cancel_sent = true;
     target->canceled |= !target->orphan;
     match_remove(c, target);
 }
 
-/* Before what its owner asks for next.  If that overtook a release, the release would take it away again. */
+/* Return true if the command must complete before its owner's next acquire. For example, a release
+ * that executes after that acquire would undo it. */
 static bool must_come_first(const struct command *k)
 {
     return command_makes_hold(k) || k->shortens || (k->op == WIRE_OP_RELEASE && !k->by_token);
@@ -238,10 +241,11 @@ static void take_command(struct client *c, const struct found_command *found)
     uint64_t place = found->place;
     bool gone = m->seq != 0 && m->session_id != c->session.id;
     Hf__Command *command = hf__command__unpack(NULL, m->body.len, m->body.data);
-    assert(command != NULL); /* client_check_records() */
+    assert(command != NULL); /* Verified by client_check_records(). */
     struct command *k = commands_new(c, command, NULL);
-    bool outlives = command->op == WIRE_OP_RELEASE && command->token != 0; /* As leases do. */
-    if (k == NULL || (gone && !outlives)) { /* There is nobody left who could be told. */
+    /* Leases outlive sessions. */
+    bool outlives = command->op == WIRE_OP_RELEASE && command->token != 0;
+    if (k == NULL || (gone && !outlives)) { /* The outcome can no longer be reported. */
         records_remove(c->config.records, &place);
         free(k);
         hf__command__free_unpacked(command, NULL);
@@ -357,13 +361,13 @@ bool resume_renews(struct client *c, uint64_t token)
 
 void resume_on_answer(struct client *c, struct command *k, uint64_t granted_token)
 {
-    if (k->parked) { /* Its number was acknowledged: the cluster would not tell it again. */
+    if (k->parked) { /* The seq was acknowledged, so the cluster no longer has the result. */
         commands_ask_anew(c, k);
         return;
     }
     k->granted_token = granted_token;
     if (k->op == WIRE_OP_RELEASE)
-        commands_unbar_owner(c, k); /* It is done. */
+        commands_unbar_owner(c, k); /* The release has executed. */
     commands_set_state(c, k, COMMAND_ANSWERED);
     boot_timer_stop(&c->timers, &k->timer);
 }
@@ -389,11 +393,11 @@ uint64_t resume_match(struct client *c, const Hf__Command *command)
         }
     }
     buf_deinit(&content);
-    /* Acquires of one owner may come in any order: they wait for each other. */
+    /* Acquires of one owner wait for each other, so they may be resubmitted in any order. */
     for (k = handle == 0 ? TAILQ_FIRST(&l->list) : NULL; k != NULL; k = next) {
         next = TAILQ_NEXT(k, match_link);
         if (k->op != WIRE_OP_ACQUIRE || command->op != WIRE_OP_ACQUIRE)
-            match_remove(c, k); /* With the last one the list goes. */
+            match_remove(c, k); /* Removing the last entry frees the list. */
     }
     return handle;
 }
@@ -408,7 +412,7 @@ bool client_claimable_next(struct client *c, uint64_t after, struct client_claim
         if (r->shown != NULL)
             hf__command__free_unpacked(r->shown, NULL);
         r->shown = hf__command__unpack(NULL, k->body_bytes, k->body);
-        assert(r->shown != NULL); /* Packed by ourselves. */
+        assert(r->shown != NULL); /* This client packed the body. */
         *ret = (struct client_claimable){id, r->shown, k->sent_boot_ns != 0, k->canceled};
         return true;
     }
@@ -430,7 +434,7 @@ int client_claim(
     return 0;
 }
 
-/* Nobody wants its outcome. */
+/* Clean up an inherited command that was never claimed. */
 static void abandon(struct client *c, struct command *k)
 {
     resume_unclaim(c, k);
@@ -441,11 +445,11 @@ static void abandon(struct client *c, struct command *k)
         return;
     }
     k->orphan = command_makes_hold(k) || k->shortens;
-    k->internal = !k->orphan; /* Nor does the next process take it for what is asked for then. */
+    k->internal = !k->orphan; /* Also keeps a later process from matching the command. */
     k->canceled |= k->waits && !k->orphan;
     client_record_command(c, k);
     if (k->waits && k->state == COMMAND_QUEUED && !k->cancel_sent)
-        commands_cancel(c, k); /* Else as soon as it is known to be in the queue. */
+        commands_cancel(c, k); /* Otherwise on_queued() cancels it. */
 }
 
 void client_settle(struct client *c)

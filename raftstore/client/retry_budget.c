@@ -7,7 +7,7 @@ void retry_budget_init(struct retry_budget *b, unsigned percent, unsigned floor)
     *b = (struct retry_budget){.percent = percent, .floor = floor};
 }
 
-/* Move on to the slice of now, and forget those that fall out of the span.  Return: its place. */
+/* Advance the window to `now_ns`, dropping expired slices. Return: the current slice's index. */
 static unsigned move_on(struct retry_budget *b, uint64_t now_ns)
 {
     uint64_t slice = now_ns / SLICE_NS;
@@ -18,7 +18,7 @@ static unsigned move_on(struct retry_budget *b, uint64_t now_ns)
         b->requests[at] = b->retries[at] = 0;
     }
     if (b->slice < slice)
-        b->slice = slice; /* A long pause: all of them are empty. */
+        b->slice = slice; /* After a long pause all slices are empty. */
     return (unsigned)(b->slice % RETRY_BUDGET_SLICES);
 }
 

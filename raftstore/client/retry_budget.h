@@ -1,15 +1,13 @@
-/* How much a client may repeat.
+/* A retry budget that keeps clients from overloading a failing cluster with retries.
  *
- * When a cluster fails, everything that is repeated comes on top of what is asked anew, and many
- * clients that do so keep it down.  So a client repeats at most a share of what it asks, beside a
- * small floor: in each span of RETRY_BUDGET_SPAN_NS no more than
+ * Within any window of RETRY_BUDGET_SPAN_NS, a client retries at most
  *
- *     requests of that span * percent / 100 + floor
+ *     requests in the window * percent / 100 + floor
  *
- * (Finagle's RetryBudget with its windowed token bucket; gRPC's retry throttling is like it.)
+ * times. This follows Finagle's RetryBudget; gRPC's retry throttling is similar. The window slides
+ * in tenths.
  *
- * Pure: no clock.  Instants are nanoseconds of one clock; one that is earlier than the last counts
- * as the last.  The span moves in steps of a tenth. */
+ * Pure. Times are nanoseconds of one clock; a time earlier than the last is treated as the last. */
 #ifndef HOLDFAST_CLIENT_RETRY_BUDGET_H
 #define HOLDFAST_CLIENT_RETRY_BUDGET_H
 
@@ -21,28 +19,27 @@
 
 struct retry_budget {
     unsigned percent;
-    unsigned floor;      /* In a span. */
-    uint64_t slice;      /* Number of the newest one. */
-    uint64_t n_requests; /* Of the span. */
-    uint64_t n_retries;  /* Likewise. */
+    unsigned floor;      /* Retries always allowed per window. */
+    uint64_t slice;      /* Number of the newest slice. */
+    uint64_t n_requests; /* Requests in the window. */
+    uint64_t n_retries;  /* Retries in the window. */
     uint64_t requests[RETRY_BUDGET_SLICES];
     uint64_t retries[RETRY_BUDGET_SLICES];
-    uint64_t n_refused; /* Since it was made. */
+    uint64_t n_refused; /* Total retries denied. */
 };
 
 void retry_budget_init(struct retry_budget *b, unsigned percent, unsigned floor);
 
-/* Something was asked for the first time. */
+/* Count the first attempt of a request. */
 void retry_budget_request(struct retry_budget *b, uint64_t now_ns);
 
-/* May something be repeated now?  Return: true: it is counted; false: not now (counted as
- * refused). */
+/* Charge one retry if the budget allows it. Return: false if the retry is denied. */
 bool retry_budget_take(struct retry_budget *b, uint64_t now_ns);
 
-/* Something is repeated whatever the budget says: others will repeat less. */
+/* Charge one retry unconditionally, leaving less for other requests. */
 void retry_budget_charge(struct retry_budget *b, uint64_t now_ns);
 
-/* How many would be granted now. */
+/* Return the number of retries available now. */
 uint64_t retry_budget_left(struct retry_budget *b, uint64_t now_ns);
 
 #endif

@@ -1,18 +1,16 @@
-/* Which node to talk to.
+/* Finds the leader and manages the client's connections to nodes.
  *
- * Commands go to the primary: a connected node that says it leads.  While there is none, or while
- * it is silent or stuck, every known node is connected to and asked (Ping; the answer names the
- * leader) until one says "me".  Two may say so for a moment, an old leader and its successor: the
- * old one is left as soon as it admits, or is silent, and a wrong guess costs time only, since a
- * command repeated elsewhere is recognised by (session, seq).
+ * Commands go to the primary: a connected node that reports itself as leader. While there is no
+ * responsive primary, the client connects to all known nodes and pings them until one claims
+ * leadership. An old and a new leader may briefly both do so. The client leaves the old one when it
+ * steps down or stops responding. A wrong choice costs only time, because retries are deduplicated
+ * by (session, seq).
  *
- * Each node has a circuit breaker (breaker.h).  What opens it: attempts to connect that fail,
- * broken connections, a ping without an answer.  What any answer closes; that of a node which does
- * not lead, or is busy, too.  An open one is left alone for a while: queries are asked of others,
- * and while there is a leader, it is only looked after by one attempt after each pause.  It never
- * keeps the client from the only node that could help: who has no leader puts up with short pauses
- * only, and when all are open the best of them is tried.  What is sent on a connection that stands
- * never depends on a breaker: keepalives are not held back by one. */
+ * Each node has a circuit breaker (breaker.h). Failed connects, broken connections and ping
+ * timeouts open it; any response closes it, even "not leader" or "busy". Queries avoid a node with
+ * an open breaker, and while there is a leader that node is probed once per backoff. Breakers never
+ * isolate the client: without a leader the backoff is capped, and if all are open the best node is
+ * tried. They do not affect traffic on established connections, such as keepalives. */
 #include "raftstore/client/internal.h"
 
 #include <assert.h>
@@ -20,22 +18,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SEEK_TICK_MS      25  /* While seeking a leader, at first, */
-#define SEEK_TICK_SLOW_MS 150 /* and after SEEK_FAST_MS. */
+#define SEEK_TICK_MS      25  /* Initial tick while searching for a leader. */
+#define SEEK_TICK_SLOW_MS 150 /* Tick after SEEK_FAST_MS of searching. */
 #define SEEK_FAST_MS      5000
-#define BUSY_TICK_MS      50   /* With something unanswered. */
-#define IDLE_TICK_MS      1000 /* With nothing. */
-#define SILENT_PING_MS    200  /* Nothing heard though something is due: ping. */
-#define SUSPECT_MS        200  /* The ping isn't answered either: look for another leader. */
+#define BUSY_TICK_MS      50   /* Tick while a response is expected. */
+#define IDLE_TICK_MS      1000 /* Tick while idle. */
+#define SILENT_PING_MS    200  /* Silence before a ping, if a response is expected. */
+#define SUSPECT_MS        200  /* Ping timeout for seeking another leader. */
 #define IDLE_PING_MS      1000
-#define DROP_MS           5000 /* Ping not answered: the connection is dead. */
-#define SILENT_MS         1000 /* Ping not answered: the breaker opens, queries go elsewhere. */
-#define LEADER_TRY_MS     20   /* Who is said to lead is tried so soon again, */
-#define LEADER_PAUSE_MS   250  /* if he can be reached at all; else after this. */
-#define SEEK_PAUSE_MS     1000 /* Without a leader: no longer pause. */
-#define BEST_TRY_MS       100  /* All are open: the best is tried so often. */
+#define DROP_MS           5000 /* Ping timeout for dropping the connection. */
+#define SILENT_MS         1000 /* Ping timeout for opening the breaker. */
+#define LEADER_TRY_MS     20   /* Minimum interval of connects to a reported leader. */
+#define LEADER_PAUSE_MS   250  /* Maximum backoff for a reported leader. */
+#define SEEK_PAUSE_MS     1000 /* Maximum backoff while there is no leader. */
+#define BEST_TRY_MS       100  /* Connect interval when all breakers are open. */
 #define FORESEE_MS        60000
-#define RELAY_WAIT_MS     10000u /* Minimum time to wait for an absent relay. */
+#define RELAY_WAIT_MS     10000u /* Minimum time to wait for an absent proxy. */
 
 static const struct breaker_rule rule = {
     .failures_max = 5,
@@ -111,8 +109,8 @@ static void peer_remove(struct client *c, unsigned at)
     free(p);
 }
 
-/* A node's client address, as the cluster tells it.  A seed keeps the address that we were given:
- * it is how we reach it. */
+/* Add a client address that the cluster reported. A seed keeps its configured address, which may be
+ * the only one reachable from here. */
 static struct client_peer *learn(struct client *c, uint64_t node_id, const char *text)
 {
     struct client_peer *p = peer_by_id(c, node_id);
@@ -126,7 +124,7 @@ static struct client_peer *learn(struct client *c, uint64_t node_id, const char 
     return p;
 }
 
-/* A whole member list: forget learned addresses that are in it no more. */
+/* Apply a complete member list, removing learned addresses that are no longer in it. */
 static void learn_members(struct client *c, const Hf__NodeHello *hello)
 {
     struct route *r = &c->route;
@@ -138,7 +136,7 @@ static void learn_members(struct client *c, const Hf__NodeHello *hello)
         const Hf__Member *m = hello->members[i];
         struct client_peer *p = peer_by_id(c, m->node_id);
         if (p != NULL && !p->seed && p->conn == NULL && strcmp(p->text, m->client_address) != 0)
-            p->node_id = 0; /* It moved: its new address is added, the old one goes below. */
+            p->node_id = 0; /* The node moved: add its new address and remove the old one below. */
         p = learn(c, m->node_id, m->client_address);
         if (p != NULL)
             p->listed = true;
@@ -150,7 +148,7 @@ static void learn_members(struct client *c, const Hf__NodeHello *hello)
     }
 }
 
-/* The same node under two addresses: one connection is enough. */
+/* Remove other learned addresses of the same node. One connection is enough. */
 static void drop_twins(struct client *c, struct client_peer *p)
 {
     for (unsigned i = c->route.n_peers; i-- > 0;) {
@@ -183,14 +181,14 @@ static void demote(struct client *c, struct client_peer *p)
     boot_timer_set(&c->timers, &c->route.tick, 0);
 }
 
-/* Is the primary doubtful enough that another one's claim counts? */
+/* Return true if the primary is slow enough that another node's leadership claim is accepted. */
 static bool suspect(const struct client *c, const struct client_peer *p, uint64_t now)
 {
     if (p->pinged_mono_ns != 0 && now - p->pinged_mono_ns > SUSPECT_MS * NS_PER_MS)
         return true;
     uint64_t boot = clock_boot_ns(c->config.clock);
     const struct command *k = TAILQ_FIRST(&c->commands.assigned);
-    /* The oldest ones, as far as a few looks find one: waiters stand at the front. */
+    /* Check the oldest commands. The scan is bounded because waiters accumulate at the front. */
     for (unsigned i = 0; k != NULL && i < 64; i++, k = TAILQ_NEXT(k, link))
         if (k->state == COMMAND_SENT && k->serial == p->serial &&
             boot - k->last_boot_ns > 3 * SUSPECT_MS * NS_PER_MS)
@@ -198,7 +196,7 @@ static bool suspect(const struct client *c, const struct client_peer *p, uint64_
     return false;
 }
 
-/* Connections that were made while seeking; those that find out about a node go on. */
+/* Close the connections made during the leader search, except half-open probes. */
 static void drop_others(struct client *c)
 {
     for (unsigned i = 0; i < c->route.n_peers; i++) {
@@ -221,8 +219,7 @@ static void trip(struct client *c, struct client_peer *p, uint64_t now)
         set_error(p, "no answer any more");
 }
 
-/* When the leader is lost, the others must be found though no name server answers: their names are
- * resolved while all is well. */
+/* Resolve all node names periodically, so that failover works during a DNS outage. */
 static void foresee(struct client *c, uint64_t now)
 {
     struct route *r = &c->route;
@@ -252,7 +249,7 @@ static void promote(struct client *c, struct client_peer *p)
     r->idle = false;
     if (!c->config.pinned)
         drop_others(c);
-    if (c->session.ttl_ms != 0) /* Who asks one question won't need them. */
+    if (c->session.ttl_ms != 0) /* A client without a session is usually short-lived. */
         foresee(c, now_mono(c));
     client_on_primary(c);
     boot_timer_set(&c->timers, &r->tick, client_after_ms(c, BUSY_TICK_MS));
@@ -260,7 +257,7 @@ static void promote(struct client *c, struct client_peer *p)
 
 static void peer_connect(struct client_peer *p);
 
-/* Who is said to lead, by one that should know, is tried sooner than others are. */
+/* Connect to a node that another node reports as leader, with a shortened backoff. */
 static void try_leader(struct client *c, struct client_peer *leader)
 {
     uint64_t now = now_mono(c);
@@ -269,7 +266,7 @@ static void try_leader(struct client *c, struct client_peer *leader)
         peer_connect(leader);
 }
 
-/* What a node said about who leads. */
+/* Handle a node's report of who the leader is. */
 static void heard_of_leader(struct client *c,
                             struct client_peer *p,
                             uint64_t leader_id,
@@ -307,8 +304,9 @@ static void on_level(struct client_peer *p, uint32_t level)
     client_record_session(c);
 }
 
-/* A cluster may have taken over from this node's (raftstore/node/node_take_over.c), which is off, or should
- * be.  Whoever has been there does not go back: the old one may grant what somebody holds. */
+/* Return true if the node's cluster was superseded by a takeover (raftstore/node/node_take_over.c).
+ * A client that has seen the new cluster must not return: the old one could grant locks that are
+ * held. */
 static bool is_of_old_era(struct client *c, uint64_t era)
 {
     if (era > c->route.era)
@@ -360,19 +358,21 @@ static void peer_on_frame(void *arg, const Hf__NodeFrame *frame)
     struct client_peer *leader = peer_by_id(c, leader_id);
     bool is_news = leader_id != 0 && leader_id != p->leader_id;
     heard_of_leader(c, p, leader_id, leader);
-    /* That node is younger than this connection.  The hello of the next one has its address. */
+    /* The leader joined after this connection was made. Reconnect to get its address from a hello.
+     */
     if (leader == NULL && is_news && !c->config.pinned)
         peer_drop_conn(p);
 }
 
-/* Behind the relay's own address stands whichever node it chose. */
+/* Return true if the peer is the proxy's own address, which leads to a node of the proxy's choice.
+ */
 static bool is_relay(const struct client_peer *p)
 {
     const char *relay = p->client->config.relay;
     return relay != NULL && p->address.is_unix && strcmp(p->address.host, relay) == 0;
 }
 
-/* The relay's quota is exhausted.  Idle connections to followers could otherwise keep this client
+/* The proxy's quota is exhausted. Idle connections to followers could otherwise keep this client
  * from ever reaching the leader. */
 static void drop_followers(struct client *c)
 {
@@ -383,14 +383,14 @@ static void drop_followers(struct client *c)
     }
 }
 
-/* A connection of a client with a relay has failed.
+/* Handle a failed connection of a client that uses a mount's proxy.
  *
- * The relay's socket is briefly absent while its mount restarts, and absent for good after an
- * unmount.  The client cannot tell which, so it alternates between the relay and the node itself.
- * Nodes with TLS refuse a client without a certificate.  Their refusal is final only when the
- * relay has denied access, or has been absent for longer than the client's session can last.
+ * The proxy socket is briefly absent while its mount restarts, and permanently after an unmount.
+ * The client cannot tell which, so it alternates between the proxy and the node itself. TLS nodes
+ * refuse a client without a certificate. That refusal is final only if the proxy has denied access
+ * or has been absent for longer than the session can last.
  *
- * Return: whether the relay may still serve this client. */
+ * Return: true if the proxy may still serve this client. */
 static bool on_relay_failure(struct client_peer *p, int error, uint64_t now)
 {
     struct client *c = p->client;
@@ -407,7 +407,7 @@ static bool on_relay_failure(struct client_peer *p, int error, uint64_t now)
     else if (absent && c->relay_absent_mono_ns == 0)
         c->relay_absent_mono_ns = now;
     p->direct = absent && !is_relay(p);
-    if (is_relay(p)) /* The next time it is another one, and this one has an address of its own. */
+    if (is_relay(p)) /* The proxy may choose a different node next time. */
         p->node_id = 0;
     return c->has_relay &&
            (c->relay_absent_mono_ns == 0 || (now - c->relay_absent_mono_ns) / NS_PER_MS < wait_ms);
@@ -425,8 +425,8 @@ static void peer_on_lost(void *arg, int error, const char *text)
     p->greeted = false;
     p->pinged_mono_ns = 0;
     bool refused = error == UV_EPROTONOSUPPORT && !(was_direct && relay_usable);
-    p->refused = refused || (p->refused && p->direct); /* An absent relay changes no refusal. */
-    if (refused)                                       /* It will say the same next time. */
+    p->refused = refused || (p->refused && p->direct); /* An absent proxy clears no refusal. */
+    if (refused)                                       /* The error is permanent. */
         (void)breaker_trip(&p->breaker, &rule, now, random);
     else
         (void)breaker_fail(&p->breaker, &rule, now, random);
@@ -434,7 +434,7 @@ static void peer_on_lost(void *arg, int error, const char *text)
     c->n_reconnects += was_ready;
     requests_on_lost(c, p);
     demote(c, p);
-    p->refused |= is_relay(p) && !relay_usable; /* It was no node. */
+    p->refused |= is_relay(p) && !relay_usable; /* The proxy is not a node. */
 }
 
 static void peer_on_freed(void *arg)
@@ -481,7 +481,7 @@ static void peer_connect(struct client_peer *p)
     p->conn = client_conn_new(&config);
 }
 
-/* ---- Looking after them ---------------------------------------------------------------- */
+/* ---- Liveness ---- */
 
 static void ping(struct client_peer *p, uint64_t now)
 {
@@ -499,7 +499,7 @@ static bool something_due(const struct client *c)
     return c->commands.n_wire > 0 || c->requests.n > 0 || c->session.frame_id != 0;
 }
 
-/* The primary: ping it when it is silent; drop it when it stays so. */
+/* Ping a silent primary, and drop it if it stays silent. */
 static void watch_primary(struct client *c, uint64_t now)
 {
     struct client_peer *p = c->route.primary;
@@ -507,7 +507,7 @@ static void watch_primary(struct client *c, uint64_t now)
     uint64_t silent = now > heard ? now - heard : 0;
     uint64_t limit = something_due(c) ? SILENT_PING_MS : IDLE_PING_MS;
     if (p->pinged_mono_ns != 0 && heard > p->pinged_mono_ns)
-        p->pinged_mono_ns = 0; /* It speaks, if not yet of our ping. */
+        p->pinged_mono_ns = 0; /* Any received data proves that the node is alive. */
     if (p->pinged_mono_ns != 0 && now - p->pinged_mono_ns > DROP_MS * NS_PER_MS) {
         struct client_conn *k = p->conn;
         p->conn = NULL;
@@ -522,7 +522,7 @@ static void watch_primary(struct client *c, uint64_t now)
     }
 }
 
-/* One node while seeking: connect to it, or ask it again who leads. */
+/* During a leader search, connect to one node or ping it to learn the leader. */
 static void ask(struct client *c, struct client_peer *p, uint64_t now)
 {
     if (p->conn == NULL) {
@@ -532,14 +532,14 @@ static void ask(struct client *c, struct client_peer *p, uint64_t now)
         ping(p, now);
     } else if (p->pinged_mono_ns != 0 && p != c->route.primary &&
                now - p->pinged_mono_ns > 1000 * NS_PER_MS) {
-        struct client_conn *k = p->conn; /* Stopped or cut off: a fresh connection may do better. */
+        struct client_conn *k = p->conn; /* Stalled or partitioned: reconnect. */
         p->conn = NULL;
         client_conn_close(k);
         peer_on_lost(p, UV_ETIMEDOUT, "no answer any more");
     }
 }
 
-/* No node is connected, nor being connected to, since all breakers are open: the best of them. */
+/* If there is no connection at all and the breakers are open, try the best node anyway. */
 static void try_best(struct client *c, uint64_t now)
 {
     const struct breaker *list[PEERS_MAX] = {NULL};
@@ -560,7 +560,7 @@ static void look_around(struct client *c)
 {
     struct route *r = &c->route;
     uint64_t now = now_mono(c);
-    /* A first attempt goes to one seed, and to the others if it doesn't help at once. */
+    /* Try only the first seed at first, and the others from the next tick on. */
     unsigned n = r->n_connections == 0 ? 1 : r->n_peers;
     for (unsigned i = 0; i < n && i < r->n_peers; i++)
         if (r->peers[i] != r->primary)
@@ -568,7 +568,7 @@ static void look_around(struct client *c)
     try_best(c, now);
 }
 
-/* Those that did not answer, while there is a leader: one attempt after each pause. */
+/* While there is a leader, probe each node with an open breaker once per backoff. */
 static void probe(struct client *c, uint64_t now)
 {
     for (unsigned i = 0; i < c->route.n_peers; i++) {
@@ -600,7 +600,7 @@ static void on_tick(struct boot_timer *t)
         foresee(c, now);
     }
     if (r->primary != NULL && r->primary->pinged_mono_ns != 0 && next_ms > BUSY_TICK_MS)
-        next_ms = BUSY_TICK_MS; /* Its answer is due. */
+        next_ms = BUSY_TICK_MS; /* A pong is expected. */
     r->idle = next_ms == IDLE_TICK_MS;
     boot_timer_set(&c->timers, &r->tick, client_after_ms(c, next_ms));
 }
@@ -613,7 +613,7 @@ void route_expect(struct client *c)
     boot_timer_set(&c->timers, &c->route.tick, client_after_ms(c, BUSY_TICK_MS));
 }
 
-/* ---- In and out ------------------------------------------------------------------------ */
+/* ---- Lifecycle and accessors ---- */
 
 int route_init(struct client *c, const char *addresses)
 {
@@ -711,7 +711,7 @@ void route_not_leader(struct client *c,
 {
     struct client_peer *leader = learn(c, leader_id, address);
     if (leader_id == p->node_id)
-        leader_id = 0; /* It says both: not to be believed. */
+        leader_id = 0; /* Ignore a node that both claims and denies leadership. */
     if (p->conn == NULL || c->config.pinned)
         return;
     heard_of_leader(c, p, leader_id, leader);

@@ -1,16 +1,15 @@
-/* Commands that wait to be sent.
+/* Queues the client's unsent commands and decides which to send next.
  *
- * A line for each class of the bulkhead, so that one that is full holds up no other.  What keeps or
- * ends holds goes first: it must not starve behind acquires, and makes room for them.  Yet of
- * those that name the same owner, or the same hold, none overtakes another: "acquire, release" must
- * not become "release, acquire". */
+ * Each bulkhead class has its own queue, so a full class blocks no other. Upkeep goes first: it
+ * must not starve behind acquires, and it frees capacity for them. Commands on the same owner or
+ * hold are never reordered, so "acquire, release" cannot become "release, acquire". */
 #include "raftstore/client/internal.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
-#define RESULTS_WINDOW 4096u /* LOCK_RESULTS_MAX: results that the cluster keeps for us. */
-#define UPKEEP_WINDOW  512u  /* Of them, the last ones are for upkeep. */
+#define RESULTS_WINDOW 4096u /* LOCK_RESULTS_MAX: results cached per session. */
+#define UPKEEP_WINDOW  512u  /* Part of that window reserved for upkeep. */
 
 void line_init(struct client *c)
 {
@@ -18,7 +17,7 @@ void line_init(struct client *c)
         TAILQ_INIT(&c->commands.lines[i]);
 }
 
-/* ---- The order of those with one key ---------------------------------------------------- */
+/* ---- Per-key ordering ---- */
 
 static struct line_key *key_find(const struct client *c, uint64_t key)
 {
@@ -51,7 +50,7 @@ static void key_remove(struct client *c, struct command *k)
     free(l);
 }
 
-/* ---- In and out ------------------------------------------------------------------------- */
+/* ---- Insertion and removal ---- */
 
 static struct command_list *line_of(struct client *c, const struct command *k)
 {
@@ -82,11 +81,11 @@ void line_remove(struct client *c, struct command *k)
     c->commands.n_line--;
 }
 
-/* ---- Who is next ------------------------------------------------------------------------ */
+/* ---- Scheduling ---- */
 
-/* May a further number be given out?  The cluster keeps the results of all that were given out
- * since the oldest unanswered one, and refuses more than so many.  Cancels have no other bound:
- * what they make way for must not be sent before them. */
+/* Return true if the command may take a sequence number. The cluster caches a bounded window of
+ * results, starting at the oldest pending command. Cancels bypass the bulkhead, because they must
+ * precede the commands that they make room for. */
 static bool has_room(const struct client *c, const struct command *k)
 {
     const struct command *first = TAILQ_FIRST(&c->commands.assigned);
@@ -96,10 +95,10 @@ static bool has_room(const struct client *c, const struct command *k)
     return k->op == WIRE_OP_CANCEL || bulkhead_has_room(&c->bulkhead, k->class);
 }
 
-/* Does something hold it back that holds back no others? */
+/* Return true if the command is an acquire whose owner is blocked by a pending orphan or undo. */
 static bool held_back(const struct client *c, const struct command *k)
 {
-    /* An orphan that is asked for anew is itself what makes its owner busy. */
+    /* A resubmitted orphan must not block itself. */
     return k->op == WIRE_OP_ACQUIRE && !k->bars_owner && commands_owner_busy(c, k->owner_key);
 }
 
@@ -131,7 +130,7 @@ void line_pump(struct client *c, uint64_t now)
 {
     if (c->commands.n_line == 0 || !can_send(c))
         return;
-    commands_park_old(c); /* It may open the window. */
+    commands_park_old(c); /* Parking may free space in the result window. */
     bool waits = c->commands.waits_next;
     c->commands.waits_next = !waits;
     pump(c, LINE_CANCELS, now);

@@ -1,12 +1,12 @@
-/* Our session with the cluster.
+/* Opens the client's session and keeps it alive.
  *
- * One keepalive each third of the ttl, whatever hangs on the session.  A keepalive is never
- * repeated: the next one has a new number and a later instant from which the ttl counts.  The own
- * deadline counts from before the last acknowledged one was sent; when it passes, the session is
- * lost for its owner, even if the cluster may still keep it (docs/design.md#sessions).
+ * A keepalive is sent every third of the ttl, regardless of the number of holds. Keepalives are
+ * never retried: each has a new sequence number and send time. The local deadline counts from the
+ * send time of the last acknowledged one. When it passes, the session is reported as lost, even if
+ * the cluster still has it.
  *
  *     NONE --primary--> OPENING --OK--> OPEN --no such session--> NONE ...
- *                          `--refused, connection lost--> NONE, again after a while */
+ *                          `--refused, connection lost--> NONE, retry with backoff */
 #include "raftstore/client/internal.h"
 #include "raftstore/client/resume.h"
 
@@ -14,9 +14,9 @@
 
 #define OPEN_BACKOFF_MS     100
 #define OPEN_BACKOFF_MAX_MS 2000
-#define OPEN_ANSWER_MS      1500 /* No answer to an open in this time: another one. */
+#define OPEN_ANSWER_MS      1500 /* Retry timeout for SESSION_OPEN. */
 #define KEEPALIVE_MIN_MS    3
-#define SEQ_STEP            64u /* So many numbers at once are taken for used by a successor. */
+#define SEQ_STEP            64u /* Sequence numbers reserved per record update. */
 
 uint64_t session_take_seq(struct client *c)
 {
@@ -55,8 +55,8 @@ static void send_frame(struct client *c, const Hf__Command *command, uint64_t se
     route_expect(c);
 }
 
-/* Is the answer `id` one to a frame of ours?  Those before it are then answered as well: they can
- * say nothing better. */
+/* Find the session frame with this id. Also discards older frames, whose responses cannot extend
+ * the deadline further. */
 static bool take_frame(struct client_session *s, uint64_t id, struct session_frame *ret)
 {
     bool found = false;
@@ -88,7 +88,7 @@ static void send_open(struct client *c)
     uint64_t now = now_boot(c);
     command.op = WIRE_OP_SESSION_OPEN;
     command.ttl_ms = s->ttl_ms + c->config.grace_ms;
-    command.agent = random_next(&c->random); /* Makes the id one of this cluster only. */
+    command.agent = random_next(&c->random); /* Makes the session id unique across clusters. */
     command.host = pack_binary(bytes_str(c->host));
     s->state = SESSION_OPENING;
     send_frame(c, &command, 0, now);
@@ -102,7 +102,7 @@ static void send_keepalive(struct client *c)
     uint64_t now = now_boot(c);
     uint64_t again_ms = s->granted_ttl_ms / 3;
     command.op = WIRE_OP_SESSION_KEEPALIVE;
-    if (s->frame_id != 0) /* The last one was not answered in its time: hurry. */
+    if (s->frame_id != 0) /* The previous keepalive has no response yet: send more often. */
         again_ms = s->granted_ttl_ms / 10;
     send_frame(c, &command, session_take_seq(c), now);
     c->n_keepalives++;
@@ -111,20 +111,20 @@ static void send_keepalive(struct client *c)
     boot_timer_set(&c->timers, &s->keepalive, now + again_ms * NS_PER_MS);
 }
 
-/* Time for an open or a keepalive. */
+/* Timer callback: send SESSION_OPEN or a keepalive. */
 static void on_keepalive(struct boot_timer *t)
 {
     struct client *c = t->arg;
     struct client_session *s = &c->session;
     if (c->route.primary == NULL || s->ttl_ms == 0)
-        return; /* session_on_primary() takes it up. */
+        return; /* session_on_primary() restarts the timer. */
     if (s->state == SESSION_OPEN)
         send_keepalive(c);
     else if (s->state != SESSION_CLOSING)
         send_open(c);
 }
 
-/* Jeopardy at half the ttl, loss at the own deadline. */
+/* Timer callback: report jeopardy at half the ttl and loss at the local deadline. */
 static void on_watch(struct boot_timer *t)
 {
     struct client *c = t->arg;
@@ -154,8 +154,8 @@ static void watch_from(struct client *c)
     boot_timer_set(&c->timers, &s->watch, half < s->deadline_boot_ns ? half : s->deadline_boot_ns);
 }
 
-/* Cluster time never runs back.  An answer with a time before one that was told before the question
- * was sent is another cluster's, or our own was put back to an old copy of its data. */
+/* Return true if a response's cluster time precedes one seen before the request was sent. Cluster
+ * time is monotonic, so this is a different cluster or one restored from a backup. */
 static bool ran_back(struct client *c, const struct session_frame *frame, const Hf__Result *r)
 {
     struct client_session *s = &c->session;
@@ -166,7 +166,7 @@ static bool ran_back(struct client *c, const struct session_frame *frame, const 
     return back;
 }
 
-/* An open or a keepalive that was sent at sent_ns is acknowledged: the deadline moves. */
+/* Extend the local deadline after an open or keepalive sent at `sent_ns` is acknowledged. */
 static void acknowledge(struct client *c, uint64_t sent_ns, const Hf__Result *r)
 {
     struct client_session *s = &c->session;
@@ -192,10 +192,10 @@ static void on_opened(struct client *c, uint64_t sent_ns, const Hf__Result *r)
     s->deadline_boot_ns = s->acked_boot_ns = 0;
     s->lost = s->jeopardy = false;
     s->failures = 0;
-    /* Of several opens on their way the first answered counts: what another one is told is the
-     * deadline of another session (which ends by itself). */
+    /* Of several opens in flight, the first response wins. The others belong to other sessions,
+     * which expire unused. */
     forget_frames(s);
-    /* Our session was not there: perhaps this is another cluster, whose time is another one. */
+    /* This may be a different cluster with an unrelated cluster time. */
     c->pair = (struct deadline_pair){0, 0};
     acknowledge(c, sent_ns, r);
     boot_timer_set(&c->timers, &s->keepalive, sent_ns + s->granted_ttl_ms * NS_PER_MS / 3);
@@ -212,11 +212,11 @@ static void on_kept(struct client *c, uint64_t sent_ns, const Hf__Result *r)
     struct client_session *s = &c->session;
     acknowledge(c, sent_ns, r);
     if (now_boot(c) >= s->deadline_boot_ns)
-        return; /* It says no more than that the session was there once. */
+        return; /* The response is too late to prove that the session is alive. */
     bool was_lost = s->lost, was_in_jeopardy = s->jeopardy;
     s->lost = s->jeopardy = false;
     watch_from(c);
-    /* The third counts from when it was sent, not from when the answer came. */
+    /* The interval counts from the send time, not from the response. */
     boot_timer_set(&c->timers, &s->keepalive, sent_ns + s->granted_ttl_ms * NS_PER_MS / 3);
     if (was_lost)
         tell(c, CLIENT_SESSION_RESUMED);
@@ -224,7 +224,7 @@ static void on_kept(struct client *c, uint64_t sent_ns, const Hf__Result *r)
         tell(c, CLIENT_SESSION_SAFE);
     s->told_lost = false;
     client_record_session(c);
-    watch_update(c); /* If a subscription was refused. */
+    watch_update(c); /* Retry a refused subscription. */
     commands_on_session_kept(c);
 }
 
@@ -255,11 +255,11 @@ bool session_on_result(struct client *c, uint64_t id, const Hf__Result *r)
     else if (r->code == WIRE_CODE_OK || r->code == WIRE_CODE_NO_SESSION ||
              r->code == WIRE_CODE_SESSION_ENDED)
         session_on_ended(c, s->id);
-    /* Else (a bound, ...) the timer sends the next one. */
+    /* After any other code, such as a limit, the timer sends the next keepalive. */
     return true;
 }
 
-/* Not done: again soon, or with the next leader. */
+/* Handle a rejected open, keepalive or close. Return: false if `id` is not a session frame. */
 bool session_on_failure(struct client *c, uint64_t id, const Hf__Failure *f)
 {
     struct client_session *s = &c->session;
@@ -270,7 +270,7 @@ bool session_on_failure(struct client *c, uint64_t id, const Hf__Failure *f)
         client_on_session_closed(c);
     else if (s->state == SESSION_OPENING)
         open_later(c);
-    else /* Whatever it is, there is nothing better than trying again. */
+    else /* Retry a keepalive after any failure. */
         boot_timer_set(&c->timers, &s->keepalive,
                        client_after_ms(c, client_backoff_ms(c, 20, s->granted_ttl_ms / 6 + 1, 0)));
     if (s->state == SESSION_NONE && f->code == HF__FAILURE__CODE__DENIED)
@@ -297,7 +297,8 @@ bool client_session_jeopardy(const struct client *c)
 
 void session_doubt(struct client *c)
 {
-    /* A keepalive under way was sent after the command, or it would have been answered before. */
+    /* A keepalive in flight was sent after the command, or its response would have arrived first.
+     */
     if (c->session.state == SESSION_OPEN && c->session.frame_id == 0 && c->route.primary != NULL)
         send_keepalive(c);
 }
@@ -331,7 +332,7 @@ void session_on_primary(struct client *c)
         return;
     if (s->state == SESSION_NONE)
         send_open(c);
-    else /* Soon, not at its time: is it still the cluster that has our session? */
+    else /* Verify immediately that the new leader has the session. */
         send_keepalive(c);
 }
 
@@ -343,7 +344,7 @@ void session_on_primary_lost(struct client *c)
     if (s->state == SESSION_CLOSING)
         client_on_session_closed(c);
     else if (waited && s->state == SESSION_OPEN)
-        boot_timer_stop(&c->timers, &s->keepalive); /* With the next leader, at once. */
+        boot_timer_stop(&c->timers, &s->keepalive); /* session_on_primary() sends the next one. */
 }
 
 void session_init(struct client *c, uint64_t ttl_ms)

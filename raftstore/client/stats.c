@@ -1,5 +1,5 @@
-/* Figures for metrics.  No look at a clock of their own: an answer is dated by the wake-up of the
- * loop that brought it. */
+/* Counts the latencies and failures of client requests. To avoid a clock read, a response is timed
+ * at the loop wakeup that delivered it. */
 #include "raftstore/client/internal.h"
 
 #include <errno.h>
@@ -11,7 +11,7 @@ const char *const client_failure_names[CLIENT_FAILURE_REASONS] = {
     [REFUSED] = "refused", [BROKEN] = "broken", [OTHER] = "other",
 };
 
-/* The bucket with the smallest bound that is not below. */
+/* Return the first bucket whose bound is at least `ns`. */
 static unsigned bucket_of(uint64_t ns)
 {
     uint64_t first_ns = CLIENT_LATENCY_FIRST_US * NS_PER_US;

@@ -1,3 +1,4 @@
+/* Creates trace spans for client requests and passes their trace context to the nodes. */
 #include "raftstore/client/internal.h"
 #include "raftstore/wire/trace.h"
 

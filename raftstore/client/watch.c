@@ -1,22 +1,21 @@
-/* The subscription: what the cluster pushes to us.
+/* Maintains the client's event subscription across reconnects.
  *
- * One subscription a connection; a new one replaces it.
+ * A connection has one subscription, which a new one replaces.
  *
- * On another connection it resumes behind the last event that was seen.  One log entry can have
- * many events, and the connection may break between them: so it is resumed one index earlier, and
- * what is known of the last index is skipped (the order of events of an entry is the same on all
- * nodes).  If the node's memory doesn't reach back that far it says "gap": the owner is told, and
- * our waiters are asked for by repeating their requests.
+ * On a new connection, the subscription resumes after the last event seen. A log entry can have
+ * several events and the connection may break between them, so the client resumes one index earlier
+ * and skips the duplicates (all nodes emit an entry's events in the same order). If the node no
+ * longer has those events, it reports a gap: the application is notified and waiters resend their
+ * requests.
  *
- * On the same connection it is replaced without a position: the node has pushed everything that
- * was wanted before up to the moment at which it reads the new subscription, and names that moment
- * in its answer.  A replacement that was under way when the connection broke is made anew: first
- * the acknowledged subscription is resumed, since what was counted at the last index belongs to it,
- * then it is replaced.
+ * On the same connection, a replacement carries no position. The node delivers the old
+ * subscription's events until it reads the new one, and returns that index. If the connection
+ * breaks during a replacement, the client first resumes the acknowledged subscription, to which the
+ * count at the last index refers, and then replaces it again.
  *
- * A log only grows.  So when a new session's entry stands before the position, the cluster is
- * another one, made anew or from an old copy: the position means nothing there and is given up.
- * Without a session nothing would tell: so after each resumption the leader is asked how far it is. */
+ * A log only grows. If a new session's entry precedes the position, the cluster was recreated or
+ * restored, and the position is discarded. A client without a session detects this by querying the
+ * leader after each resumption. */
 #include "raftstore/client/internal.h"
 
 #include <stdlib.h>
@@ -64,7 +63,7 @@ static bool set_covers(const struct prefix_set *set, struct bytes path)
 
 /* ---- Subscribing ----------------------------------------------------------------------- */
 
-/* Everything up to the position was told, and dealt with. */
+/* Record that all events up to the current position have been delivered and handled. */
 static void set_told(struct client *c)
 {
     struct watch *w = &c->watch;
@@ -118,12 +117,12 @@ subscribe(struct client *c, uint64_t session_id, struct prefix_set *set, uint64_
     TAILQ_INSERT_TAIL(&w->sent, s, link);
 }
 
-/* On a new connection: go on where the acknowledged one was. */
+/* Resume the acknowledged subscription on a new connection. */
 static void resume(struct client *c, uint64_t session_id)
 {
     struct watch *w = &c->watch;
     if (w->acked == NULL || (w->acked->set->n == 0 && w->acked->session_id != session_id))
-        return; /* Nothing that concerns anybody was missed. */
+        return; /* No relevant event can have been missed. */
     subscribe(c, w->acked->session_id, w->acked->set,
               w->n_at_index > 0 && w->index > 1 ? w->index - 1 : w->index);
     TAILQ_FIRST(&w->sent)->resumes = true;
@@ -139,7 +138,7 @@ void watch_update(struct client *c)
         return;
     if (w->session_wanted && session_id == 0 && w->wanted->n == 0 &&
         w->told_version == w->wanted->version)
-        return; /* The next session's is to come. */
+        return; /* Wait for the next session to open. */
     if (w->serial != p->serial) {
         forget_sent(w);
         w->serial = p->serial;
@@ -176,12 +175,12 @@ void watch_on_primary_lost(struct client *c)
     forget_sent(&c->watch);
 }
 
-/* ---- Another log? ---------------------------------------------------------------------- */
+/* ---- Detecting a replaced log ---- */
 
 static void give_up_position(struct client *c)
 {
     struct watch *w = &c->watch;
-    forget_sent(w); /* Their answers, if some are on the way, are nobody's. */
+    forget_sent(w); /* Responses still in flight are ignored. */
     subscription_free(w->acked);
     w->acked = NULL;
     w->acked_serial = 0;
@@ -197,7 +196,7 @@ void watch_on_session_opened(struct client *c, uint64_t index)
         give_up_position(c);
 }
 
-/* Without an answer it is not known: then, too, the owner has to read the state afresh. */
+/* Discard the position unless the leader confirms it. A failed query also counts as a gap. */
 static void on_counts(void *arg, const struct client_reply *reply)
 {
     struct client *c = arg;
@@ -211,24 +210,23 @@ static void on_counts(void *arg, const struct client_reply *reply)
     watch_update(c);
 }
 
-/* The counts of locks can be asked for by everybody, and are read behind all that was committed before. */
+/* Verify that the leader's log reaches the position. COUNTS is linearizable and needs no
+ * permission. */
 static void check_log(struct client *c)
 {
     struct watch *w = &c->watch;
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__COUNTS;
     if (c->config.session_ttl_ms != 0 || w->checking)
-        return; /* What is under way is asked of the new leader, too. */
+        return; /* A query in flight is retried on the new leader. */
     w->checked_index = w->index;
     w->checked_stamp_ns = w->stamp_ns;
     w->checking = client_query(c, &query, CLIENT_NO_TIMEOUT, true, on_counts, c) == 0;
 }
 
-/* ---- Answers --------------------------------------------------------------------------- */
+/* ---- Responses ---- */
 
-/* The position after an acknowledged subscription.
- *
- * Return: true: there is a gap before it. */
+/* Update the position from an acknowledged subscription. Return: true if events were missed. */
 static bool set_position(struct watch *w, const struct subscription *s, const Hf__SubscribeReply *r)
 {
     if (s->resumes) {
@@ -246,8 +244,8 @@ static bool set_position(struct watch *w, const struct subscription *s, const Hf
         w->index = r->index;
         return anew;
     }
-    /* This node has not yet applied what another one had told us of, and what of that is wanted
-     * now was perhaps not wanted then. */
+    /* This node lags behind the position, and the earlier events may not have covered the new
+     * prefixes. */
     w->skip = UINT64_MAX;
     return true;
 }
@@ -286,7 +284,7 @@ bool watch_on_failure(struct client *c, uint64_t id)
     TAILQ_FOREACH(s, &c->watch.sent, link)
     {
         if (s->frame_id == id) {
-            watch_on_primary_lost(c); /* The next keepalive, waiter or leader asks again. */
+            watch_on_primary_lost(c); /* The next keepalive, waiter or leader resubscribes. */
             return true;
         }
     }
@@ -295,7 +293,7 @@ bool watch_on_failure(struct client *c, uint64_t id)
 
 /* ---- Events ---------------------------------------------------------------------------- */
 
-/* Have we seen it?  Keeps the position. */
+/* Return false for a duplicate event; otherwise advance the position. */
 static bool is_new(struct watch *w, const Hf__Event *e)
 {
     if (e->index < w->index)
@@ -318,15 +316,14 @@ static bool is_new(struct watch *w, const Hf__Event *e)
 void watch_on_events(struct client *c, const Hf__Events *events)
 {
     struct watch *w = &c->watch;
-    /* A node that led before, and leads again, may still tell what was subscribed to then: what it
-     * tells before it has acknowledged the new subscription would move the position past events
-     * that we did not take while it was none of ours. */
+    /* A reelected leader may still send events of an old subscription. Accepting them before the
+     * new one is acknowledged would move the position past events that were dropped in between. */
     if (w->acked_serial == 0 || w->acked_serial != c->route.primary->serial)
         return;
     for (size_t i = 0; i < events->n_events && !c->stopped; i++) {
         const Hf__Event *e = events->events[i];
         bool ours = e->session_id != 0 && e->session_id == c->session.id;
-        /* A question of the leader's (client_config.on_event) has no place in the log. */
+        /* A holder probe (see client_config.on_event) has no log position. */
         bool asks = e->type == WIRE_EFFECT_WANTED && e->code == WIRE_CODE_CONFLICT;
         if (!asks && !is_new(w, e))
             continue;
@@ -361,7 +358,7 @@ void watch_take_over(struct client *c,
                      uint64_t n_at_index)
 {
     struct watch *w = &c->watch;
-    if (index == 0) { /* Whatever happened before the next subscription was not told. */
+    if (index == 0) { /* Report a gap with the next subscription. */
         w->anew = true;
         return;
     }
