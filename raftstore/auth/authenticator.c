@@ -13,53 +13,53 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#define TOKENS_MAX   4096  /* Remembered; a few kilobytes each at most. */
-#define SUBJECTS_MAX 16384 /* Buckets. */
-#define OWNERS_MAX   65536 /* Likewise. */
-#define FAILED_MAX   65536 /* Likewise. */
-#define ENTERED_MAX  16384 /* Likewise. */
+#define TOKENS_MAX   4096  /* Cached tokens, a few kilobytes each. */
+#define SUBJECTS_MAX 16384 /* Rate limit buckets for subjects. */
+#define OWNERS_MAX   65536 /* Buckets for lock owners. */
+#define FAILED_MAX   65536 /* Buckets for failed logins, by address. */
+#define ENTERED_MAX  16384 /* Buckets for successful logins. */
 #define RETRY_MAX_S  30
-#define PASSWORD_S   3600 /* For so long a stream may go on before the password is checked again. */
+#define PASSWORD_S   3600 /* Lifetime of a stream authenticated by password. */
 
 static const struct rate_limit once_a_week = {
     .number = 1, .period_ns = 7 * 86400 * NS_PER_S, .burst = 1};
 
-/* The subject is the token's, that of a password, or nobody's. */
+/* The subject comes from the token or the password file; otherwise it is empty. */
 struct guard_caller {
     unsigned n_refs;
-    struct token *token; /* A reference; NULL: it came without. */
-    char *name;          /* Whose password it gave; owned; NULL: none. */
+    struct token *token; /* Holds a reference; NULL = no token. */
+    char *name;          /* User name of a password login; owned; or NULL. */
     int64_t end_s;
 };
 
 struct guard {
     uv_loop_t *loop;
     struct guard_config config;
-    bool asks;                /* Who it is: there are tokens or passwords. */
+    bool asks;                /* Tokens or passwords are configured. */
     struct jwks_source *keys; /* NULL without tokens. */
     struct token_cache *tokens;
     struct passwords *passwords; /* NULL = none. */
     struct policy *policy;
     struct rate_table *subjects; /* NULL = no limit. */
-    struct rate_table *owners;   /* Likewise. */
-    struct rate_table *failed;   /* Likewise. */
-    struct rate_table *entered;  /* By address and name: see accept_password(). */
+    struct rate_table *owners;   /* NULL = no limit. */
+    struct rate_table *failed;   /* NULL = no limit. */
+    struct rate_table *entered;  /* Recent logins by address and name; see accept_password(). */
     struct guard_counts counts;
-    struct buf key; /* Scratch: an owner's bucket. */
-    uv_work_t work; /* Reading the policy again. */
+    struct buf key; /* Scratch buffer for rate limit keys. */
+    uv_work_t work; /* Reloads the policy and the passwords. */
     bool works;
-    bool again; /* And once more. */
+    bool again; /* Another reload was requested meanwhile. */
     bool closing;
     bool keys_closed;
-    struct policy *read; /* The worker's: what it read; NULL: nothing. */
-    char *sentence;      /* Likewise: why not. */
+    struct policy *read; /* Set by the worker: the new policy, or NULL. */
+    char *sentence;      /* Set by the worker: why the policy failed to load. */
     struct passwords *passwords_read;
     char *passwords_sentence;
     void (*closed)(void *arg);
     void *closed_arg;
 };
 
-/* ---- Life ------------------------------------------------------------------------------ */
+/* ---- Lifecycle ---- */
 
 static void free_guard(struct guard *g)
 {
@@ -178,12 +178,12 @@ void guard_close(struct guard *guard, void (*closed)(void *arg), void *arg)
         on_keys_closed(guard);
 }
 
-/* ---- Reading policy and passwords again ------------------------------------------------ */
+/* ---- Reloading the policy and passwords ---- */
 
 static void on_work(uv_work_t *work)
 {
     struct guard *g = work->data;
-    (void)policy_load(g->config.policy, &g->read, &g->sentence); /* g->read tells. */
+    (void)policy_load(g->config.policy, &g->read, &g->sentence); /* Failure leaves g->read NULL. */
     if (g->config.passwords != NULL)
         (void)passwords_load(g->config.passwords, &g->passwords_read, &g->passwords_sentence);
 }
@@ -209,7 +209,7 @@ static void on_worked(uv_work_t *work, int status)
 {
     struct guard *g = work->data;
     const char *file = log_quote(bytes_str(g->config.policy));
-    (void)status; /* Never cancelled by uv_cancel(). */
+    (void)status; /* The work is never canceled. */
     g->works = false;
     take_passwords(g);
     if (g->read != NULL) {
@@ -240,7 +240,7 @@ static void begin_reload(struct guard *g)
     g->works = true;
     g->work.data = g;
     int result = uv_queue_work(g->loop, &g->work, on_work, on_worked);
-    assert(result == 0); /* It has no other failure than a missing function. */
+    assert(result == 0); /* Fails only for a NULL callback. */
 }
 
 void guard_reload(struct guard *guard)
@@ -264,7 +264,7 @@ void guard_explain(const struct guard *guard, struct buf *out)
         jwks_source_explain(guard->keys, out);
 }
 
-/* Another gateway behind the same address may have keys: nobody is sent away for long. */
+/* The delay is capped because another gateway behind the same address may have keys. */
 uint64_t guard_retry_after_s(const struct guard *guard)
 {
     uint64_t s = guard->keys != NULL ? jwks_source_next_s(guard->keys) : 1;
@@ -284,7 +284,7 @@ struct guard_keys guard_keys(const struct guard *guard)
 
 /* ---- Callers --------------------------------------------------------------------------- */
 
-/* Somebody who is not asked. */
+/* Create an anonymous caller that never expires. */
 static struct guard_caller *caller_new(void)
 {
     struct guard_caller *caller = xcalloc(1, sizeof *caller);
@@ -341,9 +341,10 @@ void guard_caller_unref(struct guard_caller *caller)
     free(caller);
 }
 
-/* ---- Questions ------------------------------------------------------------------------- */
+/* ---- Authentication and authorization ---- */
 
-/* A refusal with a challenge (RFC 6750, section 3); no error in it if no token came (3.1). */
+/* Fill in a refusal with a Bearer challenge (RFC 6750, section 3). `error` is NULL if no token was
+ * sent. */
 static int
 challenge(struct guard_refusal *r, unsigned status, const char *error, const char *detail)
 {
@@ -356,7 +357,7 @@ challenge(struct guard_refusal *r, unsigned status, const char *error, const cha
     return 1;
 }
 
-/* The token of "Bearer TOKEN".  Return: false: something else. */
+/* Extract the token from "Bearer TOKEN". Return: false for any other header. */
 static bool find_token(const char *authorization, struct bytes *ret)
 {
     static const char scheme[] = "Bearer ";
@@ -395,7 +396,7 @@ static int refuse_without_keys(struct guard *g, const char *detail, struct guard
     return 1;
 }
 
-/* Have too many tokens from there been refused already? */
+/* Return true, and fill in a 429 refusal, if the peer has had too many authentication failures. */
 static bool is_throttled(struct guard *g, struct bytes peer, struct guard_refusal *r)
 {
     struct rate_state now;
@@ -412,8 +413,8 @@ static bool is_throttled(struct guard *g, struct bytes peer, struct guard_refusa
     return true;
 }
 
-/* Check a token.  Return: 0; -EAGAIN: by no key that is known, while newer ones may be had; 1: it
- * is refused. */
+/* Verify a token. Return: 0; -EAGAIN if its key is unknown and a refetch may help; 1 if it is
+ * rejected. */
 static int check_token(struct guard *g,
                        struct bytes text,
                        struct bytes peer,
@@ -448,7 +449,7 @@ static int check_token(struct guard *g,
     struct rate_state failed = {0};
     if (g->failed != NULL && peer.size > 0)
         (void)rate_take(g->failed, peer, clock_mono_ns(g->config.clock), &failed);
-    /* It may be by a new key: nobody should throw it away. */
+    /* The token may have a valid new key. Respond 503 so that the client keeps the token. */
     if (result == JWT_NO_KEY && jwks_source_is_failing(g->keys))
         return refuse_without_keys(
             g, "no key that is known signed this token, and newer ones can't be had at present", r);
@@ -457,7 +458,7 @@ static int check_token(struct guard *g,
     return rv;
 }
 
-/* A name and a password that are none of ours. */
+/* Reject a wrong name or password, and count the failure against the peer. */
 static int refuse_password(struct guard *g, struct bytes peer, struct guard_refusal *r)
 {
     struct rate_state failed = {0};
@@ -470,8 +471,9 @@ static int refuse_password(struct guard *g, struct bytes peer, struct guard_refu
     return rv;
 }
 
-/* The password is right.  An address that is throttled must not learn that by guessing; but whoever came in from there
- * before is not shut out by one who guesses beside it. */
+/* Accept a correct password. A throttled address is still refused, so that guessing reveals
+ * nothing, unless this user logged in from it recently. That keeps an attacker at the same address
+ * from locking the user out. */
 static int accept_password(struct guard *g,
                            struct bytes name,
                            struct bytes peer,
@@ -491,7 +493,7 @@ static int accept_password(struct guard *g,
     return 0;
 }
 
-/* Is it a token, sent by a program that knows passwords only?  Nothing else has dots here. */
+/* Return true if a Basic password looks like a JWT, which always contains dots. */
 static bool may_be_token(const struct guard *g, struct bytes password)
 {
     return g->config.jwks != NULL && password.size > 0 &&
@@ -553,7 +555,7 @@ int guard_authenticate(struct guard *guard,
     int rv = authenticate(guard, authorization, peer, waiter == NULL, ret_caller, ret_refusal);
     if (rv == -EAGAIN) {
         bool waits = jwks_source_refetch(guard->keys, waiter);
-        assert(waits); /* It may, a moment ago. */
+        assert(waits); /* check_token() has just seen that a refetch is allowed. */
     }
     return rv;
 }
@@ -586,7 +588,7 @@ bool guard_allows(struct guard *guard,
     if (decide(guard, caller, verb, path, NULL))
         return true;
     struct buf why = BUF_INIT;
-    (void)decide(guard, caller, verb, path, &why); /* The same answer, with its reason. */
+    (void)decide(guard, caller, verb, path, &why); /* Repeat to get the explanation. */
     LOG_INFO("denied", "subject=%s verb=%s path=%s why=%s",
              log_quote(bytes_str(guard_caller_subject(caller))), policy_verb_name(verb),
              log_quote(path), log_quote(bytes_of(why.data, why.size)));
@@ -642,7 +644,7 @@ bool guard_take_subject(struct guard *guard,
                 ret_refusal);
 }
 
-/* "subject, NUL, owner_id": until the next one. */
+/* Build the key "subject NUL owner_id" in the scratch buffer. Valid until the buffer's next use. */
 static struct bytes
 owner_key(struct guard *guard, const struct guard_caller *caller, struct bytes owner_id)
 {

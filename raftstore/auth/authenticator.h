@@ -1,26 +1,25 @@
-/* The guard at the door of a server: who is it, may they, and not too often.
+/* Authentication, authorization and rate limiting of HTTP requests, for a server on a libuv loop.
  *
- * Puts the parts of auth/ together for a server on a libuv loop: keys kept fresh (jwks_source.h),
- * tokens checked and remembered (jwt.h, token_cache.h), policy (policy.h), rate limits (rate.h).
- * All functions run on the loop's thread; none but guard_open() blocks.
+ * Combines key refresh (jwks_source.h), token verification and caching (jwt.h, token_cache.h), the
+ * policy (policy.h) and rate limits (rate.h). Call all functions on the loop thread. Only
+ * guard_open() blocks.
  *
- * For a request:
- *     guard_look()           with its head, before its body is read: a caller, a refusal, or not
- * yet guard_authenticate()   else, once it is complete: a caller, or wait, or a refusal
- *     guard_take_subject()   429 if it comes too often
- *     guard_take_owner()     likewise, once the owner_id is known (changes only)
- *     guard_allows()         for each verb and path that it needs; 403 if not
- *     guard_sees()           for each entry of a list or event of a prefix: leave out what is not
- * seen guard_caller_unref()
+ * For each request, call:
+ *     guard_look()           on the headers, before reading the body
+ *     guard_authenticate()   on the complete request, after -EAGAIN
+ *     guard_take_subject()   per-subject rate limit (429)
+ *     guard_take_owner()     per-owner rate limit, for writes (429)
+ *     guard_allows()         for each required verb and path (403)
+ *     guard_sees()           to filter list entries and events
+ *     guard_caller_unref()
  *
- * Programs that can't get tokens come with HTTP's basic authentication: with a name and a password from a
- * file (passwords.h), and the name is the subject; or with any name and a token as the password.  No
- * answer ever asks for that scheme: a browser would remember what its user types, and send it along
- * whichever page makes it call.
+ * Clients that cannot use bearer tokens use HTTP Basic authentication, with either a name and
+ * password from a file (passwords.h), or any name and a token as the password. The server never
+ * sends a Basic challenge, because a browser would cache the credentials and attach them to
+ * cross-site requests.
  *
- * With neither keys nor passwords (both NULL in guard_config: a server on loopback without tokens)
- * everybody is the caller with the subject "", who may do everything; the rate limits hold all the
- * same. */
+ * With neither keys nor passwords, every caller has the subject "" and all permissions. Rate limits
+ * still apply. */
 #ifndef HOLDFAST_AUTH_AUTHENTICATOR_H
 #define HOLDFAST_AUTH_AUTHENTICATOR_H
 
@@ -34,85 +33,84 @@ struct guard;
 struct guard_config {
     const char *jwks;            /* File or URL; NULL: no tokens. */
     const char *passwords;       /* File; NULL: none. */
-    const char *jwks_ca;         /* PEM certificates for the URL; NULL = the system's. */
+    const char *jwks_ca;         /* PEM CA certificates for the URL; NULL = system CAs. */
     const char *jwks_token_file; /* As jwks_place.token_file; NULL = none. */
-    /* As in jwt.h. */
+    /* See struct jwt_rules. */
     const char *issuer;
     const char *const *audiences;
-    const char *scope;         /* That each token must have; NULL = none. */
+    const char *scope;         /* Required scope; NULL = none. */
     const char *roles_claim;   /* As in jwt.h; NULL = roles come from the policy's bindings only. */
     bool strict_typ;           /* As in jwt.h. */
     uint32_t leeway_s;         /* As in jwt.h. */
     uint64_t jwks_refresh_ms;  /* 0 = as in jwks_source.h. */
-    const char *policy;        /* File; not read if neither tokens nor passwords are. */
+    const char *policy;        /* Policy file; ignored without tokens and passwords. */
     struct rate_limit subject; /* Per subject; number 0 = no limit. */
-    struct rate_limit owner;   /* Per subject and owner_id; likewise. */
-    struct rate_limit failed;  /* Refused tokens per client's address; likewise. */
+    struct rate_limit owner;   /* Per subject and owner_id; number 0 = no limit. */
+    struct rate_limit failed;  /* Failed logins per client address; number 0 = no limit. */
     const struct clock *clock;
-    /* The policy was read again: `why` is NULL, or says why the old one stays.  May be NULL. */
+    /* Called after a policy reload; may be NULL. `why` is NULL on success, otherwise the error
+     * message. */
     void (*on_policy)(void *arg, const char *why);
     void *arg;
-}; /* The texts must live as long as the guard. */
+}; /* The strings must outlive the authenticator. */
 
-/* Somebody who was let in.  Counted references: one for the request, more for what outlives it. */
+/* An authenticated caller. Reference-counted, so that it can outlive its request. */
 struct guard_caller;
 
-const char *guard_caller_subject(const struct guard_caller *caller); /* "" without tokens. */
+/* "" if authentication is disabled. */
+const char *guard_caller_subject(const struct guard_caller *caller);
 
-/* When the token ends, in seconds since 1970, leeway included; with a password: an hour after it was
- * checked; INT64_MAX where nobody is asked.  For streams: end them then. */
+/* Return the Unix time at which the caller's streams must be closed: the token's expiry plus
+ * leeway, one hour after a password check, or INT64_MAX if authentication is disabled. */
 int64_t guard_caller_end_s(const struct guard_caller *caller);
 
 struct guard_caller *guard_caller_ref(struct guard_caller *caller);
-void guard_caller_unref(struct guard_caller *caller); /* NULL is fine. */
+void guard_caller_unref(struct guard_caller *caller); /* Accepts NULL. */
 
-/* Why not, ready for an answer. */
+/* The data for the HTTP error response to a rejected request. */
 struct guard_refusal {
     unsigned status;          /* 401, 403, 429 or 503. */
-    const char *detail;       /* One sentence without a full stop; lives for ever. */
+    const char *detail;       /* Static error message without a final period. */
     char challenge[256];      /* WWW-Authenticate (401 and 403; else ""). */
     uint64_t retry_after_s;   /* Retry-After (429 and 503; else 0). */
-    struct rate_state failed; /* Of the address, for a bad token; limit 0 = not counted. */
-    char reason[200];         /* For audit lines only: the policy's own; "" = as detail. */
+    struct rate_state failed; /* The address's failure limit; limit 0 = not counted. */
+    char reason[200]; /* The policy's explanation, for the audit log only; "" = use `detail`. */
 };
 
-/* Start; may block while keys and policy are read for the first time.
- *
- * Return: 0, *ret_guard is the caller's; -EINVAL: *ret_message (owned by the caller) says why not.
- */
+/* Create an authenticator. Blocks while it first loads the keys and the policy.
+ * Return: 0; -EINVAL with an error message in *ret_message. The caller owns either result. */
 int guard_open(uv_loop_t *loop,
                const struct guard_config *config,
                struct guard **ret_guard,
                char **ret_message);
 
-/* End it: requests that wait for keys are called, callers may be unreferenced later.  `closed` is
- * called once, from the loop. */
+/* Close and free the authenticator. Wakes requests that wait for keys and calls `closed` once.
+ * Caller objects may be released later. */
 void guard_close(struct guard *guard, void (*closed)(void *arg), void *arg);
 
-/* Read keys, passwords and policy again (SIGHUP), off the loop.  A bad file is logged and changes
- * nothing. */
+/* Reload the keys, passwords and policy in a worker thread (SIGHUP). An invalid file is logged and
+ * ignored. */
 void guard_reload(struct guard *guard);
 
-/* Could a token be checked (readiness)?  The policy is always there. */
+/* Return true if keys for verifying tokens are available or not needed. */
 bool guard_is_ready(const struct guard *guard);
 
-/* If not: append why, as jwks_source_explain(); and say when it is worth another try, at least 1. */
+/* When no keys are available: append the reason, and return the seconds (at least 1) until a retry.
+ */
 void guard_explain(const struct guard *guard, struct buf *out);
 uint64_t guard_retry_after_s(const struct guard *guard);
 
-/* Who is it?
+/* Authenticate a request.
  *
- * An address from which too many tokens came that had to be refused gets 429 for those that were
- * not found good before, without a look at them: a signature costs more than all the rest.  (So
- * nobody who shares its address is shut out with a token that he uses already.)  Of passwords only the names that came
- * in from there of late are still looked at: whoever guesses must not be told that he was right.
+ * Signature checks are expensive, so an address with too many failures gets 429 without
+ * verification. Cached tokens are exempt, as are users who recently logged in with a password from
+ * that address, so that other clients at the address keep working.
  *
- * @authorization: the header's value; NULL = there is none.
- * @peer:   the client's address, in whatever form; empty = not known: no limit.
- * @waiter: NULL, or one that can wait for newer keys, where a token names an unknown one.
- *
- * Return: 0: *ret_caller is a reference of the caller's.  -EAGAIN: waiter->fn will be called once:
- * ask again, with waiter NULL.  Above 0: *ret_refusal tells. */
+ * @authorization: the Authorization header, or NULL.
+ * @peer: the client's address in any form; empty = unknown, not throttled.
+ * @waiter: used to wait for new keys if the token's key is unknown; may be NULL.
+ * Return: 0, with a new reference in *ret_caller; -EAGAIN: call again with a NULL waiter after
+ * waiter->fn runs; positive: rejected, see *ret_refusal. */
 int guard_authenticate(struct guard *guard,
                        const char *authorization,
                        struct bytes peer,
@@ -120,39 +118,36 @@ int guard_authenticate(struct guard *guard,
                        struct guard_caller **ret_caller,
                        struct guard_refusal *ret_refusal);
 
-/* The same when only the request's head is there: so that nobody's body is kept who may not enter.
- *
- * Return: as above; -EAGAIN: newer keys might be needed: ask guard_authenticate() once the request
- * is complete. */
+/* Authenticate from the headers alone, so that the body of a rejected request is never buffered.
+ * Return: as guard_authenticate(). After -EAGAIN, call that function once the request is complete.
+ */
 int guard_look(struct guard *guard,
                const char *authorization,
                struct bytes peer,
                struct guard_caller **ret_caller,
                struct guard_refusal *ret_refusal);
 
-/* May they?  A denial is logged, with its reason.
- *
- * Return: true; false: *ret_refusal tells. */
+/* Return true if the policy allows the caller `verb` on `path`. Otherwise log the denial and fill
+ * *ret_refusal. */
 bool guard_allows(struct guard *guard,
                   const struct guard_caller *caller,
                   enum policy_verb verb,
                   struct bytes path,
                   struct guard_refusal *ret_refusal);
 
-/* The same, but this logs and counts nothing. */
+/* Return true if the policy allows the caller `verb` on `path`. Logs and counts nothing. */
 bool guard_permits(const struct guard *guard,
                    const struct guard_caller *caller,
                    enum policy_verb verb,
                    struct bytes path);
 
-/* May they read it?  Logs nothing either. */
+/* Return true if the caller may read `path`. Logs and counts nothing. */
 bool guard_sees(const struct guard *guard, const struct guard_caller *caller, struct bytes path);
 
-/* Take from the subject's bucket; from the bucket of this subject's owner_id.
- *
- * @state: for the RateLimit-* headers: set, or tightened if it was set before (start with {0};
- * limit 0 afterwards: no limit applies, send no headers). Return: true; false: *ret_refusal tells
- * (429). */
+/* Apply the rate limit of the subject, or of the subject's owner_id.
+ * @state: for the RateLimit-* headers. Start with {0}; each call keeps the tighter state. If limit
+ * stays 0, no limit applies.
+ * Return: true if allowed; false with a 429 in *ret_refusal. */
 bool guard_take_subject(struct guard *guard,
                         const struct guard_caller *caller,
                         struct rate_state *state,
@@ -163,10 +158,9 @@ bool guard_take_owner(struct guard *guard,
                       struct rate_state *state,
                       struct guard_refusal *ret_refusal);
 
-/* Take from both as many times more, for a request that they let in and that is as much work as several.
- * Never refuses: what a bucket lacks then, the next requests wait for.
- *
- * @subject, @owner: as above; set anew. */
+/* Charge an admitted but expensive request `times` more against the subject and owner limits. Never
+ * rejects: later requests wait for the deficit. @subject, owner: overwritten with the new rate
+ * limit states. */
 void guard_charge(struct guard *guard,
                   const struct guard_caller *caller,
                   struct bytes owner_id,
@@ -174,17 +168,17 @@ void guard_charge(struct guard *guard,
                   struct rate_state *subject,
                   struct rate_state *owner);
 
-/* What happened so far; for metrics. */
+/* Counters of rejected requests, for metrics. */
 struct guard_counts {
     uint64_t unauthenticated; /* 401. */
     uint64_t denied;          /* 403 by policy or scope. */
     uint64_t rate_limited;    /* 429. */
     uint64_t no_keys;         /* 503. */
-    uint64_t throttled;       /* 429 for the address of too many refused tokens. */
+    uint64_t throttled;       /* 429 for too many failed logins from an address. */
 };
 struct guard_counts guard_counts(const struct guard *guard);
 
-/* The keys that tokens are checked with, for metrics; all 0 without tokens. */
+/* State of the verification keys, for metrics. All 0 without tokens. */
 struct guard_keys {
     size_t n_usable;
     uint64_t age_ns; /* As jwks_source_age_ns(). */

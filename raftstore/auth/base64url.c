@@ -4,7 +4,7 @@
 
 static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/* The value of one character; -1: not of the alphabet. */
+/* Return the value of a base64url character, or -1 if it is invalid. */
 static int value_of(uint8_t c)
 {
     if (c >= 'A' && c <= 'Z')

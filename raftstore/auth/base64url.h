@@ -1,16 +1,14 @@
-/* base64url without padding (RFC 4648 section 5, as RFC 7515 uses it), strictly.
+/* Strict unpadded base64url encoding (RFC 4648 section 5, as used by RFC 7515).
  *
- * Strict: no padding, no white space, no other alphabet, no length that can't be, and the unused
- * bits of the last character are 0.  So each run of bytes has exactly one text. */
+ * The decoder rejects padding, white space, other alphabets, impossible lengths and nonzero
+ * trailing bits, so each byte string has exactly one encoding. */
 #ifndef HOLDFAST_AUTH_BASE64URL_H
 #define HOLDFAST_AUTH_BASE64URL_H
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/bytes.h"
 
-/* Decode and append to `out`.
- *
- * Return: 0; -EINVAL for anything that is not exactly base64url (`out` is as it was). */
+/* Decode `text` and append it to `out`. Return: 0; -EINVAL if invalid, leaving `out` unchanged. */
 int base64url_decode(struct bytes text, struct buf *out);
 
 /* Encode and append to `out`. */

@@ -1,4 +1,5 @@
-/* Strict JSON from outside: UTF-8, no repeated names, no NUL in strings, nothing behind it. */
+/* Strict parsing of untrusted JSON: requires UTF-8, and rejects duplicate keys, NUL and trailing
+ * data. */
 #ifndef HOLDFAST_AUTH_JSON_H
 #define HOLDFAST_AUTH_JSON_H
 
@@ -7,19 +8,15 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-/* Parse an object.
- *
- * All numbers in it are reals, as in JavaScript: an integer above 2^63 is no reason to refuse a text
- * that somebody else wrote, and that nobody reads it from.
- *
- * @error: where and what, if it is none; or NULL.
- * Return: owned by the caller; NULL: not such an object. */
+/* Parse a JSON object. All numbers become reals, so that an unused integer above 2^63 does not
+ * invalidate a third-party document.
+ * @error: receives the position and cause of a failure; may be NULL.
+ * Return: a value that the caller owns; NULL if the text is not a valid JSON object. */
 json_t *json_parse_object(struct bytes text, json_error_t *error);
 
-/* A string member.
- *
- * Return: false: it is there, but no string (then *ret is untouched); true: *ret is its text, which
- * lives as long as the object, or NULL if there is no such member. */
+/* Get an optional string field. *ret is NULL if the field is absent, and otherwise points into
+ * `object`.
+ * Return: false if the field is not a string; *ret is then unchanged. */
 bool json_get_text(const json_t *object, const char *name, const char **ret);
 
 #endif

@@ -3,13 +3,13 @@
 #include "raftstore/auth/json_place.h"
 #include "raftstore/auth/unicode.h"
 
-/* What is seen at the place of an error. */
+/* The context of a JSON syntax error. */
 struct sight {
-    const char *said; /* libjansson's words. */
+    const char *said; /* libjansson's error message. */
     enum json_error_code code;
-    const char *here; /* The text from the token on that was refused. */
-    size_t left;      /* Its bytes. */
-    char before;      /* The last character before it that is no white space; '\0': none. */
+    const char *here; /* The input, starting at the rejected token. */
+    size_t left;      /* Bytes remaining at `here`. */
+    char before;      /* The previous non-space character; '\0' = none. */
 };
 
 static bool begins(const struct sight *s, const char *word)
@@ -30,7 +30,7 @@ static bool is_letter(char c)
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_';
 }
 
-/* Within a string. */
+/* Return a hint for an error inside a string, or NULL. */
 static const char *explain_string(const struct sight *s)
 {
     if (strstr(s->said, "invalid escape") != NULL)
@@ -42,7 +42,7 @@ static const char *explain_string(const struct sight *s)
     return NULL;
 }
 
-/* A character that JSON has no use for. */
+/* Return a hint for a character that is not JSON syntax, or NULL. */
 static const char *explain_sign(const struct sight *s)
 {
     static const char *const quotes[] = {"\u201c", "\u201d", "\u201e", "\u2018", "\u2019", "\u201a",
@@ -66,7 +66,7 @@ static const char *explain_sign(const struct sight *s)
     return NULL;
 }
 
-/* Something that is fine elsewhere. */
+/* Return a hint for a misplaced token, or NULL. */
 static const char *explain_order(const struct sight *s)
 {
     if (s->before == ',' && (begins(s, "}") || begins(s, "]")))
@@ -97,7 +97,8 @@ static const char *explain(const struct sight *s)
     return why;
 }
 
-/* Where the refused token begins: libjansson tells its end, and itself if it is short. */
+/* Return the offset of the rejected token. libjansson reports its end, and quotes it if it is
+ * short. */
 static size_t find_token(struct bytes text, const json_error_t *e)
 {
     size_t at = e->position > 0 ? (size_t)e->position : 0;
@@ -127,7 +128,7 @@ void json_explain(struct bytes text, const json_error_t *error, struct buf *out)
         at--;
     s.before = at > 0 ? p[at - 1] : '\0';
     const char *why = explain(&s);
-    /* Without what stands there: it may be a secret, and the place says where to look. */
+    /* Omit the quoted input, which may be a secret. */
     const char *near = strstr(error->text, " near ");
     int n = near != NULL ? (int)(near - error->text) : (int)strlen(error->text);
     buf_printf(out, "%.*s%s%s", n, error->text, why != NULL ? ": " : "", why != NULL ? why : "");

@@ -1,4 +1,4 @@
-/* Why a text is no JSON, for whoever wrote it by hand: the place, and the likely cause with its remedy. */
+/* Explains a JSON syntax error in a hand-written file: its position, likely cause and remedy. */
 #ifndef HOLDFAST_AUTH_JSON_EXPLAIN_H
 #define HOLDFAST_AUTH_JSON_EXPLAIN_H
 
@@ -7,9 +7,8 @@
 
 #include <jansson.h>
 
-/* Append a sentence without its full stop: "line 3: column 5: not JSON: ...".  It repeats nothing of the text.
- *
- * @error: as json_parse_object() left it for this text. */
+/* Append a message such as "line 3: column 5: not JSON: ...". It never quotes the input.
+ * @error: the result of json_parse_object() for `text`. */
 void json_explain(struct bytes text, const json_error_t *error, struct buf *out);
 
 #endif

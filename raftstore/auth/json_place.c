@@ -1,7 +1,7 @@
 #include "raftstore/auth/json_place.h"
 
-/* The text was parsed by libjansson before, so that only its shape is looked at here; still nothing
- * reads behind its end. */
+/* A cursor in JSON that libjansson has already validated. It tracks only the structure, but still
+ * checks bounds. */
 struct json_reader {
     const char *p;
     const char *end;
@@ -12,7 +12,7 @@ static bool is_space(char c)
     return c == ' ' || c == '\t' || c == '\r' || c == '\n';
 }
 
-/* The next character that means something; '\0' at the end. */
+/* Skip white space and return the next character, or '\0' at the end. */
 static char peek(struct json_reader *r)
 {
     while (r->p < r->end && is_space(*r->p))
@@ -48,7 +48,7 @@ static void skip_nested(struct json_reader *r)
     } while (depth > 0);
 }
 
-/* Behind the value that begins here. */
+/* Advance past the value at the cursor. */
 static void skip_value(struct json_reader *r)
 {
     char c = peek(r);
@@ -62,7 +62,7 @@ static void skip_value(struct json_reader *r)
     }
 }
 
-/* To the step's value.  Return: false: it isn't there. */
+/* Advance to the value that `step` selects. Return: false if it does not exist. */
 static bool descend(struct json_reader *r, const struct json_step *step)
 {
     char c = peek(r);
@@ -97,7 +97,7 @@ struct json_place json_place_at(struct bytes text, size_t offset)
         if (p[i] == '\n')
             place = (struct json_place){place.line + 1, 1};
         else
-            place.column += (p[i] & 0xc0) != 0x80; /* Not within a character of UTF-8. */
+            place.column += (p[i] & 0xc0) != 0x80; /* Skip UTF-8 continuation bytes. */
     }
     return place;
 }

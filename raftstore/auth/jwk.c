@@ -10,13 +10,13 @@
 #define RSA_BITS_MIN 2048
 #define RSA_BITS_MAX 8192
 
-/* All that is ever taken (RFC 7518, 3.1; RFC 8037, 3.1; RFC 9864, 2.2).  GnuTLS checks RSASSA-PSS
- * by ordinary RSA keys, too, and wants a salt as long as the digest, as RFC 7518, 3.5 does. */
+/* The accepted algorithms (RFC 7518, 3.1; RFC 8037, 3.1; RFC 9864, 2.2). GnuTLS verifies RSASSA-PSS
+ * with ordinary RSA keys and requires a salt as long as the digest, as RFC 7518, 3.5 does. */
 static const struct algorithm {
     const char *name;
     enum jwk_kind kind;
     gnutls_sign_algorithm_t sign;
-    gnutls_digest_algorithm_t digest; /* GNUTLS_DIG_UNKNOWN: it takes the text itself. */
+    gnutls_digest_algorithm_t digest; /* GNUTLS_DIG_UNKNOWN = signs the unhashed text. */
 } algorithms[] = {
     {"RS256", JWK_RSA, GNUTLS_SIGN_RSA_SHA256, GNUTLS_DIG_SHA256},
     {"RS384", JWK_RSA, GNUTLS_SIGN_RSA_SHA384, GNUTLS_DIG_SHA384},
@@ -39,7 +39,7 @@ static const struct curve {
     const char *crv;
     enum jwk_kind kind;
     gnutls_ecc_curve_t curve;
-    size_t n_bytes; /* Of a coordinate; a signature has two such numbers. */
+    size_t n_bytes; /* Size of a coordinate; a signature is twice as long. */
 } curves[] = {
     {"EC", "P-256", JWK_P256, GNUTLS_ECC_CURVE_SECP256R1, 32},
     {"EC", "P-384", JWK_P384, GNUTLS_ECC_CURVE_SECP384R1, 48},
@@ -48,7 +48,7 @@ static const struct curve {
     {"OKP", "Ed448", JWK_ED448, GNUTLS_ECC_CURVE_ED448, 57},
 };
 
-/* Return: the algorithm of this name for keys of this kind; NULL: none. */
+/* Return the algorithm with this name and key type, or NULL. */
 static const struct algorithm *find_algorithm(const char *name, enum jwk_kind kind)
 {
     for (const struct algorithm *a = algorithms; a < algorithms + N_ALGORITHMS; a++)
@@ -64,7 +64,7 @@ static bool text_is(const char *text, const char *want)
     return text != NULL && strcmp(text, want) == 0;
 }
 
-/* A member's bytes.  Return: false: it is missing, or not base64url. */
+/* Decode a base64url field. Return: false if it is missing or invalid. */
 static bool get_octets(const json_t *object, const char *name, struct buf *out)
 {
     const json_t *value = json_object_get(object, name);
@@ -75,7 +75,8 @@ static bool get_octets(const json_t *object, const char *name, struct buf *out)
     return text.size > 0 && base64url_decode(text, out) == 0;
 }
 
-/* A member that is a number, without its leading zeros.  Return: false: no such number. */
+/* Decode a big-endian integer field and strip leading zeros. Return: false if it is missing or
+ * invalid. */
 static bool
 get_number(const json_t *object, const char *name, size_t n_bytes_max, struct buf *number)
 {
@@ -129,7 +130,8 @@ static const char *read_rsa(const json_t *object, struct jwk *key)
     return wrong;
 }
 
-/* RFC 7518, 6.2.1; RFC 8037, 2: an Edwards curve's x is no number, and there is no y. */
+/* Read an elliptic curve key (RFC 7518, 6.2.1). Edwards keys have a fixed-size x and no y (RFC
+ * 8037, 2). */
 static const char *read_point(const json_t *object, const struct curve *curve, struct jwk *key)
 {
     struct buf x = BUF_INIT;
@@ -155,7 +157,7 @@ static const char *read_point(const json_t *object, const struct curve *curve, s
     return wrong;
 }
 
-/* Is the key meant for checking signatures, by what it says itself? */
+/* Return NULL if "use" and "key_ops" allow verifying signatures, otherwise an error message. */
 static const char *check_use(const json_t *object)
 {
     const char *use = NULL;
@@ -249,12 +251,12 @@ bool jwk_signed_init(struct jwk_signed *s,
     if (a->digest != GNUTLS_DIG_UNKNOWN) {
         s->n_digest_bytes = gnutls_hash_get_len(a->digest);
         if (gnutls_hash_fast(a->digest, text.data, text.size, s->digest) < 0)
-            abort(); /* A library without SHA-2: nothing can be promised. */
+            abort(); /* GnuTLS lacks SHA-2. */
     }
     return true;
 }
 
-/* As GnuTLS wants it: r and s in DER. */
+/* Convert a raw ECDSA signature (r, s) to the DER form that GnuTLS expects. */
 static gnutls_datum_t encode_rs(struct bytes signature)
 {
     uint8_t *rs = (uint8_t *)(uintptr_t)signature.data;
@@ -262,7 +264,8 @@ static gnutls_datum_t encode_rs(struct bytes signature)
     gnutls_datum_t r = {rs, n};
     gnutls_datum_t s = {rs + n, n};
     gnutls_datum_t der = {0};
-    (void)gnutls_encode_rs_value(&der, &r, &s); /* If it fails, der is empty: no signature. */
+    /* On failure `der` stays empty and verification fails. */
+    (void)gnutls_encode_rs_value(&der, &r, &s);
     return der;
 }
 

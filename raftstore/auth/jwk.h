@@ -1,8 +1,8 @@
-/* A public key (JWK, RFC 7517) and the signatures that it may check.
+/* Parses a public JSON Web Key (RFC 7517) and verifies signatures with it.
  *
- * Pure.  What a key may do follows from the key alone, never from the token: an RSA key checks
- * RS256 to RS512 and PS256 to PS512, a key of a curve the one algorithm of that curve.  If it has
- * an "alg" itself, it checks only that.  There is no key that an HMAC could be checked with. */
+ * The key, never the token, determines the allowed algorithms: RS256 to RS512 and PS256 to PS512
+ * for RSA, and the curve's one algorithm otherwise. A key with an "alg" field allows only that
+ * algorithm. HMAC is not supported. Pure. */
 #ifndef HOLDFAST_AUTH_JWK_H
 #define HOLDFAST_AUTH_JWK_H
 
@@ -21,45 +21,41 @@ enum jwk_kind { JWK_RSA, JWK_P256, JWK_P384, JWK_P521, JWK_ED25519, JWK_ED448 };
 
 struct jwk {
     enum jwk_kind kind;
-    gnutls_sign_algorithm_t only; /* The only one that it checks; GNUTLS_SIGN_UNKNOWN = any. */
+    gnutls_sign_algorithm_t only; /* The only allowed algorithm; GNUTLS_SIGN_UNKNOWN = any. */
     char *kid;                    /* Owned; NULL = none. */
     gnutls_pubkey_t pubkey;       /* Owned. */
-    size_t n_signature_bytes;     /* The only length a signature of it can have. */
+    size_t n_signature_bytes;     /* Exact length of a valid signature. */
     uint8_t id[20];               /* SHA-1 of the key, to compare sets. */
 };
 
-/* Read a key.
- *
- * Taken, although RFC 7518 wants it otherwise, since it changes no number: base64url with padding,
- * numbers with leading zeros, coordinates without them.
- *
- * @ret: on success: the caller's, for jwk_deinit().
- * Return: NULL, or why the key can't be used, in words that stay valid for ever. */
+/* Parse a key. Tolerates harmless violations of RFC 7518: padded base64url, integers with leading
+ * zeros, and coordinates without them.
+ * @ret: set on success; free it with jwk_deinit().
+ * Return: NULL, or a static message that says why the key is unusable. */
 const char *jwk_read(const json_t *object, struct jwk *ret);
 void jwk_deinit(struct jwk *key);
 bool jwk_equal(const struct jwk *a, const struct jwk *b);
 
-/* A text that was signed in a certain way. */
+/* A signed text, prepared for verification against several keys. */
 struct jwk_signed {
-    const char *alg; /* Borrowed, as the text itself. */
+    const char *alg; /* Borrowed, like `text`. */
     struct bytes text;
-    struct bytes signature;  /* As JWS has it: of ECDSA r and s, side by side. */
-    uint8_t digest[64];      /* Of the text, computed once for all keys. */
-    unsigned n_digest_bytes; /* 0: the algorithm wants the text itself. */
+    struct bytes signature;  /* JWS format; for ECDSA, r followed by s. */
+    uint8_t digest[64];      /* Digest of `text`, computed once for all keys. */
+    unsigned n_digest_bytes; /* 0 = the algorithm signs the unhashed text. */
 };
 
-/* Prepare for jwk_verify().
- *
- * @alg: "alg" of the text's header.
- * Return: false: it is none of JWK_ALGORITHMS, nor "EdDSA", which stands for the last two. */
+/* Prepare a signed text for jwk_verify().
+ * @alg: the "alg" header.
+ * Return: false unless `alg` is in JWK_ALGORITHMS or is "EdDSA" (Ed25519 or Ed448). */
 bool jwk_signed_init(struct jwk_signed *s,
                      const char *alg,
                      struct bytes text,
                      struct bytes signature);
 
-bool jwk_checks(const struct jwk *key, const char *alg); /* Is the algorithm one of the key's? */
+bool jwk_checks(const struct jwk *key, const char *alg); /* True if the key allows the algorithm. */
 
-/* Is it this key's signature?  Return: also false if the algorithm is none of the key's. */
+/* Return true if the key allows the algorithm and the signature is valid. */
 bool jwk_verify(const struct jwk *key, const struct jwk_signed *s);
 
 #endif

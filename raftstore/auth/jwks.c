@@ -16,7 +16,7 @@ struct jwks {
     size_t n_skipped;
 };
 
-/* @place: of the key in the set, from 1. */
+/* Add a key to the usable or the skipped list. `place` is its 1-based position in the document. */
 static void add_key(struct jwks *keys, const json_t *object, size_t place)
 {
     const char *wrong = jwk_read(object, &keys->keys[keys->n_keys]);
@@ -37,7 +37,7 @@ static void add_key(struct jwks *keys, const json_t *object, size_t place)
 
 static const char *parse_keys(struct jwks *keys, const json_t *array)
 {
-    /* Of RSA "d" to "qi" and "oth", of EC and OKP "d": each of them breaks the key. */
+    /* Private parameters of RSA, EC and OKP keys. Any one of them compromises the key. */
     static const char *const private_names[] = {"d", "p", "q", "dp", "dq", "qi", "oth"};
     size_t i;
     const json_t *jwk;

@@ -12,11 +12,11 @@
 #include <string.h>
 #include <strings.h>
 
-#define TOKEN_BYTES_MAX 65536 /* Far above what fits into a request's head. */
+#define TOKEN_BYTES_MAX 65536 /* Far more than fits in HTTP headers. */
 
 struct transfer {
     struct buf *document;
-    size_t start; /* document->size when it began. */
+    size_t start; /* document->size before the transfer. */
     bool too_long;
     const atomic_bool *cancel;
 };
@@ -37,7 +37,7 @@ bool jwks_location_is_https(const char *location)
     return strncasecmp(location, "https:", 6) == 0;
 }
 
-/* Is the URL's host this machine? */
+/* Return true if the URL's host is a loopback address. */
 static bool host_is_loopback(CURLU *url)
 {
     char *host = NULL;
@@ -56,7 +56,7 @@ static bool has_user(CURLU *url)
     return has;
 }
 
-/* Return: to be freed; NULL: no URL. */
+/* Return: a handle for curl_url_cleanup(); NULL if the URL is invalid. */
 static CURLU *parse_url(const char *text)
 {
     CURLU *url = curl_url();
@@ -103,7 +103,7 @@ int jwks_place_check(const struct jwks_place *place, const char **ret_message)
     return -EINVAL;
 }
 
-/* Append, up to JWKS_BYTES_MAX.  Return: false: it does not fit. */
+/* Append to the document. Return: false if it would exceed JWKS_BYTES_MAX. */
 static bool append(struct transfer *t, const void *data, size_t size)
 {
     t->too_long = size > JWKS_BYTES_MAX - (t->document->size - t->start);
@@ -120,14 +120,14 @@ static size_t on_data(char *data, size_t size, size_t count, void *arg)
 static int on_progress(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
 {
     const struct transfer *t = arg;
-    (void)a, (void)b, (void)c, (void)d; /* Nobody watches it. */
+    (void)a, (void)b, (void)c, (void)d; /* Only cancellation matters. */
     return t->cancel != NULL && atomic_load(t->cancel) ? 1 : 0;
 }
 
 static void set_up(CURL *curl, struct transfer *t, const struct jwks_place *place, uint64_t ms)
 {
     char agent[VERSION_AGENT_BYTES];
-    CURLU *url = parse_url(place->location); /* It is one, as jwks_place_check() said. */
+    CURLU *url = parse_url(place->location); /* Validated by jwks_place_check(). */
     curl_easy_setopt(curl, CURLOPT_URL, place->location);
     curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
     curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 0L);
@@ -139,15 +139,14 @@ static void set_up(CURL *curl, struct transfer *t, const struct jwks_place *plac
         curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
     }
     if (host_is_loopback(url))
-        curl_easy_setopt(curl, CURLOPT_PROXY, ""); /* A proxy elsewhere has another loopback. */
+        curl_easy_setopt(curl, CURLOPT_PROXY, ""); /* A proxy would reach its own loopback. */
     curl_url_cleanup(url);
     curl_easy_setopt(curl, CURLOPT_USERAGENT, version_agent("holdfast", agent));
-    /* Some send it packed whatever they are asked for; on_data() bounds what comes out. */
+    /* Some servers always compress. on_data() limits the decompressed size. */
     curl_easy_setopt(curl, CURLOPT_ACCEPT_ENCODING, "gzip");
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
 #if LIBCURL_VERSION_NUM >= 0x075700
-    curl_easy_setopt(curl, CURLOPT_QUICK_EXIT,
-                     1L); /* Its thread may be with a silent name server. */
+    curl_easy_setopt(curl, CURLOPT_QUICK_EXIT, 1L); /* Do not wait for a stalled DNS thread. */
 #endif
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, ms < INT32_MAX ? (long)ms : INT32_MAX);
     curl_easy_setopt(curl, CURLOPT_MAXFILESIZE, (long)JWKS_BYTES_MAX);
@@ -160,7 +159,7 @@ static void set_up(CURL *curl, struct transfer *t, const struct jwks_place *plac
 
 /* ---- Bearer token ---------------------------------------------------------------------- */
 
-/* Read the token of a file that is one line.  Return: false: *sentence says why not. */
+/* Read a bearer token from a one-line file. Return: false, with an error appended to `message`. */
 static bool read_token(const char *path, struct buf *ret_token, struct buf *sentence)
 {
     const char *wrong = NULL;
@@ -173,7 +172,7 @@ static bool read_token(const char *path, struct buf *ret_token, struct buf *sent
         ret_token->size--;
     if (wrong == NULL && ret_token->size == 0)
         wrong = "it is empty";
-    /* Nothing may end the header's line. */
+    /* Prevent header injection. */
     for (size_t i = 0; wrong == NULL && i < ret_token->size; i++)
         if (ret_token->data[i] <= ' ' || ret_token->data[i] >= 0x7f)
             wrong = "a token is one line without spaces";
@@ -196,7 +195,7 @@ int jwks_token_check(const char *path, char **ret_message)
 
 /* ---- Fetching -------------------------------------------------------------------------- */
 
-/* What a status other than 200 means for whoever set the gateway up. */
+/* Append an error message for an HTTP status other than 200. */
 static void
 explain_status(CURL *curl, const struct jwks_place *place, long status, struct buf *sentence)
 {
@@ -249,7 +248,7 @@ static int fetch_url(struct transfer *t,
         buf_printf(sentence, "the document is longer than 256 KiB");
         result = -EFBIG;
     } else if (code != CURLE_OK) {
-        /* Its words may quote a proxy's URL, with the password. */
+        /* libcurl's message may quote a proxy URL with its password. */
         bool quiet = words[0] == '\0' || strchr(words, '@') != NULL;
         buf_printf(sentence, "%s", quiet ? curl_easy_strerror(code) : words);
         result = -EIO;

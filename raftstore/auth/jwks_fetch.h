@@ -1,12 +1,11 @@
-/* Read a key set's document from where it lives: a file, or a URL by libcurl.
+/* Fetches a JWKS document from a file, or from a URL with libcurl.
  *
- * Blocks: for a worker thread, or before the loop runs.  Any thread.
+ * Blocking and thread-safe: call it from a worker thread or before the loop runs.
  *
- * A URL must be https; http is taken for loopback addresses only, since whoever can change the
- * document on its way makes the keys.  Certificates are always checked.  Redirects are not followed,
- * so a credential goes to the named server and nowhere else.  The document is bounded by
- * JWKS_BYTES_MAX while it is read.  Proxies are those of libcurl's environment variables; loopback
- * needs none. */
+ * URLs must use https, except on loopback, because an attacker who can alter the document chooses
+ * the keys. Certificates are always verified. Redirects are not followed, so credentials go only to
+ * the configured server. The document is limited to JWKS_BYTES_MAX. libcurl's proxy environment
+ * variables apply, except for loopback. */
 #ifndef HOLDFAST_AUTH_JWKS_FETCH_H
 #define HOLDFAST_AUTH_JWKS_FETCH_H
 
@@ -17,49 +16,44 @@
 #include <stdint.h>
 
 struct jwks_place {
-    const char *location;   /* File or URL; user and password in it are sent to the server. */
-    const char *ca_file;    /* For a URL: PEM certificates to trust; NULL = the system's. */
-    const char *token_file; /* For a URL: has the bearer token that the server wants; read for each
-                               fetch, since others renew it.  NULL = none. */
+    const char *location; /* File or URL. Credentials in a URL are sent to the server. */
+    const char *ca_file;  /* PEM CA certificates for a URL; NULL = system CAs. */
+    /* File with a bearer token for the URL, reread for each fetch because it may be rotated. NULL =
+     * none. */
+    const char *token_file;
 };
 
-/* Why there is no document. */
+/* The cause of a failed fetch. */
 struct jwks_failure {
-    char *sentence;         /* Owned by the caller; has no secrets of the URL. */
-    uint64_t retry_after_s; /* So long the server wants to be left alone; 0 = it did not say. */
+    char *sentence;         /* Owned by the caller; contains no URL credentials. */
+    uint64_t retry_after_s; /* The server's Retry-After; 0 = none. */
 };
 
-/* Does it look like a URL ("https://", "http://")?  Else it is a file's name. */
+/* Return true if the location is a URL rather than a file name. */
 bool jwks_location_is_url(const char *location);
 
 bool jwks_location_is_https(const char *location);
 
-/* Can keys be fetched from there at all?
- *
- * Return: 0; -EINVAL: *ret_message (valid for ever) says what is wrong with it. */
+/* Validate a key location without fetching it.
+ * Return: 0; -EINVAL with a static error message in *ret_message. */
 int jwks_place_check(const struct jwks_place *place, const char **ret_message);
 
-/* Is there a token in a file that jwks_place.token_file may name?
- *
- * Return: 0; -EINVAL: *ret_message (the caller's) says why not. */
+/* Check that a file is valid as jwks_place.token_file.
+ * Return: 0; -EINVAL with an error message in *ret_message, which the caller frees. */
 int jwks_token_check(const char *path, char **ret_message);
 
-/* Fetch the document.
- *
- * @timeout_ms:   for all of it.
- * @cancel:       may be set by another thread to end the call early (within about a second); or
- * NULL.
- * @ret_document: appended.
- * @ret_failure:  set on failure.
- *
- * Return: 0; -EINVAL as jwks_place_check(); -EFBIG; -EIO for everything else. */
+/* Fetch the document and append it to `ret_document`.
+ * @timeout_ms: for the whole transfer.
+ * @cancel: another thread may set it to abort within about a second; may be NULL.
+ * @ret_failure: set on failure.
+ * Return: 0; -EINVAL as jwks_place_check(); -EFBIG; -EIO for any other error. */
 int jwks_fetch(const struct jwks_place *place,
                uint64_t timeout_ms,
                const atomic_bool *cancel,
                struct buf *ret_document,
                struct jwks_failure *ret_failure);
 
-/* Set up libcurl, before threads use it; more than once does no harm.  (jwks_source_open() does.)
+/* Initialize libcurl before threads use it. May be called repeatedly; jwks_source_open() calls it.
  */
 void jwks_fetch_init(void);
 

@@ -9,19 +9,18 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* Of one call. */
+/* State of one jwks_read() call. */
 struct keys_reading {
     const struct jwks_place *place;
     const char *issuer;
     uint64_t timeout_ms;
     const atomic_bool *cancel;
     struct buf document;
-    char
-        *named; /* Where a configuration says that the keys are, without secrets; NULL = no such. */
+    char *named; /* The discovered key URL, with secrets redacted; or NULL. */
     struct jwks_failure failure;
 };
 
-/* @sentence: owned from now on. */
+/* Record a failure and take ownership of `message`. */
 static bool fail(struct keys_reading *r, char *sentence)
 {
     r->failure = (struct jwks_failure){.sentence = sentence};
@@ -37,8 +36,8 @@ static bool fetch(struct keys_reading *r, const struct jwks_place *place)
     return wrong == NULL || fail(r, xstrdup(wrong));
 }
 
-/* If it is the issuer's configuration, fetch the keys that it names.  No credential goes there: it may
- * be another server. */
+/* If the document is an OpenID configuration, fetch its jwks_uri. No credentials are sent, because
+ * that may be another server. */
 static bool follow_configuration(struct keys_reading *r)
 {
     char *url = NULL;
@@ -50,7 +49,7 @@ static bool follow_configuration(struct keys_reading *r)
     if (result < 0)
         return fail(r, sentence);
     const struct jwks_place place = {.location = url, .ca_file = r->place->ca_file};
-    /* A server names no file here, and none that speaks TLS one that does not. */
+    /* A server must not redirect to a local file, or from https to http. */
     bool secure = jwks_location_is_https(url) ||
                   (jwks_location_is_url(url) && !jwks_location_is_https(r->place->location));
     r->named = url_without_secrets(url);
@@ -59,7 +58,7 @@ static bool follow_configuration(struct keys_reading *r)
     return good;
 }
 
-/* @wrong: what jwks_parse() says, which knows no places.  Return: owned by the caller. */
+/* Return an allocated error message: the position of a JSON syntax error, or else `wrong`. */
 static char *explain(struct bytes document, const char *wrong)
 {
     struct buf sentence = BUF_INIT;

@@ -1,19 +1,17 @@
-/* Read the keys from their place, or from where the issuer's configuration says that they are.
+/* Loads a key set from a file or URL, following OpenID Connect discovery if needed.
  *
- * Blocks: for a worker thread, or before the loop runs.  Any thread. */
+ * Blocking and thread-safe: call it from a worker thread or before the loop runs. */
 #ifndef HOLDFAST_AUTH_JWKS_READ_H
 #define HOLDFAST_AUTH_JWKS_READ_H
 
 #include "raftstore/auth/jwks.h"
 #include "raftstore/auth/jwks_fetch.h"
 
-/* Fetch and parse.
- *
- * @issuer:     a URL may have this issuer's configuration (openid.h); NULL = it has the keys.
+/* Fetch and parse a key set.
+ * @issuer: if set, the URL may serve this issuer's OpenID configuration instead of keys.
  * @timeout_ms: for each of up to two documents.
- * @cancel:     as in jwks_fetch().
- *
- * Return: the caller's; NULL: *ret_failure says why. */
+ * @cancel: as in jwks_fetch().
+ * Return: a set that the caller owns; NULL with *ret_failure set. */
 struct jwks *jwks_read(const struct jwks_place *place,
                        const char *issuer,
                        uint64_t timeout_ms,

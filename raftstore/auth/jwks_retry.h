@@ -1,4 +1,4 @@
-/* When to ask a key server again that has no keys for us.  Pure. */
+/* Computes the backoff after a key server fails to provide usable keys. Pure. */
 #ifndef HOLDFAST_AUTH_JWKS_RETRY_H
 #define HOLDFAST_AUTH_JWKS_RETRY_H
 
@@ -7,20 +7,19 @@
 #include <stdbool.h>
 
 #define JWKS_BACKOFF_MAX_MS    60000
-#define JWKS_BACKOFF_EMPTY_MS  20000 /* The same without any keys: everybody waits for the server. */
-#define JWKS_RETRY_AFTER_MAX_S 3600  /* The last keys live for a day: it is asked often enough. */
+#define JWKS_BACKOFF_EMPTY_MS  20000 /* Maximum without any keys, when all tokens fail. */
+#define JWKS_RETRY_AFTER_MAX_S 3600  /* Well below the one-day lifetime of cached keys. */
 #define JWKS_JITTER_MAX_MS     60000
 
-/* How long to leave it alone.
+/* Return the delay in milliseconds before the next fetch.
  *
- * It doubles with each failure, from first_ms to a maximum.  What the server asks for by Retry-After
- * is kept, up to JWKS_RETRY_AFTER_MAX_S.  Up to half of it is added at random, so that gateways which
- * failed together don't come back together, and never too early.
+ * The delay doubles with each failure, from first_ms to a maximum. Retry-After is honored up to
+ * JWKS_RETRY_AFTER_MAX_S. Up to 50% jitter is added, never subtracted, to spread out gateways that
+ * failed together.
  *
- * @n_failures:    in a row, from 1.
- * @has_keys:      are there keys to go on with?
- * @retry_after_s: 0 = the server did not say.
- * Return: in ms. */
+ * @n_failures: consecutive failures, at least 1.
+ * @has_keys: cached keys are still usable.
+ * @retry_after_s: the server's Retry-After; 0 = none. */
 uint64_t jwks_retry_ms(uint64_t first_ms,
                        unsigned n_failures,
                        bool has_keys,

@@ -10,38 +10,39 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define EXPLAINED_MAX 3 /* Keys; the log has the others. */
+#define EXPLAINED_MAX 3 /* Skipped keys listed in a message; the log has all. */
 
 LIST_HEAD(waiters, jwks_waiter);
 
 struct jwks_source {
     uv_loop_t *loop;
-    struct jwks_source_config config; /* With the defaults put in; texts owned. */
-    char *shown;                      /* The location as others may see it; owned. */
+    struct jwks_source_config config; /* With defaults applied; strings are owned. */
+    char *shown;                      /* The location with secrets redacted; owned. */
     bool is_url;
     struct jwks *keys; /* NULL = none yet. */
     uint64_t generation;
-    uint64_t confirmed_ns; /* When the last good fetch began (monotonic); before one: the first. */
-    uint64_t asked_ns;     /* When a token last made us fetch; */
-    bool asked;            /* if one ever did. */
-    unsigned n_failures;   /* Fetches in a row that brought no key for us. */
-    char *why;             /* Why the last fetch failed; owned; NULL = it did not. */
-    struct random random;  /* For jitter. */
+    /* Monotonic start time of the last successful fetch, or of the first attempt. */
+    uint64_t confirmed_ns;
+    uint64_t asked_ns;    /* Last fetch triggered by an unknown key. */
+    bool asked;           /* requested_ns is valid. */
+    unsigned n_failures;  /* Consecutive fetches without a usable key. */
+    char *why;            /* Error of the last fetch; owned; NULL = success. */
+    struct random random; /* For jitter. */
     struct waiters waiters;
     uv_timer_t timer; /* The next fetch. */
-    uint64_t next_ns; /* When that is. */
+    uint64_t next_ns; /* When `timer` fires. */
     uv_work_t work;
-    bool fetches; /* `work` is under way: fields below are the worker's. */
-    bool again;   /* Another fetch was asked for meanwhile. */
+    bool fetches; /* `work` is running and owns the fetch state below. */
+    bool again;   /* Another fetch was requested meanwhile. */
     bool closing;
     bool timer_closed;
     void (*closed)(void *arg);
     void *closed_arg;
-    /* Of a fetch. */
+    /* State of the current fetch. */
     uint64_t began_ns;
     atomic_bool cancel;
-    struct jwks *fetched;        /* NULL = it failed, and: */
-    struct jwks_failure failure; /* why. */
+    struct jwks *fetched;        /* NULL if the fetch failed. */
+    struct jwks_failure failure; /* Set if the fetch failed. */
 };
 
 static uint64_t now_ns(const struct jwks_source *s)
@@ -49,7 +50,7 @@ static uint64_t now_ns(const struct jwks_source *s)
     return clock_mono_ns(s->config.clock);
 }
 
-/* On the pool's thread, or before the loop runs. */
+/* Runs in the thread pool, or before the loop starts. */
 static void fetch(struct jwks_source *s)
 {
     s->fetched = jwks_read(&s->config.place, s->config.issuer, s->config.timeout_ms, &s->cancel,
@@ -63,8 +64,8 @@ static void on_timer(uv_timer_t *timer)
     begin_fetch(timer->data);
 }
 
-/* Keys that can be used are looked after at leisure; without them it is soon tried again, but a
- * server is not pressed. */
+/* Schedule the next fetch: after refresh_ms if the keys are usable, otherwise sooner, with backoff
+ * for a URL. */
 static void arm(struct jwks_source *s, bool usable, uint64_t retry_after_s)
 {
     uint64_t ms = s->config.refresh_ms;
@@ -141,7 +142,7 @@ static void take_failure(struct jwks_source *s)
     s->why = s->failure.sentence;
     s->failure.sentence = NULL;
     arm(s, false, s->failure.retry_after_s);
-    /* A damaged file is read again each second. */
+    /* An invalid file is reread every second, so log only a changed error. */
     if (s->is_url || before == NULL || strcmp(before, s->why) != 0)
         LOG_WARN("keys could not be refreshed", "from=%s why=%s keys=%s next_try_s=%llu",
                  log_quote(bytes_str(s->shown)), log_quote(bytes_str(s->why)),
@@ -150,7 +151,7 @@ static void take_failure(struct jwks_source *s)
     free(before);
 }
 
-/* Take over what a fetch brought. */
+/* Apply the result of a fetch. */
 static void take(struct jwks_source *s)
 {
     if (s->fetched == NULL) {
@@ -191,8 +192,8 @@ static void finish_close(struct jwks_source *s)
     closed(arg);
 }
 
-/* Only those who wait now, first come first served: one who asks again in its answer belongs to the
- * next fetch. */
+/* Call the current waiters in FIFO order. A waiter that is added by a callback waits for the next
+ * fetch. */
 static void wake(struct jwks_source *s)
 {
     struct waiters now = LIST_HEAD_INITIALIZER(now);
@@ -211,7 +212,7 @@ static void wake(struct jwks_source *s)
 static void on_worked(uv_work_t *work, int status)
 {
     struct jwks_source *s = work->data;
-    (void)status; /* Never cancelled by uv_cancel(). */
+    (void)status; /* The work is never canceled. */
     s->fetches = false;
     if (s->closing) {
         finish_close(s);
@@ -233,7 +234,7 @@ static void begin_fetch(struct jwks_source *s)
     (void)uv_timer_stop(&s->timer); /* Never fails. */
     s->work.data = s;
     int result = uv_queue_work(s->loop, &s->work, on_work, on_worked);
-    assert(result == 0); /* It has no other failure than a missing function. */
+    assert(result == 0); /* Fails only for a NULL callback. */
 }
 
 static char *copy(const char *text)
@@ -317,7 +318,7 @@ uint64_t jwks_source_age_ns(const struct jwks_source *source)
     return now_ns(source) - source->confirmed_ns;
 }
 
-/* Can't the last set be trusted any more? */
+/* Return true if the cached key set is too old to trust. */
 static bool is_stale(const struct jwks_source *s)
 {
     return jwks_source_age_ns(s) / NS_PER_MS > s->config.stale_max_ms;
@@ -365,7 +366,7 @@ bool jwks_source_may_refetch(const struct jwks_source *source)
 {
     uint64_t interval_ns = source->config.refetch_min_ms * NS_PER_MS;
     bool due = !source->asked || now_ns(source) - source->asked_ns >= interval_ns;
-    if (source->n_failures > 0) /* Tokens don't get around what the server asked for. */
+    if (source->n_failures > 0) /* Unknown keys must not bypass the backoff. */
         due = now_ns(source) >= source->next_ns;
     return !source->closing && (source->fetches || due);
 }

@@ -8,10 +8,10 @@
 #include <strings.h>
 
 struct parts {
-    struct bytes signed_text; /* "header.payload" as it came. */
-    struct bytes header;      /* Borrowed: encoded. */
-    struct bytes payload;     /* Likewise. */
-    struct bytes signature;   /* Likewise. */
+    struct bytes signed_text; /* "header.payload" as received. */
+    struct bytes header;      /* Borrowed; base64url. */
+    struct bytes payload;     /* Borrowed; base64url. */
+    struct bytes signature;   /* Borrowed; base64url. */
 };
 
 static const char *split(struct bytes text, struct parts *ret)
@@ -38,18 +38,18 @@ static const char *split(struct bytes text, struct parts *ret)
     return NULL;
 }
 
-/* Is a content type that of a token (RFC 7519, 5.2; "application/" may be left out)? */
+/* Return true if "cty" denotes a nested JWT (RFC 7519, 5.2). "application/" is optional. */
 static bool is_token_type(const json_t *cty)
 {
     const char *text = json_string_value(cty);
     if (text == NULL)
-        return true; /* Whatever that is. */
+        return true; /* Reject a "cty" that is not a string. */
     if (strncasecmp(text, "application/", 12) == 0)
         text += 12;
     return strcasecmp(text, "JWT") == 0;
 }
 
-/* What a header may not have: see the head of jws.h. */
+/* Return an error message if the header uses an unsupported feature, otherwise NULL. */
 static const char *check_refused(const json_t *header)
 {
     const json_t *cty = json_object_get(header, "cty");

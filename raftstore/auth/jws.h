@@ -1,10 +1,9 @@
-/* Signed texts: JWS in compact form (RFC 7515), checked against a set of keys.
+/* Verifies a JSON Web Signature in compact form (RFC 7515) against a key set.
  *
- * Pure.  Refused, whatever the keys say: anything but three parts of strict base64url; more than
- * JWS_BYTES_MAX; a header that is no JSON object or repeats a name; any "alg" but those of jwk.h
- * ("none" and HMAC first of all); headers that ask for extensions ("crit", "b64", "zip") or tell of
- * another token inside ("cty").  All other headers are ignored, as RFC 7515 allows: those that bring
- * or point to a key ("jwk", "jku", "x5c", "x5u") have no effect. */
+ * Always rejected: input that is not three strict base64url parts or exceeds JWS_BYTES_MAX; a
+ * header that is not a JSON object or has duplicate keys; algorithms not in jwk.h, notably "none"
+ * and HMAC; extensions ("crit", "b64", "zip"); and nested tokens ("cty"). Other header fields are
+ * ignored, including those that supply a key ("jwk", "jku", "x5c", "x5u"). Pure. */
 #ifndef HOLDFAST_AUTH_JWS_H
 #define HOLDFAST_AUTH_JWS_H
 
@@ -12,24 +11,22 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/bytes.h"
 
-/* Providers send up to 12 kB (Entra ID, with 200 groups); a gateway takes heads of 24 kB. */
+/* Providers issue tokens of up to 12 kB (Entra ID with 200 groups). The gateway accepts 24 kB of
+ * headers. */
 #define JWS_BYTES_MAX 20480
 #define JWS_TOO_LONG  "the token is longer than 20 KiB: let it name fewer groups or roles"
 
 enum jws_result {
-    JWS_INVALID = 1, /* Malformed, refused, or the signature is wrong. */
+    JWS_INVALID = 1, /* Malformed, unsupported, or a bad signature. */
     JWS_NO_KEY = 2,  /* Well-formed, but the set has no key of this id and algorithm. */
 };
 
-/* Check a signed text.
- *
- * @text:        at most JWS_BYTES_MAX bytes, no white space.
- * @ret_payload: on 0: the signed bytes are appended (not necessarily JSON).
- * @ret_typ:     on 0: the header's "typ", owned by the caller, or NULL if there is none.
- * @ret_reason:  on a positive result: why, in words that stay valid for ever and are fit for a
- *               client ("the signature does not match").
- *
- * Return: 0, or an enum jws_result (then nothing but *ret_reason is set). */
+/* Verify a JWS.
+ * @text: at most JWS_BYTES_MAX bytes, without white space.
+ * @ret_payload: on success, the payload is appended. It need not be JSON.
+ * @ret_typ: on success, the "typ" header (the caller frees it) or NULL.
+ * @ret_reason: on failure, a static error message that is safe to show to a client.
+ * Return: 0, or an enum jws_result, in which case only *ret_reason is set. */
 int jws_verify(const struct jwks *keys,
                struct bytes text,
                struct buf *ret_payload,

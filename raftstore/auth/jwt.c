@@ -7,10 +7,11 @@
 #include <stdlib.h>
 #include <strings.h>
 
-/* Beyond this no double is exact, and no date makes sense. */
+/* The largest integer that a double represents exactly (2^53 - 1). */
 #define DATE_S_MAX 9007199254740991.0
 
-/* "typ" (RFC 9068, 2.1 and 4; RFC 7515, 4.1.9: "application/" may be left out, case is ignored). */
+/* Check the "typ" header (RFC 9068, 2.1 and 4). Case and "application/" are ignored (RFC 7515,
+ * 4.1.9). */
 static const char *check_typ(const char *typ, bool strict)
 {
     if (typ == NULL)
@@ -19,11 +20,11 @@ static const char *check_typ(const char *typ, bool strict)
         typ += 12;
     if (strcasecmp(typ, "at+jwt") == 0 ||
         (!strict && (strcasecmp(typ, "JWT") == 0 || strcasecmp(typ, "JOSE") == 0)))
-        return NULL; /* JOSE says nothing (RFC 7515, 4.1.9), and some servers do. */
+        return NULL; /* Some servers send the generic type JOSE. */
     return "not an access token, by its type";
 }
 
-/* A NumericDate.  Return: false: it is there but none. */
+/* Read an optional NumericDate claim. Return: false if it is present but invalid. */
 static bool get_date(const json_t *claims, const char *name, bool *ret_given, int64_t *ret_s)
 {
     const json_t *value = json_object_get(claims, name);
@@ -63,8 +64,8 @@ static bool is_for(const json_t *aud, const char *const *audiences)
     return is;
 }
 
-/* For whom the token is.  Where Cognito leaves that out, its documentation wants the client checked,
- * and the same "token_use". */
+/* Return the audience claim. Cognito access tokens have none; AWS documents checking "client_id"
+ * and "token_use" instead. */
 static const json_t *find_audience(const json_t *claims)
 {
     const json_t *aud = json_object_get(claims, "aud");
@@ -74,7 +75,7 @@ static const json_t *find_audience(const json_t *claims)
     return aud;
 }
 
-/* Are they the same but for a slash at the end of one of them? */
+/* Return true if the strings differ only in a trailing slash. */
 static bool is_near(const char *a, const char *b)
 {
     size_t n = strlen(a) < strlen(b) ? strlen(a) : strlen(b);

@@ -6,9 +6,9 @@
 
 /* ---- Lists ----------------------------------------------------------------------------- */
 
-/* Names that are being read, each with a 0 behind it. */
+/* Collects names as consecutive NUL-terminated strings. */
 struct name_reader {
-    bool words; /* A text has several of them, with spaces between (RFC 6749, 3.3). */
+    bool words; /* Split strings at spaces (RFC 6749, 3.3). */
     struct buf texts;
     size_t n;
 };
@@ -34,10 +34,9 @@ static void add_text(struct name_reader *r, const char *text)
     }
 }
 
-/* Roles as Zitadel writes them: {ROLE: {ORGANIZATION: DOMAIN, ...}, ...}.  No other object is taken:
- * {"roles": [...]} is one that a path should have led into.
- *
- * Return: false: something else. */
+/* Add roles in Zitadel's format: {ROLE: {ORGANIZATION: DOMAIN, ...}, ...}.
+ * Return: false for any other object, such as {"roles": [...]}, which indicates an incomplete claim
+ * path. */
 static bool add_members(struct name_reader *r, const json_t *object)
 {
     const char *name;
@@ -67,7 +66,7 @@ static bool add_one(struct name_reader *r, const json_t *value)
     return json_is_string(value);
 }
 
-/* Return: false: these are no names. */
+/* Add one value or an array of values. Return: false if a value is not a name. */
 static bool add_all(struct name_reader *r, const json_t *value)
 {
     if (!json_is_array(value))
@@ -106,7 +105,8 @@ void jwt_names_deinit(struct jwt_names *names)
 
 /* ---- Roles ----------------------------------------------------------------------------- */
 
-/* One step of a JSON pointer (RFC 6901): "~1" is '/', "~0" is '~'.  Return: what is behind it. */
+/* Decode one JSON pointer step (RFC 6901): "~1" is '/', "~0" is '~'. Return: the rest of the
+ * pointer. */
 static const char *pointer_step(const char *text, struct buf *name)
 {
     for (; *text != '\0' && *text != '/'; text++) {
@@ -125,7 +125,7 @@ static const char *dotted_step(const char *text, struct buf *name)
     return text + size;
 }
 
-/* Is there a member NAME:src1, say?  Entra ID's documentation names the claim so. */
+/* Return true if the object has a field like NAME:src1, Entra ID's form of a distributed claim. */
 static bool has_link(const json_t *object, const char *name)
 {
     const char *key;
@@ -139,10 +139,11 @@ static bool has_link(const json_t *object, const char *name)
     return false;
 }
 
-/* Does an object say that a member of it, or a part of that, is to be had elsewhere?
+/* Return true if the token omits all or part of a claim and refers to an external source.
  *
- * Distributed claims (OpenID Connect Core, 5.6.2), and what Entra ID sends to members of more than
- * 200 groups.  It can be told to put groups into "roles", so these are not known then, either. */
+ * This covers distributed claims (OpenID Connect Core, 5.6.2) and Entra ID's overage indicator for
+ * more than 200 groups. Entra ID can emit groups as "roles", so an overage also affects missing
+ * roles. */
 static bool is_elsewhere(const json_t *object, const char *name)
 {
     const json_t *value = json_object_get(object, name);
@@ -157,8 +158,8 @@ static bool is_elsewhere(const json_t *object, const char *name)
     return strcmp(name, "groups") == 0 && hasgroups != NULL && !json_is_false(hasgroups);
 }
 
-/* @ret_elsewhere: set if the token says that it leaves the value out.
- * Return: the value a claim's path leads to; NULL: none. */
+/* Return the claim at `path`, or NULL.
+ * @ret_elsewhere: set if the token refers to an external source for the claim. */
 static const json_t *find_claim(const json_t *claims, const char *path, bool *ret_elsewhere)
 {
     const json_t *value = json_object_get(claims, path);

@@ -1,21 +1,17 @@
-/* What an authorization server says about itself (OpenID Connect Discovery 1.0; RFC 8414 has the same
- * members): where its keys are.  Pure. */
+/* Finds an issuer's key URL through OpenID Connect Discovery 1.0 or RFC 8414 metadata. Pure. */
 #ifndef HOLDFAST_AUTH_OPENID_H
 #define HOLDFAST_AUTH_OPENID_H
 
 #include "raftstore/base/bytes.h"
 
-/* The URL of an issuer's configuration.
- *
- * Return: to be freed; NULL: the issuer is no URL. */
+/* Return the discovery URL of an issuer, which the caller frees; NULL if the issuer is not a URL.
+ */
 char *openid_configuration_url(const char *issuer);
 
-/* Find the URL of the keys.
- *
- * @issuer: the document must be about it, letter for letter: whoever can make one server describe
- *          itself as another would bring his own keys.
- * Return: 0, *ret_url is to be freed; -ENOENT: the document is no such configuration; -EINVAL: it
- *         is a wrong one: *ret_message, to be freed, says why. */
+/* Extract "jwks_uri" from a discovery document.
+ * @issuer: must match the document exactly, so that one issuer cannot supply keys for another.
+ * Return: 0; -ENOENT if this is not a discovery document; -EINVAL if it is invalid. The caller
+ * frees *ret_url or *ret_message. */
 int openid_keys_url(struct bytes document, const char *issuer, char **ret_url, char **ret_message);
 
 #endif

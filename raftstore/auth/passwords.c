@@ -17,7 +17,7 @@ struct password {
 };
 
 struct passwords {
-    struct buf text; /* Names; the passwords in it are wiped. */
+    struct buf text; /* The file's text, with the passwords wiped. */
     struct password *list;
     size_t n;
 };
@@ -25,7 +25,7 @@ struct passwords {
 static void digest_of(struct bytes password, uint8_t out[DIGEST_BYTES])
 {
     int rv = gnutls_hash_fast(GNUTLS_DIG_SHA256, password.data, password.size, out);
-    assert(rv == 0); /* A library without SHA-256 checks no token either. */
+    assert(rv == 0); /* GnuTLS always provides SHA-256. */
 }
 
 void passwords_forget(struct buf *text)
@@ -55,7 +55,7 @@ static bool is_visible(struct bytes text)
     return true;
 }
 
-/* Add what a line says, and wipe its password.  Return: NULL, or what is wrong with it. */
+/* Parse one line and wipe its password. Return: NULL, or an error message. */
 static const char *take_line(struct passwords *p, uint8_t *line, size_t size)
 {
     if (size == 0 || line[0] == '#')
@@ -129,7 +129,7 @@ int passwords_load(const char *path, struct passwords **ret_passwords, char **re
 
 /* ---- Requests ---------------------------------------------------------------------------- */
 
-/* All are looked at, whatever is found: how long that takes tells nothing of a password. */
+/* Scans all entries, so that the timing reveals nothing about a password. */
 bool passwords_match(const struct passwords *passwords, struct bytes name, struct bytes password)
 {
     uint8_t digest[DIGEST_BYTES];

@@ -1,15 +1,15 @@
-/* Names and passwords, for programs that can't get access tokens.
+/* The password file for HTTP Basic authentication, used by clients that cannot obtain access
+ * tokens.
  *
- *     # the fleet's machines; the old password until all have the new one
+ *     # both passwords are valid during a rotation
  *     fleet:3b0a8f52c1d94e6f8b7a
  *     fleet:9c4d1e7702ab5f3e6d18
  *
- * A line of the file is NAME:PASSWORD, in visible ASCII.  The name is the subject that a policy speaks
- * of.  A name may have several passwords, so that a new one can be brought to many machines one after
- * the other.  Short passwords are refused: nothing slows down who guesses from many addresses.
+ * Each line is NAME:PASSWORD in visible ASCII. The name is the policy subject, and may have several
+ * passwords. Short passwords are rejected, because nothing throttles guessing from many addresses.
  *
- * In memory only their digests are kept, and they are compared in constant time.  Only
- * passwords_load() does I/O. */
+ * Only digests are kept in memory, and they are compared in constant time. Only passwords_load()
+ * does I/O. */
 #ifndef HOLDFAST_AUTH_PASSWORDS_H
 #define HOLDFAST_AUTH_PASSWORDS_H
 
@@ -17,28 +17,26 @@
 
 #define PASSWORD_BYTES_MIN  16u
 #define PASSWORD_BYTES_MAX  256u
-#define PASSWORDS_BYTES_MAX 4194304u /* Of the file. */
+#define PASSWORDS_BYTES_MAX 4194304u /* Maximum file size. */
 
 struct passwords;
 
-/* Read the text of such a file; it is changed (text_file.h).
- *
- * Return: 0, *ret_passwords is the caller's; -EINVAL: *ret_message (owned by the caller) says what is
- * wrong with it and in which line, without the line. */
+/* Parse a password file, modifying `text`. On success the result takes over the buffer.
+ * Return: 0; -EINVAL with a message that gives the line number but not its content. The caller owns
+ * *ret_passwords or *ret_message. */
 int passwords_parse(struct buf *text, struct passwords **ret_passwords, char **ret_message);
 
-/* The same with a file.  Blocks.  One that every user of the machine may read is refused. */
+/* Read and parse a password file. Blocks. Rejects a world-readable file. */
 int passwords_load(const char *path, struct passwords **ret_passwords, char **ret_message);
 
-void passwords_free(struct passwords *passwords); /* NULL is fine. */
+void passwords_free(struct passwords *passwords); /* Accepts NULL. */
 
-/* Is this a password of that name? */
+/* Return true if `password` is valid for `name`. */
 bool passwords_match(const struct passwords *passwords, struct bytes name, struct bytes password);
 
-/* The name and the password of the header Authorization, "Basic ..." (RFC 7617).
- *
- * @ret_text: has both on success; to be given to passwords_forget() in any case.
- * Return: false: it is something else. */
+/* Decode the name and password of an "Authorization: Basic" header (RFC 7617).
+ * @ret_text: holds both strings. Always pass it to passwords_forget().
+ * Return: false if the header is not valid Basic authentication. */
 bool passwords_sent(const char *authorization,
                     struct buf *ret_text,
                     struct bytes *ret_name,

@@ -45,7 +45,7 @@ int policy_find_role(const struct policy *policy, const char *name)
     return low < policy->n_roles && strcmp(name, policy->roles[low].name) == 0 ? (int)low : -1;
 }
 
-/* The role at `first`, and those of the same name behind it. */
+/* Add the role at index `first`, and the following roles of the same name, to the set. */
 static void add_role(const struct policy *policy, size_t first, struct policy_role_set *set)
 {
     const char *name = policy->roles[first].name;
@@ -116,9 +116,8 @@ bool policy_path_covers(struct bytes prefix, struct bytes path)
            (path.size == prefix.size || p[prefix.size] == '/');
 }
 
-/* The path of a rule that matches; NULL: none does.
- *
- * @tree: the directory whose tree would be locked, if what is in there counts; NULL: it doesn't. */
+/* Return the path of the first matching rule, or NULL.
+ * @tree: if set, rules for paths inside this directory also match. */
 static const char *match_rules(const struct policy_rule *rules,
                                size_t n,
                                enum policy_verb verb,
@@ -137,15 +136,14 @@ static const char *match_rules(const struct policy_rule *rules,
     return NULL;
 }
 
-/* Append in single quotes, safe in one line: explanations stand in log lines, between double ones.
- */
+/* Append escaped text in single quotes. Explanations appear within double quotes in log lines. */
 static void add_quoted(struct buf *out, struct bytes text)
 {
     const char *quoted = log_quote(text);
     buf_printf(out, "'%.*s'", (int)strlen(quoted) - 2, quoted + 1);
 }
 
-/* How the subject came by the role, for people. */
+/* Append how the subject obtained the role: from its token or from a binding. */
 static void explain_source(const struct policy *policy,
                            const struct policy_subject *subject,
                            size_t role,
@@ -213,9 +211,8 @@ static void explain_nothing(const struct policy *policy,
     buf_printf(out, any ? ")" : "it has no role that the policy knows)");
 }
 
-/* Look for a deny (or allow) rule of the roles in the set.
- *
- * Return: true: *ret_role and *ret_prefix say which. */
+/* Find a matching deny (or allow) rule among the roles in the set.
+ * Return: true if found, with *ret_role and *ret_prefix set. */
 static bool search(const struct policy *policy,
                    const struct policy_role_set *set,
                    bool deny,
@@ -242,7 +239,7 @@ static bool search(const struct policy *policy,
     return false;
 }
 
-/* @composed: the same as `path`, to judge it by. */
+/* Evaluate the policy. `composed` is `path` in NFC and is used for matching. */
 static bool judge(const struct policy *policy,
                   const struct policy_subject *subject,
                   enum policy_verb verb,

@@ -1,23 +1,19 @@
-/* Who may do what: subjects have roles, roles allow and deny verbs on path prefixes.
+/* Role-based access control: subjects have roles, and roles allow or deny verbs on path prefixes.
  *
- * Pure but for policy_load() and policy_log_doubts().  A policy doesn't change once made; it may be read by several
- * threads.
+ * A subject has the known roles from its token and the roles of every matching binding. A matching
+ * deny rule wins; otherwise a matching allow rule grants access; the default is to deny. The order
+ * of the file does not matter. holdfast-policy(5) describes the format.
  *
- * The decision: collect the subject's roles (those of its token that the policy knows, and those of
- * each binding that matches its name); if a deny rule of any of them matches verb and path: no;
- * else if an allow rule of any matches: yes; else: no.  The order of things in the file means
- * nothing.
+ * A rule covers its path and everything below: "jobs" covers "jobs/a" but not "jobsite", and "/"
+ * covers everything. Verbs are independent: acquire does not imply read. A tree lock such as
+ * "jobs/.holdfast" blocks its whole subtree, so a deny rule for any path inside also denies
+ * acquiring it.
  *
- * Who acquires the lock of a tree, "jobs/.holdfast" (raftstore/base/lock_name.h), keeps others from all in
- * it: so a deny rule for anything in there matches as well.
+ * Paths, subjects and roles are compared in Unicode NFC, so that a different spelling cannot evade
+ * a deny rule, although the lock table treats such spellings as different locks.
  *
- * A rule's path covers that path and everything below it: "jobs" covers "jobs" and "jobs/a", not
- * "jobsite"; "/" covers everything.  Verbs are independent of each other: who may acquire can't
- * read unless allowed to.  The file's format is in holdfast-policy(5).
- *
- * Names that Unicode calls canonically equal are the same name here, for paths, subjects and roles,
- * though they are different locks: a deny that holds for one spelling alone would hold for nobody who
- * types the other. */
+ * A policy is immutable and may be shared between threads. Only loading, checking and logging do
+ * I/O. */
 #ifndef HOLDFAST_AUTH_POLICY_H
 #define HOLDFAST_AUTH_POLICY_H
 
@@ -31,14 +27,14 @@
 #define POLICY_TOO_LONG  "longer than 1 MiB"
 
 enum policy_verb {
-    POLICY_READ,    /* See that it is held, by whom; watch it; list it. */
-    POLICY_ACQUIRE, /* Acquire, renew, release (what one acquired oneself). */
-    POLICY_BREAK,   /* Take somebody else's hold away. */
-    POLICY_ADMIN,   /* Members, snapshots, leadership: on the path "". */
+    POLICY_READ,    /* Show, list and watch locks. */
+    POLICY_ACQUIRE, /* Acquire, renew and release the subject's own holds. */
+    POLICY_BREAK,   /* Break another owner's hold. */
+    POLICY_ADMIN,   /* Manage members, snapshots and leadership; checked on the path "". */
     POLICY_N_VERBS,
 };
 
-/* Where a subject's name comes from; names of one kind never match bindings of the other. */
+/* The source of a subject's name. A name matches only bindings of the same kind. */
 enum policy_kind {
     POLICY_TOKEN,       /* "sub" of a token. */
     POLICY_CERTIFICATE, /* Kind and name in a client's certificate: "mount/web1". */
@@ -47,20 +43,19 @@ enum policy_kind {
 struct policy_subject {
     enum policy_kind kind;
     const char *name;         /* Borrowed. */
-    const char *const *roles; /* Borrowed: roles that came with it (in the token). */
+    const char *const *roles; /* Borrowed: roles from the token. */
     size_t n_roles;
 };
 
 struct policy;
 
-/* Is this the name of a certificate, as bindings and policy_subject have it: KIND/NAME with node,
- * mount, gateway or client as the kind (a NAME has no slash)? */
+/* Return true if `name` is a certificate name: KIND/NAME, where KIND is node, mount, gateway or
+ * client, and NAME has no slash. */
 bool policy_certificate_valid(const char *name);
 
-/* Parse a policy, however its file was saved (raftstore/base/text_file.h).
- *
- * @ret_message: on failure, what is wrong and in which line, owned by the caller.
- * Return: 0, *ret_policy is the caller's; -EINVAL. */
+/* Parse a policy. Tolerates a byte order mark and any line ending (raftstore/base/text_file.h).
+ * @ret_message: on failure, an error message with the line number, which the caller frees.
+ * Return: 0, and the caller owns *ret_policy; -EINVAL. */
 int policy_parse(struct bytes text, struct policy **ret_policy, char **ret_message);
 
 /* Read and parse a file.  Blocks (for a worker thread, or before the loop runs).
@@ -68,30 +63,28 @@ int policy_parse(struct bytes text, struct policy **ret_policy, char **ret_messa
  * Return: as policy_parse(); a negative errno of reading. */
 int policy_load(const char *path, struct policy **ret_policy, char **ret_message);
 
-/* Judge a file for the --check of a program (raftstore/base/option_check.h).
- *
- * @name: of the option that names the file. */
+/* Validate a policy file for --check (raftstore/base/option_check.h).
+ * @name: the option that names the file. */
 void policy_check(const char *name, const char *path);
 
-void policy_free(struct policy *policy); /* NULL is fine. */
+void policy_free(struct policy *policy); /* Accepts NULL. */
 
-/* Places that can hardly mean what they say, such as a path with an invisible character: sentences
- * without a full stop that begin with the line.  They count as they are written. */
+/* Access the lint warnings about likely mistakes, such as a path with an invisible character. Each
+ * starts with its line number. The policy still applies as written. */
 size_t policy_n_doubts(const struct policy *policy);
-const char *policy_doubt(const struct policy *policy, size_t i); /* Lives as long as the policy. */
+const char *policy_doubt(const struct policy *policy, size_t i); /* Points into the policy. */
 
-/* Say them in the log. */
+/* Log the policy's lint warnings. */
 void policy_log_doubts(const struct policy *policy, const char *path);
 
-/* Does `prefix` cover this path, byte by byte: is it equal, or above it? */
+/* Return true if `path` equals `prefix` or is below it. Compares bytes. */
 bool policy_path_covers(struct bytes prefix, struct bytes path);
 
-/* May this subject do that?
- *
- * @path:        of a lock or directory, as in the table ("jobs/nightly"; leading '/' are dropped);
- *               empty = the root.  One that is no path (empty, "." or ".." components) is denied.
- *               A listing needs the question for each of its entries: a deny may lie below.
- * @explanation: NULL, or one sentence is appended, without a full stop. */
+/* Return true if the policy allows the subject `verb` on `path`. To filter a listing, call it for
+ * each entry, because a deny rule may apply further down.
+ * @path: a lock or directory; leading slashes are ignored and "" is the root. A path with an empty,
+ * "." or ".." component is denied.
+ * @explanation: if not NULL, the reason is appended, without a final period. */
 bool policy_allows(const struct policy *policy,
                    const struct policy_subject *subject,
                    enum policy_verb verb,

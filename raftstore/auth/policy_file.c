@@ -1,4 +1,4 @@
-/* Policies in files, and what their log says of them. */
+/* Loads policy files and reports their errors and lint warnings. */
 #include "raftstore/auth/policy.h"
 
 #include "raftstore/base/log.h"

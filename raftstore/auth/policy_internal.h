@@ -1,4 +1,4 @@
-/* What a parsed policy looks like: shared by its parser and its judge. */
+/* The in-memory form of an access policy, shared by the parser and the evaluator. */
 #ifndef HOLDFAST_AUTH_POLICY_INTERNAL_H
 #define HOLDFAST_AUTH_POLICY_INTERNAL_H
 
@@ -7,16 +7,16 @@
 #include <stdint.h>
 
 #define POLICY_ROLES_MAX  1024 /* So that a set of roles fits on the stack. */
-#define POLICY_DOUBTS_MAX 20   /* Told; more would bury what else the log says. */
+#define POLICY_DOUBTS_MAX 20   /* Keeps warnings from flooding the log. */
 
 struct policy_rule {
     unsigned verbs; /* Bit 1 << enum policy_verb. */
-    char **paths;   /* Owned, composed, without slashes at the ends: "" is everything. */
+    char **paths;   /* Owned, in NFC, without leading or trailing slashes; "" = root. */
     size_t n_paths;
 };
 
 struct policy_role {
-    char *name; /* Owned; composed. */
+    char *name; /* Owned; in NFC. */
     struct policy_rule *allow;
     size_t n_allow;
     struct policy_rule *deny;
@@ -25,13 +25,13 @@ struct policy_role {
 
 struct policy_binding {
     enum policy_kind kind;
-    char *pattern;   /* Owned; composed; at most one '*', which stands for any run of bytes. */
-    uint16_t *roles; /* Owned; positions in policy.roles. */
+    char *pattern;   /* Owned; in NFC; at most one '*', which matches any bytes. */
+    uint16_t *roles; /* Owned; indexes into policy.roles. */
     size_t n_roles;
 };
 
 struct policy {
-    struct policy_role *roles; /* By name.  Two may have the same, once composed. */
+    struct policy_role *roles; /* Sorted by name. Names may repeat after normalization. */
     size_t n_roles;
     struct policy_binding *bindings;
     size_t n_bindings;
@@ -48,10 +48,10 @@ static inline bool policy_role_set_has(const struct policy_role_set *set, size_t
     return (set->words[i / 64] >> (i % 64) & 1) != 0;
 }
 
-/* A subject whose names are composed (unicode.h), as all names in a policy are. */
+/* A subject with its names normalized to NFC (unicode.h), like all names in a policy. */
 struct policy_composed {
     struct policy_subject subject;
-    const char **roles; /* Owned, and so are the texts below: what was ASCII is borrowed. */
+    const char **roles; /* Owned copy of the role list, or NULL. ASCII names stay borrowed. */
     char **owned;
     size_t n_owned;
 };
@@ -59,10 +59,10 @@ struct policy_composed {
 void policy_subject_compose(const struct policy_subject *given, struct policy_composed *ret);
 void policy_composed_deinit(struct policy_composed *c);
 
-/* Return: the composed name, owned by the caller. */
+/* Return `name` in NFC. The caller frees the result. */
 char *policy_name_compose(const char *name);
 
-/* What a name in a policy is. */
+/* The kinds of names in a policy. */
 enum policy_name {
     POLICY_NAME_PATH,
     POLICY_NAME_SUBJECT,
@@ -70,21 +70,19 @@ enum policy_name {
     POLICY_NAME_ROLE
 };
 
-/* Can it hardly be what its writer meant?
- *
- * Return: false: it looks fine; true: `out` has got why not, as in "it begins with a space". */
+/* Check a name for a likely mistake. Return: true if a warning was appended to `out`. */
 bool policy_name_doubt(enum policy_name kind, const char *name, struct buf *out);
 
-/* The roles that a subject (composed) has: its own that the policy knows, and those of the bindings that
- * match it. */
+/* Add the roles of a normalized subject to `set`: its own known roles and those of matching
+ * bindings. */
 void policy_collect_roles(const struct policy *policy,
                           const struct policy_subject *subject,
                           struct policy_role_set *set);
 
-/* The position of the first role of this (composed) name.  Return: -1: there is none. */
+/* Return the index of the first role with this normalized name, or -1. */
 int policy_find_role(const struct policy *policy, const char *name);
 
-/* Drop leading slashes.  Return: false: what is left is no path ("" is one). */
+/* Strip leading slashes. Return: false if the rest is not a valid path; "" is valid. */
 bool policy_path_normalize(struct bytes path, struct bytes *ret);
 
 #endif

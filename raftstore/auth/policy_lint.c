@@ -1,6 +1,7 @@
-/* Names in a policy that can hardly be what their writer meant: pasted from a text with typographic quotes,
- * from a URL, from a shell.  They are legal names, so they count; but a deny of such a name denies nothing
- * that exists. */
+/* Detects likely mistakes in policy names, such as typographic quotes or URL escapes from pasted
+ * text.
+ *
+ * Such names are valid and apply as written, but a deny rule for one protects nothing. */
 #include "raftstore/auth/policy_internal.h"
 
 #include "raftstore/base/lock_name.h"
@@ -20,7 +21,7 @@ static bool is_quote(ucs4_t c)
            (c >= 0x2018 && c <= 0x201f);
 }
 
-/* Joiners and selectors are part of how some scripts and emoji are written; behind ASCII they are not. */
+/* Joiners and variation selectors are legitimate in some scripts and emoji, but not after ASCII. */
 static bool is_invisible(ucs4_t c, ucs4_t before)
 {
     bool joins = c == 0x200c || c == 0x200d || (c >= 0xfe00 && c <= 0xfe0f);
@@ -68,7 +69,7 @@ static bool has_percent_escape(const char *name)
     return false;
 }
 
-/* Signs that mean something elsewhere, and themselves here. */
+/* Return a warning for URL, glob or regular expression syntax, which policies treat literally. */
 static const char *doubt_signs(const char *name)
 {
     if (has_percent_escape(name))

@@ -1,5 +1,5 @@
-/* The policy file: see holdfast-policy(5).  Strict: what is not known is an error, since a typing
- * error in a deny rule would otherwise allow. */
+/* Parses the policy file described in holdfast-policy(5). Unknown fields are errors, because a typo
+ * in a deny rule would otherwise grant access. */
 #include "raftstore/auth/policy_internal.h"
 
 #include "raftstore/auth/json.h"
@@ -12,15 +12,15 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define DEPTH_MAX 8u /* Below "bindings", "roles": to a rule's path. */
+#define DEPTH_MAX 8u /* Deep enough for the JSON path of a rule's path. */
 
-/* Says what is wrong once; later complaints are consequences. */
+/* Parser state. Only the first error is kept, because later ones usually follow from it. */
 struct parser {
     struct policy *policy;
     struct bytes text;
-    struct json_step at[DEPTH_MAX]; /* What is being looked at. */
+    struct json_step at[DEPTH_MAX]; /* JSON path of the current value. */
     size_t n_at;
-    struct buf wrong; /* A sentence; empty = all is well. */
+    struct buf wrong; /* Error message; empty = no error. */
 };
 
 static void enter(struct parser *p, const char *key, size_t index)
@@ -53,7 +53,7 @@ static bool complain(struct parser *p, const char *format, ...)
     return false;
 }
 
-/* Keep a sentence about what is being looked at. */
+/* Record a lint warning about the current value. */
 static void add_doubt(struct parser *p, const char *name, struct bytes why)
 {
     struct buf text = BUF_INIT;
@@ -74,7 +74,7 @@ static void doubt_name(struct parser *p, enum policy_name kind, const char *name
     buf_deinit(&why);
 }
 
-/* Complain of a word that is none of `known`. */
+/* Report a word that is not in `known`, with a suggestion. */
 static bool complain_of_word(
     struct parser *p, const char *where, const char *what, const char *word, const char *known)
 {
@@ -86,7 +86,8 @@ static bool complain_of_word(
     return false;
 }
 
-/* Only these members ("comment", a string, is always fine). */
+/* Check that an object has only the fields in `known`. A string field "comment" is always allowed.
+ */
 static bool
 check_members(struct parser *p, const json_t *object, const char *where, const char *known)
 {
@@ -150,8 +151,8 @@ static bool parse_verbs(struct parser *p, const json_t *rule, const char *where,
     return verbs != NULL;
 }
 
-/* "/", "jobs", "/jobs", "/jobs/": the path without slashes at its ends; NULL: not a path.  A '*' in
- * a path would be taken for a wildcard by people, so it is refused. */
+/* Return an allocated NFC copy of a rule path without leading and trailing slashes; NULL if it is
+ * invalid. '*' is rejected because users would mistake it for a wildcard. */
 static char *clean_path(const char *text)
 {
     struct bytes path = bytes_str(text);
@@ -288,7 +289,8 @@ bool policy_certificate_valid(const char *name)
     return false;
 }
 
-/* One that could never match is a mistake, and perhaps of somebody who thinks that it denies. */
+/* Reject a certificate pattern that can never match, because a deny rule bound to it would have no
+ * effect. */
 static bool check_certificate(struct parser *p, const char *pattern)
 {
     if (strcmp(pattern, "*") == 0 || policy_certificate_valid(pattern))

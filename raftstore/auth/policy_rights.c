@@ -15,11 +15,10 @@ struct path_list {
 struct policy_rights {
     struct path_list allowed[POLICY_N_VERBS];
     struct path_list denied[POLICY_N_VERBS];
-    bool vary[POLICY_N_VERBS]; /* An allowed path is more than ASCII. */
+    bool vary[POLICY_N_VERBS]; /* An allowed path contains non-ASCII characters. */
 };
 
-/* Tree order: byte by byte, a slash before all else, so that what is below a path comes directly
- * behind it. */
+/* Compare bytewise with '/' lowest, so that a path's descendants directly follow it. */
 static int tree_order(struct bytes a, struct bytes b)
 {
     const unsigned char *p = a.data, *q = b.data;
@@ -38,7 +37,7 @@ static int compare_paths(const void *a, const void *b)
     return tree_order(*(const struct bytes *)a, *(const struct bytes *)b);
 }
 
-/* How many come before `path` or are equal to it. */
+/* Return the number of paths in the list that sort before or equal to `path`. */
 static size_t position(const struct path_list *list, struct bytes path)
 {
     size_t low = 0, high = list->n;
@@ -52,8 +51,8 @@ static size_t position(const struct path_list *list, struct bytes path)
     return low;
 }
 
-/* If one covers the path it is the last one that does not come behind it: everything between the
- * two in tree order is within that one, and the list has no such. */
+/* Return true if a listed path covers `path`. Only the nearest predecessor can, because listed
+ * paths are never nested. */
 static bool list_covers(const struct path_list *list, struct bytes path)
 {
     size_t i = position(list, path);
@@ -69,7 +68,7 @@ static void list_add(struct path_list *list, size_t *alloc, const char *path)
     list->paths[list->n++] = bytes_str(path);
 }
 
-/* Sort, and drop what is within another one, or in one of `without`. */
+/* Sort the list and remove paths that are covered by another entry or by `without`. */
 static void list_tidy(struct path_list *list, const struct path_list *without)
 {
     size_t n = 0;

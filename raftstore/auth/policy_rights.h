@@ -1,13 +1,9 @@
-/* What one subject may do, worked out of a policy once, so that each decision is cheap.
+/* One subject's permissions, precomputed from a policy for fast access checks.
  *
- * policy_allows() looks through bindings, roles and rules each time, and can explain itself; here
- * all of that is done beforehand: for each verb there are two lists of paths, allowed and denied,
- * in tree order (byte order of the components), none within another, and no allowed one within a
- * denied one.  A decision is a binary search in each.  Both decide alike (a unit test compares
- * them), but for what is no path: here a path is taken byte by byte as the lock table takes it, and
- * there nothing stands at "a//b" or "a/..".
- *
- * Pure. */
+ * Each verb has a list of allowed paths and a list of denied paths, in tree order. No path is
+ * inside another of its list, and no allowed path is inside a denied one, so a check is a binary
+ * search in each. The results equal those of policy_allows(), except that invalid paths such as
+ * "a//b" are not rejected; the lock table has no such entries. Pure. */
 #ifndef HOLDFAST_AUTH_POLICY_RIGHTS_H
 #define HOLDFAST_AUTH_POLICY_RIGHTS_H
 
@@ -15,38 +11,34 @@
 
 struct policy_rights;
 
-/* Work it out.  The rights borrow from the policy, which must live longer.
- *
- * Return: owned by the caller. */
+/* Compute a subject's permissions. The caller owns the result, and the policy must outlive it. */
 struct policy_rights *policy_resolve(const struct policy *policy,
                                      const struct policy_subject *subject);
 
-void policy_rights_free(struct policy_rights *rights); /* NULL is fine. */
+void policy_rights_free(struct policy_rights *rights); /* Accepts NULL. */
 
-/* May it?  `path` as in the lock table, without a leading slash; empty = the root. */
+/* Return true if `verb` is allowed on `path`, which has no leading slash; "" is the root. */
 bool policy_rights_allow(const struct policy_rights *rights,
                          enum policy_verb verb,
                          struct bytes path);
 
-/* Can there be something below `path` (not path itself) for which that is allowed? */
+/* Return true if `verb` may be allowed on some path strictly below `path`. */
 bool policy_rights_below(const struct policy_rights *rights,
                          enum policy_verb verb,
                          struct bytes path);
 
-/* Is there anything at all that it may do? */
+/* Return true if the subject has any permission. */
 bool policy_rights_any(const struct policy_rights *rights);
 
-/* The allowed paths of a verb, in tree order and composed (unicode.h); what is denied may lie below
- * them.
- *
- * @ret: an array that lives as long as the rights.
- * Return: how many. */
+/* Get the allowed paths of a verb, in tree order and NFC. Denied paths may lie below them.
+ * @ret: an array that points into `rights`.
+ * Return: the number of paths. */
 size_t policy_rights_paths(const struct policy_rights *rights,
                            enum policy_verb verb,
                            const struct bytes **ret);
 
-/* Do locks with other bytes than these paths belong to them as well?  They do where a path is more than
- * ASCII: whoever looks for its locks in the table must then ask for each name that is there. */
+/* Return true if an allowed path is not ASCII. Other spellings of it are then also allowed, so a
+ * search of the lock table must check every name instead of looking up the paths. */
 bool policy_rights_paths_vary(const struct policy_rights *rights, enum policy_verb verb);
 
 #endif

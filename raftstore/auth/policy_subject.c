@@ -1,4 +1,4 @@
-/* Whoever is judged, with names composed as the policy's are: no spelling of a name may escape a deny. */
+/* Normalizes a subject's name and roles to Unicode NFC, so that no spelling evades a deny rule. */
 #include "raftstore/auth/policy_internal.h"
 
 #include "raftstore/auth/unicode.h"
@@ -15,7 +15,7 @@ char *policy_name_compose(const char *name)
     return (char *)composed.data;
 }
 
-/* The name itself, or a copy that `c` owns. */
+/* Return `name` in NFC: the argument itself if it is ASCII, otherwise a copy that `c` owns. */
 static const char *compose(struct policy_composed *c, const char *name)
 {
     if (unicode_is_ascii(bytes_str(name)))

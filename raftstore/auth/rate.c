@@ -11,26 +11,26 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Entries are named by position + 1; 0 = none. */
+/* A bucket. Entries are referenced by index + 1; 0 = none. */
 struct entry {
-    uint64_t hash;    /* Of the key. */
-    uint64_t full_ns; /* When its bucket is full again. */
-    uint32_t chain;   /* Next of the same slot. */
-    uint32_t older;   /* Towards the one used longest ago. */
-    uint32_t newer;   /* Towards the one used last. */
+    uint64_t hash;    /* Hash of the key. */
+    uint64_t full_ns; /* When the bucket will be full again. */
+    uint32_t chain;   /* Next entry in the hash chain. */
+    uint32_t older;   /* Previous entry in LRU order. */
+    uint32_t newer;   /* Next entry in LRU order. */
 };
 
 struct rate_table {
-    uint64_t step_ns;      /* One token's time to come. */
+    uint64_t step_ns;      /* Refill interval of one token. */
     uint64_t burst;        /* Tokens in a full bucket. */
-    uint64_t secret[2];    /* Of the hash. */
-    struct entry *entries; /* keys_max; those from n_entries on were never used. */
-    uint32_t *slots;       /* slots_mask + 1; first of each chain. */
+    uint64_t secret[2];    /* SipHash key. */
+    struct entry *entries; /* keys_max entries, of which n_entries are in use. */
+    uint32_t *slots;       /* Heads of the slots_mask + 1 hash chains. */
     uint32_t slots_mask;
     uint32_t n_entries;
     uint32_t keys_max;
-    uint32_t newest; /* The one used last; 0 = there is none. */
-    uint32_t oldest; /* The one used longest ago; likewise. */
+    uint32_t newest; /* Most recently used entry; 0 = none. */
+    uint32_t oldest; /* Least recently used entry; 0 = none. */
 };
 
 static int parse_period(const char *text, size_t size, uint64_t *ret_ns)
@@ -128,7 +128,7 @@ static void unlink_chain(struct rate_table *t, uint32_t name)
     *at = entry_at(t, name)->chain;
 }
 
-/* Return: the entry's name; 0: there is none. */
+/* Return the entry's index + 1, or 0 if it is not found. */
 static uint32_t find(const struct rate_table *t, uint64_t hash)
 {
     uint32_t name = t->slots[hash & t->slots_mask];
@@ -137,7 +137,7 @@ static uint32_t find(const struct rate_table *t, uint64_t hash)
     return name;
 }
 
-/* The key's entry, made the newest; a new one is full. */
+/* Return the entry for a hash and mark it most recently used. A new bucket starts full. */
 static struct entry *find_or_add(struct rate_table *t, uint64_t hash)
 {
     uint32_t *slot = &t->slots[hash & t->slots_mask];

@@ -1,16 +1,16 @@
-/* Rate limits: a token bucket per key, in bounded memory.
+/* Rate limiting with one token bucket per key, in bounded memory.
  *
- * A bucket holds `burst` tokens when full and gets one each period/number.  A request takes one;
- * with none left it is refused and takes nothing.  (Kept as one number, the instant at which the
- * bucket will be full again: GCRA, ITU-T I.371.)
+ * A bucket holds up to `burst` tokens and gains one every period/number. A request takes one token,
+ * or is rejected and takes none. A bucket is stored as the time at which it will be full (GCRA,
+ * ITU-T I.371).
  *
- * The table keeps at most keys_max buckets; a new one displaces the one used longest ago, which
- * then starts full again.  So choose keys_max well above the number of keys that one may use within
- * the time that a bucket takes to fill, and bound those who can make up keys by another table: keys
- * "subject, NUL, owner_id" in one, "subject" in the other (never the owner_id alone: anybody could
- * use up somebody else's).  Keys are kept as keyed hashes (SipHash-2-4, a random key per table).
+ * Beyond keys_max buckets, the least recently used one is evicted, which resets it to full. So
+ * choose keys_max well above the number of keys that a client can use during one refill, and limit
+ * clients that can invent keys with a second table. For example, use "subject NUL owner_id" in one
+ * and "subject" in the other; with owner_id alone, one client could drain another's bucket. Keys
+ * are stored as SipHash-2-4 hashes with a random key per table.
  *
- * One thread.  Never blocks; allocates nothing after rate_table_new(). */
+ * Not thread-safe. Never blocks, and allocates only in rate_table_new(). */
 #ifndef HOLDFAST_AUTH_RATE_H
 #define HOLDFAST_AUTH_RATE_H
 
@@ -24,53 +24,48 @@
 #define RATE_BURST_MAX UINT64_C(1000000)
 
 struct rate_limit {
-    uint64_t number;    /* So many ... */
-    uint64_t period_ns; /* ... in this time; at most RATE_PER_S_MAX a second. */
-    uint64_t burst;     /* At once, after a pause: 1 to RATE_BURST_MAX. */
+    uint64_t number;    /* Requests per period; at most RATE_PER_S_MAX per second. */
+    uint64_t period_ns; /* Length of the period. */
+    uint64_t burst;     /* Bucket size: 1 to RATE_BURST_MAX. */
 };
 
 struct rate_state {
     uint64_t limit;         /* RateLimit-Limit: the burst. */
     uint64_t remaining;     /* RateLimit-Remaining: requests that would pass now. */
-    uint64_t reset_s;       /* RateLimit-Reset: seconds until all of `limit` would, rounded up. */
+    uint64_t reset_s;       /* RateLimit-Reset: seconds until the bucket is full, rounded up. */
     uint64_t retry_after_s; /* Retry-After of a refusal, rounded up, 1 or more; 0 when granted. */
-    uint64_t next_s;        /* RateLimit's t: seconds until one more would pass than `remaining`,
-                               rounded up; 0: all would. */
+    /* RateLimit's t: seconds until the next token, rounded up; 0 if the bucket is full. */
+    uint64_t next_s;
 };
 
 struct rate_table;
 
-/* Parse "NUMBER[/s|/m|/h][:BURST]": "50", "50/s", "600/m:100".  Without BURST it is what comes in a
+/* Parse "NUMBER[/s|/m|/h][:BURST]", such as "50" or "600/m:100". BURST defaults to the rate per
  * second, at least 1.
- *
- * Return: 0; -EINVAL for anything else, 0, and what is beyond the bounds. */
+ * Return: 0; -EINVAL for invalid syntax, zero, or a value out of range. */
 int rate_limit_parse(const char *text, struct rate_limit *ret_limit);
 
-/* @keys_max: 1 or more; 32 bytes each, touched as they are used. */
+/* Create a table of `keys_max` (at least 1) buckets. Each takes 32 bytes once it is used. */
 struct rate_table *rate_table_new(const struct rate_limit *limit, size_t keys_max);
-void rate_table_free(struct rate_table *table); /* NULL is fine. */
+void rate_table_free(struct rate_table *table); /* Accepts NULL. */
 
 /* Take a token from the key's bucket.
- *
- * @now_ns:    of a clock that never runs back (clock_mono_ns()).
- * @ret_state: always filled; or NULL.
- *
- * Return: true: go on; false: too many. */
+ * @now_ns: monotonic time.
+ * @ret: receives the bucket's state; may be NULL.
+ * Return: false if the limit is exceeded. */
 bool rate_take(struct rate_table *table, struct bytes key, uint64_t now_ns, struct rate_state *ret);
 
-/* Take `times` tokens more, also those that are not there: then the bucket is empty for longer.  For a request that
- * rate_take() let in and that turns out to be as much work as several.
- *
- * @ret: always filled; or NULL. */
+/* Take `times` more tokens for an expensive request that rate_take() admitted. The bucket may go
+ * into debt.
+ * @ret: receives the bucket's state; may be NULL. */
 void rate_charge(struct rate_table *table,
                  struct bytes key,
                  unsigned times,
                  uint64_t now_ns,
                  struct rate_state *ret);
 
-/* Would rate_take() be granted?  Takes nothing, and a key that is not known stays so.
- *
- * @ret: filled when it is refused; or NULL. */
+/* Return true if rate_take() would succeed. Does not change the table.
+ * @ret: set only if the result is false; may be NULL. */
 bool rate_would_take(const struct rate_table *table,
                      struct bytes key,
                      uint64_t now_ns,
@@ -79,7 +74,7 @@ bool rate_would_take(const struct rate_table *table,
 /* Return the nanoseconds until rate_take() succeeds; 0 if it would now. */
 uint64_t rate_wait_ns(const struct rate_table *table, struct bytes key, uint64_t now_ns);
 
-/* The state that binds more, of two buckets that one request took from: the one to tell. */
+/* Return the more restrictive of two bucket states, which is the one to report to the client. */
 const struct rate_state *rate_tighter(const struct rate_state *a, const struct rate_state *b);
 
 size_t rate_table_n_keys(const struct rate_table *table);

@@ -1,5 +1,4 @@
-/* SipHash-2-4 (Aumasson, Bernstein 2012): a hash that nobody who lacks the key can find collisions
- * of. */
+/* SipHash-2-4 (Aumasson and Bernstein, 2012), a keyed hash that resists collision attacks. */
 #ifndef HOLDFAST_AUTH_SIPHASH_H
 #define HOLDFAST_AUTH_SIPHASH_H
 

@@ -9,12 +9,12 @@
 #include <sys/queue.h>
 #include <uthash.h>
 
-#define ROLES_BYTES 8192 /* On average: 180 groups of Entra ID. */
+#define ROLES_BYTES 8192 /* Average budget per token: 180 Entra ID groups. */
 
 struct known {
     uint8_t digest[32];        /* SHA-256 of the token. */
-    struct token *token;       /* A reference. */
-    TAILQ_ENTRY(known) by_use; /* The first is the one used longest ago. */
+    struct token *token;       /* Holds a reference. */
+    TAILQ_ENTRY(known) by_use; /* LRU list, oldest first. */
     UT_hash_handle hh;         /* In `tokens`, by digest. */
 };
 
@@ -22,7 +22,7 @@ struct token_cache {
     struct known *tokens;
     TAILQ_HEAD(, known) by_use;
     size_t tokens_max;
-    size_t n_bytes; /* Of all their roles. */
+    size_t n_bytes; /* Total size of the cached roles. */
     uint64_t generation;
 };
 
@@ -86,7 +86,8 @@ void token_unref(struct token *token)
     free(token);
 }
 
-/* What is known of a token.  Return: as jwt_verify(). */
+/* Recheck the validity period of a cached token, and evict it on failure. Return: as jwt_verify().
+ */
 static int ask_known(struct token_cache *cache,
                      struct known *k,
                      const struct jwt_rules *rules,

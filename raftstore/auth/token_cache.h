@@ -1,12 +1,9 @@
-/* Tokens that were checked a moment ago: a client sends the same one with each request, and
- * checking a signature costs more than all the rest of a read.
+/* An LRU cache of verified access tokens, which avoids a signature check for every request.
  *
- * A token is known by its SHA-256; what is kept are its claims.  Signature, issuer, audience and
- * scope are not checked again as long as keys and rules stay the same; the times are, at each use.
- * Bounded: the token used longest ago goes, earlier if tokens have many roles.  Only tokens that
- * are good are kept.
- *
- * One thread. */
+ * The cache maps a token's SHA-256 to its claims and holds only valid tokens. The validity period
+ * is checked at every use; the signature, issuer, audience and scope are rechecked only when the
+ * keys change. Both the number of tokens and the total size of their roles are limited. Not
+ * thread-safe. */
 #ifndef HOLDFAST_AUTH_TOKEN_CACHE_H
 #define HOLDFAST_AUTH_TOKEN_CACHE_H
 
@@ -14,22 +11,20 @@
 
 struct token_cache;
 
-/* Claims that the cache and those who asked for them share. */
+/* Reference-counted claims, shared by the cache and its callers. */
 struct token {
     struct jwt_claims claims;
     unsigned n_refs;
 };
 
-/* @tokens_max: 1 or more; their roles may have 8 KiB each, on average. */
+/* Create a cache for `tokens_max` (at least 1) tokens with an average of up to 8 KiB of roles. */
 struct token_cache *token_cache_new(size_t tokens_max);
-void token_cache_free(struct token_cache *cache); /* NULL is fine. */
+void token_cache_free(struct token_cache *cache); /* Accepts NULL. */
 
-/* As jwt_verify(), or by what is known.
- *
- * @generation: of the keys (jwks_source_generation()); another one than last time empties the
- * cache.
- * @rules:      but for now_s the same at each call.
- * @ret_token:  on 0: a reference of the caller's.
+/* Verify a token, using and filling the cache.
+ * @generation: from jwks_source_generation(); a change clears the cache.
+ * @rules: must be the same in every call, except for now_s.
+ * @ret_token: on success, a new reference.
  * Return: as jwt_verify(). */
 int token_cache_verify(struct token_cache *cache,
                        const struct jwks *keys,
@@ -39,9 +34,8 @@ int token_cache_verify(struct token_cache *cache,
                        struct token **ret_token,
                        const char **ret_reason);
 
-/* The first half of that: by what is known only.
- *
- * Return: as jwt_verify(); -ENOENT: nothing is known of it. */
+/* Look up a token in the cache without verifying a signature.
+ * Return: as jwt_verify(); -ENOENT if the token is not cached. */
 int token_cache_find(struct token_cache *cache,
                      uint64_t generation,
                      const struct jwt_rules *rules,
@@ -50,6 +44,6 @@ int token_cache_find(struct token_cache *cache,
                      const char **ret_reason);
 
 struct token *token_ref(struct token *token);
-void token_unref(struct token *token); /* NULL is fine. */
+void token_unref(struct token *token); /* Accepts NULL. */
 
 #endif

@@ -1,6 +1,7 @@
-/* Names that people read as the same and that are other bytes: an "é" can be one character or an 'e' and
- * an accent, and keyboards, macOS and copied text differ in which they give.  Unicode calls the two
- * canonically equal; composed (NFC), they are the same bytes.  libunistring knows how.  Pure. */
+/* Unicode normalization (NFC) of names, using libunistring.
+ *
+ * An "é" can be one code point or an 'e' plus an accent, depending on the keyboard or operating
+ * system. NFC maps such canonically equivalent forms to the same bytes. Pure. */
 #ifndef HOLDFAST_AUTH_UNICODE_H
 #define HOLDFAST_AUTH_UNICODE_H
 
@@ -9,8 +10,8 @@
 
 #include <stdint.h>
 
-/* Composing leaves ASCII as it is: such a name needs nothing done.  Each decision asks for it, so it goes
- * by words. */
+/* Return true if a name is ASCII and so needs no normalization. Reads 8 bytes at a time, because
+ * every access check calls it. */
 static inline bool unicode_is_ascii(struct bytes name)
 {
     const uint8_t *p = name.data;
@@ -24,15 +25,15 @@ static inline bool unicode_is_ascii(struct bytes name)
         memcpy(&word, p + i, sizeof word);
         any |= word;
     }
-    memcpy(&word, p + name.size - sizeof word, sizeof word); /* Some of it again. */
+    memcpy(&word, p + name.size - sizeof word, sizeof word); /* May overlap the previous word. */
     return ((any | word) & UINT64_C(0x8080808080808080)) == 0;
 }
 
-/* How many bytes from the beginning are UTF-8. */
+/* Return the length of the longest valid UTF-8 prefix. */
 size_t unicode_valid(struct bytes text);
 
-/* Append the composed name.  Bytes that are no UTF-8 stay as they are, and what is between them is
- * composed.  Slashes stay where they are: composing a path composes each of its components. */
+/* Append `name` in NFC. Invalid bytes are copied unchanged. Slashes are preserved, so a path is
+ * normalized component by component. */
 void unicode_compose(struct bytes name, struct buf *out);
 
 #endif
