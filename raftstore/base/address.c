@@ -41,7 +41,7 @@ int address_parse(const char *text, struct address *ret_address)
     } else {
         host_end = strrchr(text, ':');
         if (host_end == NULL || memchr(text, ':', (size_t)(host_end - text)) != NULL)
-            return -EINVAL; /* IPv6 needs its brackets. */
+            return -EINVAL; /* IPv6 requires brackets. */
         port = host_end + 1;
     }
     size_t n = (size_t)(host_end - host);

@@ -1,7 +1,7 @@
-/* A histogram of durations for metrics: cheap to count, cumulative since the start.
+/* A latency histogram for metrics, with power-of-two buckets.
  *
- * Bucket i holds what took up to BUCKETS_FIRST_NS << i: 32 us, 64 us, ... 16.8 s; the last one the
- * rest.  prometheus_buckets() writes it down. */
+ * Bucket i counts durations up to BUCKETS_FIRST_NS << i (32 us to 16.8 s), and the last bucket
+ * counts the rest. prometheus_buckets() formats it. */
 #ifndef HOLDFAST_BASE_BUCKETS_H
 #define HOLDFAST_BASE_BUCKETS_H
 

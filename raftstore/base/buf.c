@@ -6,7 +6,7 @@
 static void out_of_memory(void)
 {
     static const char text[] = "level=error msg=\"out of memory; stopping\"\n";
-    (void)fwrite(text, 1, sizeof text - 1, stderr); /* Nothing else is left to try. */
+    (void)fwrite(text, 1, sizeof text - 1, stderr); /* Best effort. */
     abort();
 }
 

@@ -1,7 +1,7 @@
-/* A growing byte buffer.
+/* A growable byte buffer, and allocation functions that abort when out of memory.
  *
- * Out of memory ends the process: a daemon that can't allocate a few kilobytes can't keep its
- * promises, and stopping is safe (Raft and the leases recover).  One thread at a time. */
+ * Aborting is safe, because Raft and lease expiry recover from a crash. A buffer is not
+ * thread-safe. */
 #ifndef HOLDFAST_BASE_BUF_H
 #define HOLDFAST_BASE_BUF_H
 
@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 struct buf {
-    uint8_t *data;     /* Owned; NULL while nothing was added. */
+    uint8_t *data;     /* Owned; NULL until the first allocation. */
     size_t size;       /* Bytes in use. */
     size_t size_alloc; /* Bytes allocated. */
 };
@@ -25,7 +25,7 @@ struct buf {
 /* Free what the buffer owns and make it empty; safe on BUF_INIT. */
 void buf_deinit(struct buf *b);
 
-/* Make room for `size` more bytes and return where they go; buf.size is not changed. */
+/* Reserve `size` more bytes and return a pointer to them. buf.size does not change. */
 uint8_t *buf_reserve(struct buf *b, size_t size);
 
 /* Append bytes. */
@@ -39,14 +39,14 @@ void buf_vprintf(struct buf *b, const char *format, va_list args)
 /* Drop the first `size` bytes (at most buf.size), moving the rest down. */
 void buf_consume(struct buf *b, size_t size);
 
-/* malloc(), calloc(), realloc() and strdup() that end the process when memory is out. */
+/* Variants of malloc(), calloc(), realloc() and strdup() that abort when out of memory. */
 void *xmalloc(size_t size);
 void *xcalloc(size_t count, size_t size);
 void *xrealloc(void *old, size_t size);
 char *xstrdup(const char *s);
 void *xmemdup(const void *data, size_t size);
 
-/* Formatted text with its NUL, to be freed; out of memory ends the process, too. */
+/* Return an allocated, formatted string. Aborts when out of memory. */
 char *xasprintf(const char *format, ...) __attribute__((format(printf, 1, 2)));
 char *xvasprintf(const char *format, va_list args) __attribute__((format(printf, 1, 0)));
 

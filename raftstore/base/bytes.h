@@ -1,7 +1,7 @@
-/* A borrowed run of bytes.
+/* A borrowed byte slice: a pointer and a length, without a terminator.
  *
- * Not owned, not terminated.  Whoever hands one out says how long it lives.  An empty run may
- * have a NULL pointer. */
+ * The function that provides a slice defines its lifetime. An empty slice may have a NULL pointer.
+ */
 #ifndef HOLDFAST_BASE_BYTES_H
 #define HOLDFAST_BASE_BYTES_H
 
@@ -15,7 +15,7 @@ struct bytes {
     size_t size;      /* Length in bytes. */
 };
 
-/* The run of a string literal or of any terminated string, without its NUL. */
+/* Return the slice of a C string, without its NUL. */
 static inline struct bytes bytes_str(const char *s)
 {
     return (struct bytes){s, strlen(s)};
@@ -26,9 +26,7 @@ static inline struct bytes bytes_of(const void *data, size_t size)
     return (struct bytes){data, size};
 }
 
-/* Order by unsigned byte values; a prefix sorts before what continues it.
- *
- * Return: below, equal to or above 0, as memcmp(). */
+/* Compare two slices as unsigned bytes; a prefix sorts first. Return: as memcmp(). */
 static inline int bytes_compare(struct bytes a, struct bytes b)
 {
     size_t n = a.size < b.size ? a.size : b.size;
@@ -41,9 +39,8 @@ static inline bool bytes_equal(struct bytes a, struct bytes b)
     return a.size == b.size && bytes_compare(a, b) == 0;
 }
 
-/* FNV-1a, for tables: others can make bytes that collide.
- *
- * @key: BYTES_HASH_BEGIN, or the hash of what comes before. */
+/* FNV-1a hash. It does not resist deliberate collisions.
+ * @key: BYTES_HASH_BEGIN, or the hash of the preceding data. */
 #define BYTES_HASH_BEGIN UINT64_C(0xcbf29ce484222325)
 static inline uint64_t bytes_hash(uint64_t key, struct bytes b)
 {

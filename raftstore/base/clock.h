@@ -1,9 +1,8 @@
-/* The clock interface: the only door to time.
+/* The clock interface, which tests and the simulator replace with a virtual clock.
  *
- * Everything that measures time takes a `const struct clock *`, so that the simulation and the
- * tests can put a virtual one in its place.  An instant's name says whose clock it is:
- * `mono_ns` (CLOCK_MONOTONIC: stands still in suspend), `boot_ns` (CLOCK_BOOTTIME: runs through
- * suspend; leases are judged by it), `wall_ns` (CLOCK_REALTIME: for people only). */
+ * The suffix of a time variable names its clock: `mono_ns` is CLOCK_MONOTONIC, which stops during
+ * suspend; `boot_ns` is CLOCK_BOOTTIME, which includes suspend and times leases; `wall_ns` is
+ * CLOCK_REALTIME, which never times a lease. */
 #ifndef HOLDFAST_BASE_CLOCK_H
 #define HOLDFAST_BASE_CLOCK_H
 
@@ -14,12 +13,12 @@
 #define NS_PER_S  UINT64_C(1000000000)
 
 struct clock {
-    uint64_t (*mono_ns)(const struct clock *c); /* Never runs back. */
-    uint64_t (*boot_ns)(const struct clock *c); /* Never runs back. */
-    uint64_t (*wall_ns)(const struct clock *c); /* May be set by people. */
+    uint64_t (*mono_ns)(const struct clock *c); /* Monotonic. */
+    uint64_t (*boot_ns)(const struct clock *c); /* Monotonic; includes suspend. */
+    uint64_t (*wall_ns)(const struct clock *c); /* May jump. */
 };
 
-/* The machine's own clocks; never NULL, lives for ever. */
+/* Return the system clocks, a static object. */
 const struct clock *clock_system(void);
 
 static inline uint64_t clock_mono_ns(const struct clock *c)

@@ -14,9 +14,7 @@ static bool is_blank(char c)
     return c == ' ' || c == '\t';
 }
 
-/* The value in quotes at `at`, which is changed in place.
- *
- * Return: NULL; or what is wrong. */
+/* Unquote the value at `at` in place. Return: NULL, or an error message. */
 static const char *take_quoted(char *at, const char **ret_value)
 {
     char quote = *at++, *to = at;
@@ -35,7 +33,8 @@ static const char *take_quoted(char *at, const char **ret_value)
     return is_over ? NULL : "there is more behind the closing quote";
 }
 
-/* Up to a comment, without the white space before it.  Before `at` there is a name, so at[-1] is ours. */
+/* Terminate an unquoted value before a comment and trailing blanks. at[-1] is readable, because a
+ * name or '=' precedes it. */
 static void take_plain(char *at)
 {
     char *end = at;
@@ -46,7 +45,7 @@ static void take_plain(char *at)
     *end = '\0';
 }
 
-/* Return: false: the line says nothing. */
+/* Parse one line. Return: false if it is empty or a comment. */
 static bool take_line(char *at, struct config_line *ret)
 {
     at += strspn(at, BLANK);
@@ -65,7 +64,7 @@ static bool take_line(char *at, struct config_line *ret)
     }
     if (name_end == ret->name)
         ret->wrong = "there is no name before the '='";
-    *name_end = '\0'; /* Last: a comment is known by what stands before it. */
+    *name_end = '\0'; /* Last, because comment detection reads the preceding byte. */
     return true;
 }
 
@@ -124,7 +123,7 @@ unsigned config_file_repeats(const struct config_file *file, unsigned index)
 
 char *config_unknown_name(const char *name, const char *known)
 {
-    /* A whole command line may have been copied, dashes and all. */
+    /* The user may have copied the option with its dashes. */
     char *meant = similar_of(name + strspn(name, "-"), known);
     char *sentence = meant != NULL
                          ? xasprintf("there is no option '%s': did you mean '%s'?", name, meant)

@@ -1,4 +1,4 @@
-/* Configuration files: one option a line, by the name that it has on the command line.
+/* Parses configuration files, which have one command-line option per line, without dashes.
  *
  *     # A comment.
  *     id 1
@@ -6,11 +6,11 @@
  *     member 1=a:7000,a:7100
  *     join
  *
- * Between a name and its value stands white space, '=', or both.  A value goes up to the end of its line, or to
- * a '#' behind white space, which begins a comment; so '=' and '#' within words belong to it.  In quotes,
- * '...' or "...", it may have any white space and '#'; in the latter \" and \\ stand for " and \.
+ * White space, '=' or both separate a name from its value. A value extends to the end of the line
+ * or to a '#' after white space, which starts a comment. A value in single or double quotes may
+ * contain white space and '#'. Double quotes support the escapes \" and \\.
  *
- * Which names there are, and what they want, is their program's matter. */
+ * The calling program validates the names and values. */
 #ifndef HOLDFAST_BASE_CONFIG_FILE_H
 #define HOLDFAST_BASE_CONFIG_FILE_H
 
@@ -19,43 +19,39 @@
 #define CONFIG_FILE_BYTES_MAX 65536u
 
 struct config_line {
-    unsigned number;   /* In the file, from 1 on. */
-    const char *name;  /* Empty only if the line is wrong. */
-    const char *value; /* NULL: the name stands alone. */
-    const char *wrong; /* Why it can't be understood, valid for ever; NULL = it can. */
+    unsigned number;   /* 1-based line number. */
+    const char *name;  /* Empty only if the line is invalid. */
+    const char *value; /* NULL = no value. */
+    const char *wrong; /* Static syntax error message; NULL = valid. */
 };
 
 struct config_file {
-    char *path;                /* Owned; as it was given; NULL = it was not read from a file. */
-    struct buf text;           /* What the lines point into. */
-    struct config_line *lines; /* In their order, without those that say nothing. */
+    char *path;                /* Owned; NULL if not read from a file. */
+    struct buf text;           /* Storage for the strings in `lines`. */
+    struct config_line *lines; /* In file order, without empty lines and comments. */
     unsigned n_lines;
 };
 
-/* Take a text apart.  Pure.
- *
- * @text: becomes the file's, and empty, also on failure.
- * @ret:  owned; config_file_deinit() frees it.
- * Return: NULL; or why it is no such text, valid for ever. */
+/* Parse configuration text. Pure.
+ * @text: always consumed and left empty.
+ * @ret: free it with config_file_deinit().
+ * Return: NULL, or a static error message if the input is not text. */
 const char *config_file_parse(struct buf *text, struct config_file *ret);
 
-/* Read a file, however it was saved.  Blocks.
- *
- * @path: behind a '-', as in units of systemd, it may be missing and counts as empty then.
- * @ret:  has its path on failure, too, and no lines.
- * Return: 0; negative errno, and *ret_message (owned by the caller) says what is wrong with which file. */
+/* Read and parse a configuration file. Blocks.
+ * @path: as in systemd units, a leading '-' makes a missing file count as empty.
+ * @ret: on failure, has the path but no lines.
+ * Return: 0; a negative errno, with a message in *ret_message that the caller frees. */
 int config_file_read(const char *path, struct config_file *ret, char **ret_message);
 
-/* The line before this one (an index) that has the same name; 0: there is none. */
+/* Return the number of the first earlier line with the same name as lines[index], or 0. */
 unsigned config_file_repeats(const struct config_file *file, unsigned index);
 
-/* What to say of a name that a program does not know.  It is told only if it looks like a known one: in a wrong
- * file, such as a key, it may be a secret.
- *
- * @known: the names that it does know, with a space between.
- * Return: to be freed. */
+/* Return an allocated error message for an unknown option. The name is quoted only if it resembles
+ * a known one, because the user may have passed a file that contains secrets.
+ * @known: the valid names, separated by spaces. */
 char *config_unknown_name(const char *name, const char *known);
 
-void config_file_deinit(struct config_file *file); /* Safe on all zero. */
+void config_file_deinit(struct config_file *file); /* Safe on a zeroed struct. */
 
 #endif

@@ -1,5 +1,5 @@
-/* Numbers and instants as text, many times a request: printf() and strftime() cost more than all
- * the rest of a line.  Pure. */
+/* Fast formatting of integers and timestamps, for hot paths where printf() and strftime() are too
+ * slow. Pure. */
 #ifndef HOLDFAST_BASE_DIGITS_H
 #define HOLDFAST_BASE_DIGITS_H
 
@@ -8,7 +8,7 @@
 /* Append a number in decimal. */
 void digits_add(struct buf *out, uint64_t value);
 
-/* Append an instant of the wall clock, by RFC 3339 in UTC: "2026-11-24T06:20:01.123Z". */
+/* Append a wall-clock time in RFC 3339 format and UTC: "2026-11-24T06:20:01.123Z". */
 void digits_add_instant(struct buf *out, uint64_t wall_ms);
 
 #endif

@@ -1,4 +1,4 @@
-/* Numbers and durations as people write them: "90s", "1500ms", "2m", "1h30m", "7d". */
+/* Parses decimal numbers and durations such as "90s", "1500ms", "1h30m" and "7d". */
 #ifndef HOLDFAST_BASE_DURATION_H
 #define HOLDFAST_BASE_DURATION_H
 
@@ -7,16 +7,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Parse a duration: numbers with units, great ones first and each once.
- *
- * @bare_is_seconds: a number without a unit is taken as seconds; else it is no duration.
- *
- * Return: 0; -EINVAL for anything else, a sign, or more than 2^53 ms. */
+/* Parse a duration. Units must be in descending order and appear at most once.
+ * @bare_is_seconds: accept a number without a unit as seconds.
+ * Return: 0; -EINVAL for invalid syntax, a sign, or more than 2^53 ms. */
 int duration_parse(struct bytes text, bool bare_is_seconds, uint64_t *ret_ms);
 
-/* Parse a whole decimal number (at most 20 digits).
- *
- * Return: 0; -EINVAL for anything else, and for what does not fit 64 bits. */
+/* Parse an unsigned decimal integer of at most 20 digits. Return: 0; -EINVAL if invalid or above 64
+ * bits. */
 int number_parse(struct bytes text, uint64_t *ret_number);
 
 #endif

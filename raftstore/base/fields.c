@@ -3,7 +3,7 @@
 #include "raftstore/base/digits.h"
 #include "raftstore/base/utf8.h"
 
-/* A byte that needs no quotes.  '=' does, '"' and '\' do, and so does a blank. */
+/* Return true if a byte may appear in an unquoted value. */
 static bool is_plain(uint8_t c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||

@@ -36,8 +36,8 @@ bool log_enabled(enum log_level level)
     return (int)level <= atomic_load(&level_max);
 }
 
-static _Atomic uint64_t n_dropped; /* Lines that standard error had no room for; */
-static _Atomic uint64_t n_untold;  /* those of them that no line has told of. */
+static _Atomic uint64_t n_dropped; /* Lines dropped because stderr was full. */
+static _Atomic uint64_t n_untold;  /* Dropped lines not yet reported in the log. */
 
 uint64_t log_dropped(void)
 {
@@ -58,7 +58,7 @@ static void begin_line(struct buf *line, enum log_level level, const char *msg)
                log_quote(bytes_str(msg)));
 }
 
-/* Return: false: there was no room for it. */
+/* Terminate and write a line. Return: false if it was dropped. */
 static bool end_line(struct buf *line)
 {
     while (line->size > 0 && line->data[line->size - 1] == ' ')
@@ -78,7 +78,7 @@ static void tell_dropped(struct buf *line)
         (void)atomic_fetch_add(&n_untold, n);
 }
 
-/* @n_left_out: lines of this kind, since the last one. */
+/* Write one log line. `n_left_out` counts similar lines that rate limiting suppressed. */
 static void write_line(
     enum log_level level, const char *msg, uint64_t n_left_out, const char *fields, va_list args)
 {

@@ -10,11 +10,11 @@
 #include <unistd.h>
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
-static bool torn; /* The last line has no end. */
+static bool torn; /* The last line was only partly written. */
 
-/* A pipe or a terminal.  Through a description of our own, for a moment, since a cached one could be
- * closed behind our back; where that may not be opened, by asking first.  Then another process that
- * writes to the same pipe in between could still make us wait. */
+/* Write to a pipe or terminal without blocking. Opens a private nonblocking description each time,
+ * because a cached descriptor could be closed by other code. If that fails, polls first, which can
+ * still block if another process fills the pipe in between. */
 static ssize_t put_waitless(const void *data, size_t size)
 {
     int fd = open("/proc/self/fd/2", O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
@@ -26,7 +26,8 @@ static ssize_t put_waitless(const void *data, size_t size)
     struct pollfd p = {.fd = STDERR_FILENO, .events = POLLOUT};
     if (poll(&p, 1, 0) != 1 || (p.revents & POLLOUT) == 0)
         return 0;
-    return write(STDERR_FILENO, data, size < PIPE_BUF ? size : PIPE_BUF); /* So much has room. */
+    /* POLLOUT guarantees PIPE_BUF. */
+    return write(STDERR_FILENO, data, size < PIPE_BUF ? size : PIPE_BUF);
 }
 
 /* Return: how many bytes were written. */
@@ -41,7 +42,7 @@ static size_t put(const void *data, size_t size)
     else if (S_ISFIFO(st.st_mode) || S_ISCHR(st.st_mode))
         n = put_waitless(data, size);
     else
-        n = write(STDERR_FILENO, data, size); /* A full disk is an error, and no reason to wait. */
+        n = write(STDERR_FILENO, data, size); /* A full disk fails without blocking. */
     return n > 0 ? (size_t)n : 0;
 }
 

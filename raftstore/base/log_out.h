@@ -1,7 +1,7 @@
-/* Standard error, written without ever waiting for whoever reads it.
+/* Nonblocking, thread-safe output of log lines to stderr.
  *
- * It may be a pipe, a terminal or a socket whose reader has stopped.  O_NONBLOCK on it would be seen by
- * all who share it, so it is not set there.  Any thread may write; lines never mix. */
+ * stderr may be a pipe, terminal or socket with a stalled reader. O_NONBLOCK is not set on it,
+ * because that would affect every process that shares it. Lines are never interleaved. */
 #ifndef HOLDFAST_BASE_LOG_OUT_H
 #define HOLDFAST_BASE_LOG_OUT_H
 
@@ -10,8 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Write one line, its newline included.  Return: false: there is no room for it, and it was
- * dropped, at least its end. */
+/* Write one line that includes its newline. Return: false if it was dropped or truncated. */
 bool log_out(struct bytes line);
 
 #endif

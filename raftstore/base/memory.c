@@ -1,6 +1,6 @@
 #include "raftstore/base/memory.h"
 
-#include <stdlib.h> /* Defines __GLIBC__, or not. */
+#include <stdlib.h> /* Defines __GLIBC__ on glibc. */
 
 #ifdef __GLIBC__
 #include <malloc.h>
@@ -9,7 +9,7 @@
 void memory_init(void)
 {
 #ifdef __GLIBC__
-    /* These fail below a sanitizer, whose allocator has no such bounds; then all is as it was. */
+    /* These calls fail harmlessly with a sanitizer's allocator. */
     (void)mallopt(M_MMAP_THRESHOLD, MEMORY_MAPPED_BYTES);
     (void)mallopt(M_TRIM_THRESHOLD, MEMORY_SPARE_BYTES);
 #endif

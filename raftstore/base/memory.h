@@ -1,17 +1,16 @@
-/* How a daemon's allocator treats what a peak of load needed.
+/* Configures malloc to return memory to the system after a load peak.
  *
- * glibc learns from each large block that is freed: a queue of 16 MiB makes it keep up to 32 MiB of
- * free memory at the end of its heap, for good. A daemon that runs for months then stands at the
- * size of its worst second. With fixed bounds the memory goes back. */
+ * glibc raises its thresholds whenever a large block is freed: after a 16 MiB queue, it permanently
+ * keeps up to 32 MiB free. Fixed thresholds prevent that in long-running daemons. */
 #ifndef HOLDFAST_BASE_MEMORY_H
 #define HOLDFAST_BASE_MEMORY_H
 
-/* Bytes: blocks from this size on are mapped by themselves, and unmapped when they are freed. */
+/* Blocks of at least this size use mmap() and are unmapped when freed. */
 #define MEMORY_MAPPED_BYTES (1 << 20)
-/* Bytes: more free memory than this at the end of a heap is given back. */
+/* Free memory beyond this size at the top of a heap is returned to the system. */
 #define MEMORY_SPARE_BYTES (4 << 20)
 
-/* Call it once, first in main(). Does nothing with another C library than glibc. */
+/* Set the malloc thresholds. Call once at the start of main(). Does nothing without glibc. */
 void memory_init(void);
 
 #endif

@@ -1,4 +1,5 @@
-# The commit is asked for at each build.  A tarball has it in a file, and may lie inside another project's checkout.
+# The commit id is read at every build.  A tarball stores it in a file, because the tarball may be
+# unpacked inside the checkout of another project.
 version_c = vcs_tag(
   command: [
     'sh',

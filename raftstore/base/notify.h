@@ -1,16 +1,16 @@
-/* Telling systemd (Type=notify) how a daemon is. */
+/* Sends service status notifications to systemd (Type=notify). */
 #ifndef HOLDFAST_BASE_NOTIFY_H
 #define HOLDFAST_BASE_NOTIFY_H
 
 #include <stdbool.h>
 
-/* Does somebody want to be told?  Then this is a service, and no program of a terminal. */
+/* Return true if $NOTIFY_SOCKET is set, which means that the program runs as a service. */
 bool notify_is_wanted(void);
 
-/* Send a state such as "READY=1"; does nothing when nobody asked ($NOTIFY_SOCKET is not set). */
+/* Send a state such as "READY=1". Does nothing if $NOTIFY_SOCKET is not set. */
 void notify_systemd(const char *state);
 
-/* The same with a descriptor for it to keep (FDSTORE=1). */
+/* Send a state together with a descriptor for systemd's store (FDSTORE=1). */
 void notify_systemd_fd(const char *state, int fd);
 
 #endif

@@ -24,7 +24,7 @@ void option_check_result(const char *name, int rv, char **sentence)
 
 /* ---- Addresses ---------------------------------------------------------------------------------------- */
 
-/* An IPv4 address as IPv6 has it, so that all compare alike.  Return: false: it is neither. */
+/* Convert an address to IPv6, mapping IPv4, for comparison. Return: false for other families. */
 static bool take_address(const struct sockaddr *any, struct in6_addr *ret)
 {
     static const uint8_t mapped[12] = {[10] = 0xff, [11] = 0xff};
@@ -62,7 +62,7 @@ static bool is_ours(const struct in6_addr *a)
     return found;
 }
 
-/* Return: to be freed by freeaddrinfo(); NULL: a warning was said. */
+/* Resolve an address. Return: a list for freeaddrinfo(), or NULL after printing a warning. */
 static struct addrinfo *resolve(const char *name, const struct address *address)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};

@@ -1,11 +1,12 @@
-/* --check: a program reads its whole configuration, says all that is wrong with it, and ends.
+/* Implements --check, which validates a program's whole configuration, reports all errors and
+ * exits.
  *
- * It starts nothing, writes nothing and connects to nobody; only names are looked up.  From option_check_begin()
- * on option_refuse() lets its caller go on, so that the next mistake is told, too.  What can't be known on this
- * machine, or need not be a mistake, is a warning.
+ * A check starts nothing, writes nothing and makes no connections except DNS lookups. After
+ * option_check_begin(), option_refuse() lets its caller continue. Problems that may be harmless or
+ * specific to this host are warnings.
  *
- * The names of options are given as they are typed ("--tls"); where that is a line of a file, it is named
- * instead (option_set_place()). */
+ * Pass option names as typed ("--tls"). For an option from a file, messages give its line
+ * (option_set_place()). */
 #ifndef HOLDFAST_BASE_OPTION_CHECK_H
 #define HOLDFAST_BASE_OPTION_CHECK_H
 
@@ -13,35 +14,32 @@
 
 void option_check_begin(void);
 bool option_is_checking(void);
-unsigned option_n_refused(void); /* Since then. */
+unsigned option_n_refused(void); /* Errors reported so far. */
 
-/* Say the verdict.
- *
- * @status: what the program ends with if its options are wrong.
- * Return: that, or 0. */
+/* Finish the check, and print a confirmation if there were no errors.
+ * Return: `status` if there were errors, otherwise 0. */
 int option_check_end(int status);
 
-/* Say a warning, on standard error. */
+/* Print a configuration warning on stderr. */
 void option_doubt(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* What came of reading something.
- *
- * @rv:       negative: it is wrong.
- * @sentence: says how, or is NULL; freed, and NULL then. */
+/* Report the result of loading the file or value of an option.
+ * @rv: negative on failure.
+ * @message: an error message or NULL; freed and set to NULL. */
 void option_check_result(const char *name, int rv, char **sentence);
 
-/* An address that somebody connects to: a name that this machine does not know is a warning. */
+/* Check an address to connect to. Warns if its name does not resolve. */
 void option_check_reach(const char *name, const struct address *address);
 
-/* The same of "HOST:PORT,...". */
+/* Validate and resolve each address of a "HOST:PORT,..." list. */
 void option_check_reach_all(const char *name, const char *list);
 
-/* An address to listen at.
- *
- * @remedy: what has to be given if others can reach it; NULL: nothing. */
+/* Check a listen address.
+ * @remedy: the options that a non-loopback address would require; NULL if any address is allowed.
+ */
 void option_check_listen(const char *name, const struct address *address, const char *remedy);
 
-/* A file that lines are appended to, and that is made if it is missing. */
+/* Check that a file can be appended to or created. */
 void option_check_append(const char *name, const char *path);
 
 #endif

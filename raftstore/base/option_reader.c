@@ -11,21 +11,21 @@
 #define ROWS_MAX 64
 
 struct option_item {
-    int id;            /* 0 = it is none, see `wrong`. */
-    const char *value; /* NULL = it takes none. */
-    unsigned line;     /* Of the file; 0 = it is the command line's. */
-    char *wrong;       /* Owned; why it can't be taken; NULL = it can. */
-    bool is_read;      /* It was given out. */
-    bool is_refused;   /* Something was said against it. */
+    int id;            /* 0 = invalid; see `wrong`. */
+    const char *value; /* NULL = no argument. */
+    unsigned line;     /* Line in the file; 0 = command line. */
+    char *wrong;       /* Owned error message; NULL = valid. */
+    bool is_read;      /* Returned by option_reader_next(). */
+    bool is_refused;   /* An error was reported for this option. */
 };
 
 static struct {
     const struct option_row *rows;
     struct config_file file;
-    struct option_item *items; /* Of the file, then of the command line. */
+    struct option_item *items; /* File options, then command-line options. */
     unsigned n_items;
-    unsigned next;      /* An index. */
-    unsigned n_refused; /* When the one before `next` was given out. */
+    unsigned next;      /* Index into `items`. */
+    unsigned n_refused; /* Error count when the previous item was returned. */
 } reader;
 
 static void add(struct option_item item)
@@ -34,7 +34,7 @@ static void add(struct option_item item)
     reader.items[reader.n_items++] = item;
 }
 
-/* The row with id 0 if there is none. */
+/* Return the row with this id, or the terminating row (id 0). */
 static const struct option_row *row_of(int id)
 {
     const struct option_row *row = reader.rows;
@@ -65,7 +65,7 @@ static char *unknown_name(const char *name)
     return sentence;
 }
 
-/* Return: what is wrong with a line (an index), owned; NULL: nothing. */
+/* Validate the file line at `index`. Return: an allocated error message, or NULL. */
 static char *judge(const struct option_row *row, unsigned index)
 {
     const struct config_line *line = &reader.file.lines[index];
@@ -102,12 +102,13 @@ static void read_file(const char *path)
 
 /* ---- The command line ----------------------------------------------------------------------------- */
 
-/* What has to be known before the first option is taken.  Return: the file's path; NULL: there is none. */
+/* Scan the command line for --config and --check. Return: the configuration file's path, or NULL.
+ */
 static const char *look_ahead(const struct option *options, int argc, char **argv)
 {
     const char *path = NULL;
     int id;
-    optind = 0; /* From its beginning, and so does who comes next. */
+    optind = 0; /* Reset getopt. */
     while ((id = getopt_long(argc, argv, ":", options, NULL)) != -1) {
         const char *name = row_of(id)->id != 0 ? row_of(id)->name : "";
         if (strcmp(name, "config") == 0)
@@ -150,22 +151,22 @@ void option_reader_open(const struct option_row *rows, int argc, char **argv)
     clear();
     reader.rows = rows;
     option_table_getopt(rows, options);
-    opterr = 0; /* We say what is wrong. */
+    opterr = 0; /* This module prints the errors. */
     const char *path = look_ahead(options, argc, argv);
     if (path != NULL)
         read_file(path);
     read_words(options, argc, argv);
 }
 
-/* ---- One by one ----------------------------------------------------------------------------------- */
+/* ---- Iteration ---- */
 
 static void speak_of(const struct option_item *item)
 {
     option_set_place(item->line != 0 ? reader.file.path : NULL, item->line);
 }
 
-/* Does the command line say something of this option of the file?  That it says something else is worth a
- * sentence: who changes the file wonders why nothing happens. */
+/* Return true if the command line overrides this file option. Warns if the values differ, because
+ * editing the file would otherwise have no visible effect. */
 static bool is_overruled(const struct option_item *item)
 {
     bool is_typed = false, is_same = false;
@@ -187,7 +188,7 @@ static bool is_overruled(const struct option_item *item)
     return is_typed;
 }
 
-/* Of the command line; the program forgets what came before. */
+/* Warn if a single-valued option is repeated on the command line. */
 static void warn_repeated(const struct option_item *item)
 {
     const struct option_row *row = row_of(item->id);
@@ -202,7 +203,7 @@ static void warn_repeated(const struct option_item *item)
         LOG_WARN("an option is given again: only its last value counts", "option=--%s", row->name);
 }
 
-/* The one that was given out last: what has been said since then was about it. */
+/* Attribute errors reported since the last option_reader_next() to the option that it returned. */
 static void settle(void)
 {
     if (reader.next > 0 && option_n_refused() > reader.n_refused)
@@ -236,7 +237,7 @@ int option_reader_next(int *ret_option, const char **ret_value)
     return -1;
 }
 
-/* ---- Afterwards ----------------------------------------------------------------------------------- */
+/* ---- Validation after parsing ---- */
 
 bool option_reader_refused(const char *name)
 {
@@ -259,7 +260,7 @@ void option_reader_go_to(const char *name, unsigned index)
         const struct option_item *item = &reader.items[i];
         if (item->id != id || !item->is_read || item->is_refused)
             continue;
-        speak_of(item); /* Of those that count but once, the last. */
+        speak_of(item); /* For a single-valued option, the last occurrence wins. */
         if (is_list && index-- == 0)
             return;
     }

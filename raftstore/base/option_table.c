@@ -59,7 +59,7 @@ void option_table_print(const struct option_row *rows, const char *before, char 
     }
 }
 
-/* Of what option_refuse() speaks, and how.  Process-wide, as getopt_long()'s state is. */
+/* Location and mode of option errors. Global, like the state of getopt_long(). */
 static struct {
     const char *file;
     unsigned line;
@@ -73,7 +73,7 @@ void option_set_place(const char *path, unsigned line)
     saying.line = line;
 }
 
-/* "PROGRAM: FILE:LINE: SENTENCE"; the names of options stand without dashes in a file. */
+/* Print "PROGRAM: FILE:LINE: MESSAGE". Strips the dashes from an option that comes from a file. */
 static void say(const char *kind, const char *format, va_list args)
 {
     struct buf line = BUF_INIT;
@@ -166,7 +166,7 @@ int option_log_level(const char *word)
     enum log_level level;
     if (log_level_parse(word, &level) < 0)
         return option_refuse("--log-level %s: must be error, warn, info or debug", word);
-    if (!option_is_checking()) /* Its warnings are wanted. */
+    if (!option_is_checking()) /* A check must not suppress warnings. */
         log_set_level(level);
     return -1;
 }

@@ -1,82 +1,71 @@
-/* The options of a program as one table, from which getopt_long()'s table and the text of --help
- * are made:
+/* Generates a program's getopt_long() table and --help text from one table, and reports option
+ * errors.
  *
  *     enum { OPT_DATA = OPTION_ID_FIRST, OPT_JOIN, OPT_END };
  *     static const struct option_row rows[] = {
- *         {OPT_DATA, "data", "DIR", "directory of its data, made if missing"},
+ *         {OPT_DATA, "data", "DIR", "data directory, created if missing"},
  *         {OPT_JOIN, "join", NULL, "wait to be added to a cluster"},
  *         {0},
  *     };
  *     struct option long_options[OPT_END - OPTION_ID_FIRST + 1] = {0};
  *     option_table_getopt(rows, long_options);
  *
- * The full list of a program's options is its man page; tests/unit/test_man_options.py compares
- * that with --help. */
+ * The man page is the full reference; tests/unit/test_man_options.py compares it with --help. */
 #ifndef HOLDFAST_BASE_OPTION_TABLE_H
 #define HOLDFAST_BASE_OPTION_TABLE_H
 
 #include <getopt.h>
 #include <stdbool.h>
 
-#define OPTION_ID_FIRST   256 /* Above all characters, which getopt_long() may return, too. */
-#define OPTION_EXIT_USAGE 2   /* What programs end with after option_refuse(). */
+#define OPTION_ID_FIRST   256 /* Above the characters that getopt_long() returns. */
+#define OPTION_EXIT_USAGE 2   /* Exit status after option_refuse(). */
 
 enum option_use {
-    OPTION_ONCE,  /* Of several values only the last would count. */
-    OPTION_LIST,  /* It may be given several times. */
-    OPTION_TYPED, /* Not in configuration files: it is about one start of the program. */
+    OPTION_ONCE,  /* The last value wins. */
+    OPTION_LIST,  /* Repeatable. */
+    OPTION_TYPED, /* Command line only. */
 };
 
 struct option_row {
     int id;               /* 0 ends a table. */
-    const char *name;     /* Without its dashes. */
-    const char *argument; /* As --help calls it; NULL = it takes none. */
+    const char *name;     /* Without the leading dashes. */
+    const char *argument; /* Argument name for --help; NULL = no argument. */
     const char *help;     /* A phrase of at most 52 bytes; the default in parentheses. */
     enum option_use use;
 };
 
-/* Put options into getopt_long()'s table, in the order of their ids.  May be called for several
- * tables; what they have in common is there once.
- *
- * @out: room for all of them and one more; all zero before the first call. */
+/* Merge options into a getopt_long() table, sorted by id and without duplicates. May be called for
+ * several tables.
+ * @out: room for all options plus a terminator; zeroed before the first call. */
 void option_table_getopt(const struct option_row *rows, struct option *out);
 
-/* Print a line for each option on standard output, which fits into 80 columns.  One whose name is a
- * letter is shown with one dash as well: the program has to give getopt_long() that letter.
- *
- * @before:  "  --", for "  --name ARGUMENT  help".
- * @between: what stands between name and argument. */
+/* Print the help line of each option on stdout, within 80 columns. A one-letter option is also
+ * shown with one dash; the program must pass that letter to getopt_long().
+ * @before: the prefix, such as "  --".
+ * @between: the separator between name and argument. */
 void option_table_print(const struct option_row *rows, const char *before, char between);
 
-/* From now on option_refuse() speaks of this line of a configuration file; line 0: of all options together, which
- * could stand there; NULL: of the command line.  The text is not copied. */
+/* Set the location that option_refuse() reports. Line 0 means the configuration as a whole, and a
+ * NULL path means the command line. `path` is not copied. */
 void option_set_place(const char *path, unsigned line);
 
-/* Say on standard error what is wrong with the command line, after the program's name.
- *
- * Return: OPTION_EXIT_USAGE; in a check (option_check.h) -1: go on. */
+/* Print an option error on stderr, prefixed with the program name.
+ * Return: OPTION_EXIT_USAGE; -1 (continue) during --check. */
 int option_refuse(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* The same of a URL, which is told without its secrets.
- *
- * @name: the option's, without its dashes. */
+/* Report an invalid URL through option_refuse(), with its secrets redacted.
+ * @name: the option name without dashes. */
 int option_refuse_url(const char *name, const char *url, const char *wrong);
 
-/* A word of a command line that is no option, or none that is known, as it may be told: up to its
- * value, since that may be a secret that was meant for something else.
- *
- * Return: to be freed. */
+/* Return an allocated copy of an unrecognized argument that is safe to print. Its value is removed,
+ * because it may be a secret. */
 char *option_shown(const char *word);
 
-/* Why getopt_long() did not take a word.  (What it says itself tells values, too.)  Its short options begin with
- * ":", and opterr is 0.
- *
- * Return: to be freed. */
+/* Return an allocated error message for an argument that getopt_long() rejected. getopt's own
+ * messages would print values, so set opterr to 0 and start the option string with ":". */
 char *option_unknown(int returned, char **argv);
 
-/* Do what --log-level asks for.
- *
- * Return: -1; OPTION_EXIT_USAGE: it is none, which has been said. */
+/* Apply --log-level. Return: -1 on success, otherwise the result of option_refuse(). */
 int option_log_level(const char *word);
 
 #endif

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* Called for each sample of each scrape, on loops that have other things to do: so no printf(). */
+/* The sample writers avoid printf(), because scrapes run on busy event loops. */
 static void add_text(struct buf *out, const char *text)
 {
     buf_add(out, text, strlen(text));
@@ -37,7 +37,7 @@ void prometheus_sample(struct prometheus *p, const char *suffix)
     p->labels = false;
 }
 
-/* Bytes at the front that are written as they are. */
+/* Return the length of the prefix that needs no escaping. */
 static size_t plain_run(const uint8_t *in, size_t size)
 {
     size_t i = 0;
@@ -46,7 +46,7 @@ static size_t plain_run(const uint8_t *in, size_t size)
     return i;
 }
 
-/* Return: how many bytes of the value this was. */
+/* Append one character of a label value, escaped if needed. Return: the input bytes consumed. */
 static size_t add_special(struct buf *out, const uint8_t *in, size_t size)
 {
     size_t n = utf8_char(in, size);

@@ -17,8 +17,8 @@
 
 struct prometheus {
     struct buf *out;
-    const char *name; /* Of the family. */
-    bool labels;      /* The sample has some: a brace is open. */
+    const char *name; /* Name of the metric family. */
+    bool labels;      /* The current sample has an open label list. */
 };
 
 /* Begin a family.  All its samples must follow before the next one.
@@ -28,28 +28,29 @@ struct prometheus {
 struct prometheus
 prometheus_begin(struct buf *out, const char *name, const char *type, const char *help);
 
-/* Begin a sample; `suffix` is "" but for parts of a histogram ("_bucket", "_sum", "_count"). */
+/* Begin a sample. `suffix` is "", or "_bucket", "_sum" or "_count" for a histogram. */
 void prometheus_sample(struct prometheus *p, const char *suffix);
 
-/* Any bytes may be a value; what is no UTF-8 becomes '?'. */
+/* Add a label to the current sample. Invalid UTF-8 in the value becomes '?'. */
 void prometheus_label(struct prometheus *p, const char *key, struct bytes value);
 
-/* The sample's value. */
+/* End the current sample with its value. */
 void prometheus_u64(struct prometheus *p, uint64_t value);
 void prometheus_seconds(struct prometheus *p, uint64_t ns);
 
-/* A label of a histogram's series; the last of a list has no key. */
+/* A label of a histogram series. A NULL key ends a list. */
 struct prometheus_label {
     const char *key;
     const char *value;
 };
 
-/* A histogram's series: its buckets, sum and count, with these labels (NULL: none). */
+/* Write a histogram's buckets, sum and count. `labels` may be NULL. */
 void prometheus_buckets(struct prometheus *p,
                         const struct prometheus_label *labels,
                         const struct buckets *b);
 
-/* The same for other buckets: `counts[i]` of up to first_ns << i, counts[n_bounded] of the rest. */
+/* Write a histogram in which counts[i] covers up to first_ns << i and counts[n_bounded] the rest.
+ */
 void prometheus_histogram(struct prometheus *p,
                           const struct prometheus_label *labels,
                           const uint64_t *counts,
@@ -57,10 +58,10 @@ void prometheus_histogram(struct prometheus *p,
                           uint64_t first_ns,
                           uint64_t sum_ns);
 
-/* A whole sample with one label. */
+/* Write a complete sample with one label. */
 void prometheus_labelled(struct prometheus *p, const char *key, const char *label, uint64_t value);
 
-/* A family with one sample and no labels. */
+/* Write a family with one sample and no labels. */
 void prometheus_single(
     struct buf *out, const char *name, const char *type, const char *help, uint64_t value);
 void prometheus_single_seconds(

@@ -20,6 +20,6 @@ uint64_t random_system(void)
 {
     uint64_t value;
     if (getrandom(&value, sizeof value, 0) != (ssize_t)sizeof value)
-        abort(); /* Eight bytes never come short once the pool is up (getrandom(2)). */
+        abort(); /* Reads of 8 bytes are never short; see getrandom(2). */
     return value;
 }

@@ -1,11 +1,10 @@
-/* Randomness for jitter and identities (never for anything replicated). */
+/* Random numbers for jitter and identifiers. Never use them inside the replicated state machine. */
 #ifndef HOLDFAST_BASE_RANDOM_H
 #define HOLDFAST_BASE_RANDOM_H
 
 #include <stdint.h>
 
-/* A generator with its state in the open, so that runs repeat from a seed.
- * Algorithm: splitmix64 (Steele, Lea, Flood 2014). */
+/* A seedable splitmix64 generator (Steele, Lea and Flood, 2014), which makes runs reproducible. */
 struct random {
     uint64_t state; /* Any value is a valid seed. */
 };

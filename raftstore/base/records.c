@@ -1,8 +1,8 @@
-/* The memory is a head, the landing, and chunks behind each other, each with places of one size.
+/* The memory consists of a header, the landing area, and chunks of equal-sized slots ("places").
  *
- * A place says in which batch its record began, and in which one it ended.  The head has the number
- * of the last batch that was committed; so one store makes a whole batch count.  What is free is
- * known to the writer only: the next one finds out by looking at every place. */
+ * Each slot stores the batches in which its record was created and removed. The header stores the
+ * last committed batch, so one store commits a whole batch. Free lists are private to the writer; a
+ * successor rebuilds them by scanning all slots. */
 #include "raftstore/base/records.h"
 
 #include "raftstore/base/buf.h"
@@ -23,26 +23,26 @@
 #define CHUNK_BYTES     (UINT64_C(256) << 10)
 #define CHUNK_HEAD      64u
 #define HOLE_BYTES                                                                                 \
-    (UINT64_C(128) << 10) /* The memory of free places from this size on goes back. */
+    (UINT64_C(128) << 10) /* Free slots of at least this size are returned to the kernel. */
 #define PAGE_BYTES UINT64_C(4096)
 
-static const char magic[8] = "hfrecs\n\1"; /* The last byte is the layout. */
+static const char magic[8] = "hfrecs\n\1"; /* The last byte is the format version. */
 
 struct records_head {
     char magic[8];
-    uint64_t size; /* Bytes of the head and all chunks. */
+    uint64_t size; /* Total bytes, including this header. */
     _Atomic uint64_t committed;
     _Atomic uint64_t failed;
 };
 
 struct records_chunk {
-    uint64_t size;  /* With this head. */
-    uint64_t class; /* Its places have PLACE_BYTES_MIN << class bytes. */
+    uint64_t size;  /* Including this header. */
+    uint64_t class; /* Each slot has PLACE_BYTES_MIN << class bytes. */
 };
 
 struct records_place {
-    _Atomic uint64_t began; /* Batch; 0: free. */
-    _Atomic uint64_t ended; /* Batch; 0: it has not. */
+    _Atomic uint64_t began; /* Batch that created the record; 0 = free. */
+    _Atomic uint64_t ended; /* Batch that removed the record; 0 = live. */
     uint64_t sum;
     uint32_t size;
     uint32_t kind;
@@ -59,10 +59,10 @@ struct records {
     int fd;
     uint8_t *memory;
     struct records_head *head;
-    uint64_t batch; /* At hand, */
-    bool changed;   /* and not empty. */
+    uint64_t batch; /* Number of the current batch. */
+    bool changed;   /* The current batch is not empty. */
     struct offsets free[CLASSES];
-    struct offsets ending; /* Free as soon as the batch is committed. */
+    struct offsets ending; /* Slots to free when the batch commits. */
     struct offsets chunks; /* In ascending order. */
 };
 
@@ -99,7 +99,7 @@ static inline uint64_t mix(uint64_t sum, uint64_t word)
     return sum ^ sum >> 32;
 }
 
-/* Against a writer that wrote where it should not, before it died of it. */
+/* Compute a checksum, which detects stray writes by a process that later crashed. */
 static uint64_t sum_of(uint32_t kind, struct bytes content)
 {
     const uint8_t *p = content.data;
@@ -119,25 +119,24 @@ static uint64_t sum_of(uint32_t kind, struct bytes content)
 
 static int map(struct records *r)
 {
-    /* What lies behind the file's end is address space and no more. */
+    /* The mapping beyond the end of the file only reserves address space. */
     void *memory =
         mmap(NULL, RECORDS_BYTES_MAX, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, r->fd, 0);
     if (memory == MAP_FAILED)
         return -errno;
-    /* A core dump is for what went wrong here, not for gigabytes of nothing. */
+    /* Keep gigabytes of unused mapping out of core dumps. */
     (void)madvise(memory, RECORDS_BYTES_MAX, MADV_DONTDUMP);
     r->memory = memory;
     r->head = memory;
     return 0;
 }
 
-/* Have memory for a part of the file.  Without it, to write there would be the end (SIGBUS).
- *
- * Return: false: there is none. */
+/* Allocate memory for a file range, so that writing to it cannot raise SIGBUS. Return: false if out
+ * of memory. */
 static bool allocate(int fd, uint64_t at, uint64_t size)
 {
     int r;
-    do /* Older kernels let any signal interrupt it. */
+    do /* On older kernels, any signal interrupts fallocate(). */
         r = fallocate(fd, 0, (off_t)at, (off_t)size);
     while (r < 0 && errno == EINTR);
     return r == 0;
@@ -169,18 +168,18 @@ static bool add_chunk(struct records *r, unsigned class)
 static void set_free(struct records *r, uint64_t offset, unsigned class)
 {
     atomic_store_explicit(&place_at(r, offset)->began, 0, memory_order_release);
-    if (class_bytes(class) >= HOLE_BYTES) { /* All but the page with its head. */
+    if (class_bytes(class) >= HOLE_BYTES) { /* Keep the page with the slot header. */
         uint64_t first =
             (offset + sizeof(struct records_place) + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
         uint64_t end = (offset + class_bytes(class)) / PAGE_BYTES * PAGE_BYTES;
-        /* If it can't be, the memory is kept. */
+        /* On failure the memory simply stays allocated. */
         (void)fallocate(r->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)first,
                         (off_t)(end - first));
     }
     push(&r->free[class], offset);
 }
 
-/* ---- Beginning and end ---- */
+/* ---- Lifecycle ---- */
 
 int records_new(struct records **ret_records)
 {
@@ -200,7 +199,7 @@ int records_new(struct records **ret_records)
     return 0;
 }
 
-/* What a killed writer left half done is undone.  Return: is the place as it must be? */
+/* Roll back uncommitted changes to a slot. Return: false if the slot is corrupt. */
 static bool settle(struct records *r, uint64_t offset, unsigned class)
 {
     struct records_place *p = place_at(r, offset);
@@ -247,7 +246,7 @@ int records_open(int fd, struct records **ret_records)
             error = -EBADMSG;
     }
     if (error < 0) {
-        r->fd = -1; /* The caller's. */
+        r->fd = -1; /* The caller keeps the descriptor. */
         records_close(r);
         return error;
     }
@@ -292,7 +291,7 @@ void *records_landing(const struct records *r)
 
 /* ---- Changes ---- */
 
-/* Return: 0: there is no place. */
+/* Allocate a slot. Return: its offset, or 0 on failure. */
 static uint64_t take(struct records *r, size_t size)
 {
     if (size > RECORD_BYTES_MAX)
@@ -301,7 +300,7 @@ static uint64_t take(struct records *r, size_t size)
     if (r->free[class].n == 0 && !add_chunk(r, class))
         return 0;
     uint64_t offset = r->free[class].list[r->free[class].n - 1];
-    if (class_bytes(class) >= HOLE_BYTES && /* Its memory may have gone back. */
+    if (class_bytes(class) >= HOLE_BYTES && /* The slot's pages may have been released. */
         !allocate(r->fd, offset, sizeof(struct records_place) + size))
         return 0;
     r->free[class].n--;
@@ -329,7 +328,7 @@ void records_put(struct records *r, uint64_t *place, uint32_t kind, struct bytes
     const struct records_place *old = *place != 0 ? place_at(r, *place) : NULL;
     if (old != NULL && old->began == r->batch && content.size <= RECORD_BYTES_MAX &&
         class_of(content.size) == class_of(old->size)) {
-        write_place(r, *place, kind, content); /* Nobody will ever see how it was. */
+        write_place(r, *place, kind, content); /* The old content was never committed. */
         return;
     }
     uint64_t offset = take(r, content.size);
@@ -355,7 +354,7 @@ void records_remove(struct records *r, uint64_t *place)
 void records_commit(struct records *r)
 {
     atomic_store_explicit(&r->head->committed, r->batch, memory_order_release);
-    /* The compiler must not write before that what is free behind it. */
+    /* The compiler must not move writes to freed slots before the commit. */
     atomic_signal_fence(memory_order_seq_cst);
     r->batch++;
     r->changed = false;
@@ -372,7 +371,7 @@ bool records_committed(const struct records *r)
 
 /* ---- Reading ---- */
 
-/* The chunk that a place is in, or the first one. */
+/* Return the offset of the chunk that contains `offset`, or of the first chunk. */
 static uint64_t chunk_of(const struct records *r, uint64_t offset)
 {
     size_t low = 0, high = r->chunks.n;

@@ -1,12 +1,11 @@
-/* Records that outlive the process that writes them.
+/* A transactional record store in shared memory that survives a crash of the writing process.
  *
- * They lie in memory that another process has a descriptor of as well (memfd_create(2)).  Changes
- * come in batches: whoever opens the memory after the writer was killed, at whatever instruction,
- * finds all changes up to the last records_commit(), and none behind it.  That is for the end of a
- * process, not of the machine.
+ * Another process keeps a descriptor of the memory (memfd_create(2)). Wherever the writer is
+ * killed, a successor finds exactly the changes up to the last records_commit(). Records do not
+ * survive a reboot.
  *
- * One writer at a time, one thread.  Where there is no memory for more, records_ok() is false from
- * then on, what the writer does goes on, and nobody can open them. */
+ * Only one thread may write. If memory runs out, records_ok() becomes permanently false: the writer
+ * continues, but the store can no longer be opened. */
 #ifndef HOLDFAST_BASE_RECORDS_H
 #define HOLDFAST_BASE_RECORDS_H
 
@@ -14,65 +13,61 @@
 
 #include <stdint.h>
 
-#define RECORDS_BYTES_MAX     (UINT64_C(8) << 30) /* All of them; address space is taken for so much. */
+#define RECORDS_BYTES_MAX     (UINT64_C(8) << 30) /* Total size, reserved as address space. */
 #define RECORDS_LANDING_BYTES ((UINT32_C(1) << 20) + (64u << 10))
 #define RECORD_BYTES_MAX      ((UINT32_C(2) << 20) - 4096u)
 
 struct records;
 
-/* Make memory without any.  Return: 0; negative errno. */
+/* Create an empty store. Return: 0 or a negative errno. */
 int records_new(struct records **ret_records);
 
-/* Go on with those of a process that has ended.
- *
- * @fd: of its memory; taken over on success.
- * Return: 0; -EBADMSG: it is damaged, or of another layout, or its writer ran out of memory; other
- *         negative errno. */
+/* Open the store of a process that has exited.
+ * @fd: the store's descriptor; owned by the store on success.
+ * Return: 0; -EBADMSG if it is corrupt, has another format, or ran out of memory; another negative
+ * errno. */
 int records_open(int fd, struct records **ret_records);
 
-/* Unmap and close.  NULL is fine. */
+/* Unmap and close the store. Accepts NULL. */
 void records_close(struct records *r);
 
 /* The memory's descriptor, close-on-exec. */
 int records_fd(const struct records *r);
 bool records_ok(const struct records *r);
 
-/* Write one, or another content for one.
- *
- * @place: where it is; 0: nowhere yet.  Set.
- * @kind: not 0; what it is, to whoever reads it.
- * @content: at most RECORD_BYTES_MAX; what is longer counts as if there was no memory for it. */
+/* Create or replace a record.
+ * @place: the record's offset, 0 for a new record; updated.
+ * @kind: a nonzero type chosen by the caller.
+ * @content: exceeding RECORD_BYTES_MAX counts as running out of memory. */
 void records_put(struct records *r, uint64_t *place, uint32_t kind, struct bytes content);
 
-/* Drop one; nothing happens where *place is 0.  Set to 0. */
+/* Remove the record at *place, if that is not 0, and set *place to 0. */
 void records_remove(struct records *r, uint64_t *place);
 
-/* All changes since the last time are to be found from now on. */
+/* Atomically commit all changes since the last commit. */
 void records_commit(struct records *r);
 
-/* Have there been none? */
+/* Return true if there are no uncommitted changes. */
 bool records_committed(const struct records *r);
 
 struct record {
     uint64_t place; /* For records_put(). */
     uint32_t kind;
-    struct bytes content; /* Aligned to 8 bytes; until it is changed. */
+    struct bytes content; /* 8-byte aligned; valid until the record changes. */
 };
 
-/* The next record behind a place, in no order that means anything; with the changes of the batch at
- * hand.
- *
- * @at: 0 for the first one. */
+/* Get the record after offset `at` (0 to start), in unspecified order, including uncommitted
+ * changes. Return: false at the end. */
 bool records_next(const struct records *r, uint64_t at, struct record *ret_record);
 
-/* What one holds, until it is changed.  @place: not 0. */
+/* Return the record at a nonzero offset. It is valid until the record changes. */
 struct record records_at(const struct records *r, uint64_t place);
 
-/* Plain memory beside the records, of RECORDS_LANDING_BYTES, aligned to a page.  What stands there when
- * its writer is killed stands there for the next one; it is in no batch.  Zero at first. */
+/* Return the landing area: RECORDS_LANDING_BYTES of page-aligned, initially zero memory. It
+ * survives a crash but is not transactional. */
 void *records_landing(const struct records *r);
 
-/* Bytes of memory for records that are in use, or were. */
+/* Return the bytes allocated for records, including freed slots. */
 uint64_t records_bytes(const struct records *r);
 
 #endif

@@ -1,5 +1,5 @@
-/* Was this compiled with a sanitizer?  Memory that is used again hides what looks at it too late:
- * with AddressSanitizer whoever keeps such memory gives it back instead. */
+/* Detects sanitizer builds. With AddressSanitizer, pools free their memory instead of reusing it,
+ * so that use-after-free is detected. */
 #ifndef HOLDFAST_BASE_SANITIZED_H
 #define HOLDFAST_BASE_SANITIZED_H
 

@@ -9,6 +9,6 @@ void standard_files_fill(void)
 {
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
         if (fcntl(fd, F_GETFD) < 0 && errno == EBADF &&
-            open("/", O_PATH | O_CLOEXEC) != fd) /* The lowest that is free. */
-            abort();                             /* Better than to write anywhere. */
+            open("/", O_PATH | O_CLOEXEC) != fd) /* open() returns the lowest free descriptor. */
+            abort();                             /* Safer than writing to an arbitrary file. */
 }

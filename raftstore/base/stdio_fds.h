@@ -1,13 +1,13 @@
-/* Standard input, output and error, where a program may be started without them.
+/* Reserves descriptors 0, 1 and 2 when a program is started with them closed.
  *
- * The next files that are opened would get their numbers.  Then what is meant for people is written
- * into a connection or a log of the store, and libuv ends a program that closes one of these. */
+ * Otherwise the next files opened would get those numbers, messages would be written into a socket
+ * or the Raft log, and libuv would abort on closing them. */
 #ifndef HOLDFAST_BASE_STDIO_FDS_H
 #define HOLDFAST_BASE_STDIO_FDS_H
 
-/* Put something in the place of those that are closed.  Call it once, first in main().
+/* Open placeholders for closed standard descriptors. Call once at the start of main().
  *
- * To read or write there fails, as it would without, and programs that are executed find them closed. */
+ * Reads and writes on a placeholder fail, and exec closes it. */
 void standard_files_fill(void);
 
 #endif

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define WORD_BYTES_MAX 31u /* Of what is compared; no name is longer. */
+#define WORD_BYTES_MAX 31u /* Bytes compared; no known name is longer. */
 
 static unsigned least(unsigned a, unsigned b)
 {
@@ -37,7 +37,7 @@ static unsigned distance(const char *a, const char *b)
     return d[n][m];
 }
 
-/* Beyond that it is another word. */
+/* Return the largest edit distance that still counts as a typo. */
 static unsigned distance_max(const char *typed)
 {
     size_t n = strlen(typed);

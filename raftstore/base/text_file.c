@@ -11,8 +11,8 @@ static bool begins_with(const struct buf *text, const char *bytes, size_t n)
     return text->size >= n && memcmp(text->data, bytes, n) == 0;
 }
 
-/* With a mark it says so.  Without one, its first character tells: our texts begin in ASCII, and half
- * of such a character is NUL. */
+/* Detect UTF-16 by its byte order mark, or by a NUL in the first character, which is expected to be
+ * ASCII. */
 static bool is_utf16(const struct buf *text)
 {
     return begins_with(text, "\xff\xfe", 2) || begins_with(text, "\xfe\xff", 2) ||
@@ -48,14 +48,15 @@ const char *text_file_clean(struct buf *text)
 
 int text_file_read(const char *path, size_t bytes_max, struct buf *ret_text)
 {
-    /* A pipe may have no writer any more. */
+    /* O_NONBLOCK avoids hanging on a FIFO without a writer. */
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     size_t n = 0;
     ssize_t got = 1;
     if (fd < 0)
         return -errno;
-    (void)fcntl(fd, F_SETFL, 0); /* But one that has is waited for. */
-    /* All at once: a key that grows leaves copies of itself.  One byte more tells that it is too long. */
+    (void)fcntl(fd, F_SETFL, 0); /* Reads block again. */
+    /* Allocate once, because reallocation would leave copies of secrets. The extra byte detects an
+     * oversized file. */
     uint8_t *to = buf_reserve(ret_text, bytes_max + 1);
     while (got > 0 && n <= bytes_max) {
         got = read(fd, to + n, bytes_max + 1 - n);
@@ -65,7 +66,7 @@ int text_file_read(const char *path, size_t bytes_max, struct buf *ret_text)
             n += (size_t)got;
     }
     int result = got < 0 ? -errno : n > bytes_max ? -EFBIG : 0;
-    (void)close(fd); /* Only read. */
+    (void)close(fd); /* Read-only, so errors do not matter. */
     if (result == 0)
         ret_text->size += n;
     return result;

@@ -1,8 +1,7 @@
-/* Texts that people save and programs read: policies, key sets, certificates.
+/* Reads user-edited text files such as policies, key sets and certificates.
  *
- * Editors and shells save the same text in several ways.  A byte-order mark and the line ends of Windows
- * and old Macs are taken away here, so that nobody behind it need know of them; UTF-16 and what is no text
- * at all are refused in words that say what to do. */
+ * Byte order marks and CR or CRLF line endings are normalized. UTF-16 and binary files are rejected
+ * with an error message. */
 #ifndef HOLDFAST_BASE_TEXT_FILE_H
 #define HOLDFAST_BASE_TEXT_FILE_H
 
@@ -10,15 +9,12 @@
 
 #include <stddef.h>
 
-/* Make of `text` what a clean file would hold: no byte-order mark, and '\n' behind each line.  Pure.
- *
- * Return: NULL; or why it is no such text, in words that can stand behind the file's name and a colon. */
+/* Remove a byte order mark and convert line endings to '\n', in place. Pure.
+ * Return: NULL, or a static error message to print after "FILE: ". */
 const char *text_file_clean(struct buf *text);
 
-/* Append the bytes of a file as they are.  Blocks.
- *
- * @bytes_max: how long it may be.
- * Return: 0; -EFBIG: it is longer; another negative errno of opening or reading. */
+/* Append the raw content of a file. Blocks.
+ * Return: 0; -EFBIG if it exceeds `bytes_max`; another negative errno. */
 int text_file_read(const char *path, size_t bytes_max, struct buf *ret_text);
 
 #endif

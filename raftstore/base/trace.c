@@ -3,7 +3,7 @@
 #include <errno.h>
 
 #define MEMBERS_MAX       32u
-#define MEMBER_LONG_BYTES 128u /* These go first when there is no room. */
+#define MEMBER_LONG_BYTES 128u /* Longer members are truncated first. */
 #define KEY_BYTES_MAX     256u
 #define VALUE_BYTES_MAX   256u
 #define TENANT_BYTES_MAX  241u
@@ -11,7 +11,7 @@
 
 /* ---- traceparent ----------------------------------------------------------------------- */
 
-/* A digit in lower case.  Return: -1: it is none. */
+/* Return the value of a lowercase hex digit, or -1. */
 static int digit(char c)
 {
     return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
@@ -134,7 +134,7 @@ static bool key_is_known(const struct state_member *list, unsigned n, const stru
     return false;
 }
 
-/* Return: how many; -1: malformed. */
+/* Split a tracestate list. Return: the number of members, or -1 if it is malformed. */
 static int members_parse(struct bytes in, struct state_member list[MEMBERS_MAX])
 {
     const char *p = in.data, *end = p + in.size;
@@ -181,7 +181,7 @@ bool trace_state_parse(struct bytes tracestate, char out[TRACE_STATE_BYTES_MAX +
     for (unsigned i = 0; i < n; i++) {
         if (i > 0)
             out[at++] = ',';
-        if (list[i].whole.size > 0) /* Always: for the analyzer. */
+        if (list[i].whole.size > 0) /* Always true; silences the analyzer. */
             memcpy(out + at, list[i].whole.data, list[i].whole.size);
         at += list[i].whole.size;
     }

@@ -8,14 +8,15 @@
 #define ALPHA  "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define DIGITS "0123456789"
 
-/* The length of "https://"; 0 if there is no such thing: "://" may also be part of a password. */
+/* Return the length of a leading "scheme://", or 0. A later "://" may be part of a password. */
 static size_t scheme_size(const char *url)
 {
     size_t size = strspn(url, ALPHA DIGITS "+-.");
     return size > 0 && strncmp(url + size, "://", 3) == 0 ? size + 3 : 0;
 }
 
-/* Does the text begin with a host, perhaps with its port, and nothing else up to the path? */
+/* Return true if the text starts with HOST[:PORT] followed by a path, query, fragment or its end.
+ */
 static bool begins_with_host(const char *text)
 {
     size_t size = strspn(text, ALPHA DIGITS "-._~");
@@ -25,7 +26,7 @@ static bool begins_with_host(const char *text)
         return false;
     if (text[size] == ':')
         size += 1 + strspn(text + size + 1, DIGITS);
-    return size > 0 && strchr("/?#", text[size]) != NULL; /* Or the end. */
+    return size > 0 && strchr("/?#", text[size]) != NULL; /* strchr() also matches the NUL. */
 }
 
 char *url_without_secrets(const char *url)
@@ -36,7 +37,7 @@ char *url_without_secrets(const char *url)
     const char *rest = url + scheme;
     size_t size = strcspn(rest, "?#");
     const char *last_at = strrchr(rest, '@');
-    /* With an '@' behind the '?', that '?' may stand in a password, unless a host comes first. */
+    /* If an '@' follows the '?', the '?' may be part of a password, unless a host precedes it. */
     if (last_at != NULL && last_at > rest + size && !begins_with_host(rest))
         return xasprintf("%.*s***", (int)scheme, url);
     const char *at = memrchr(rest, '@', size);

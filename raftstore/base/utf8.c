@@ -14,7 +14,8 @@ size_t utf8_size(const uint8_t *p, size_t left)
     return n;
 }
 
-/* U+061C, U+200E, U+200F, U+202A to U+202E, U+2066 to U+2069. */
+/* Match the bidirectional controls U+061C, U+200E, U+200F, U+202A to U+202E and U+2066 to U+2069.
+ */
 static bool turns_direction(const uint8_t *p, size_t n)
 {
     if (n == 2)

@@ -1,4 +1,4 @@
-/* What is UTF-8, and which bytes may be shown to people as they are. */
+/* Validates UTF-8 and escapes bytes that are unsafe to display. */
 #ifndef HOLDFAST_BASE_UTF8_H
 #define HOLDFAST_BASE_UTF8_H
 
@@ -7,21 +7,19 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Length of the UTF-8 character that begins at `p`.
- *
- * @left: bytes there, at least 1.
- * Return: 0 when it is none: too long, cut off, a surrogate. */
+/* Return the length of the UTF-8 character at `p`; 0 if it is invalid, overlong, truncated or a
+ * surrogate.
+ * @left: bytes available, at least 1. */
 size_t utf8_size(const uint8_t *p, size_t left);
 
-/* The same for what may be shown: 0 also for a control character, C1 and DEL included, as terminals
- * obey them, and for what turns the direction of the text beside it, which makes a name look like
- * another one (Unicode Technical Report 36). */
+/* Like utf8_size(), but also returns 0 for characters that are unsafe to display: C0, C1 and DEL,
+ * which terminals interpret, and bidirectional controls, which can disguise a name (Unicode TR 36).
+ */
 size_t utf8_char(const uint8_t *p, size_t left);
 
-/* Append the character that begins at `p`; its first byte as \xNN when utf8_char() knows none.
- *
- * @left: bytes there, at least 1.
- * Return: how many of them were taken. */
+/* Append the character at `p`, or its first byte as \xNN if utf8_char() rejects it.
+ * @left: bytes available, at least 1.
+ * Return: the number of bytes consumed. */
 size_t utf8_add(struct buf *out, const uint8_t *p, size_t left);
 
 /* Append `value`, writing backslashes and all bytes that utf8_char() rejects as \xNN. */
