@@ -17,7 +17,7 @@
 #define SUBJECTS_MAX 16384 /* Rate limit buckets for subjects. */
 #define OWNERS_MAX   65536 /* Buckets for lock owners. */
 #define FAILED_MAX   65536 /* Buckets for failed logins, by address. */
-#define ENTERED_MAX  16384 /* Buckets for successful logins. */
+#define LOGINS_MAX   16384 /* Buckets for successful logins. */
 #define RETRY_MAX_S  30
 #define PASSWORD_S   3600 /* Lifetime of a stream authenticated by password. */
 
@@ -32,10 +32,10 @@ struct guard_caller {
     int64_t end_s;
 };
 
-struct guard {
+struct authenticator {
     uv_loop_t *loop;
     struct guard_config config;
-    bool asks;                /* Tokens or passwords are configured. */
+    bool enabled;             /* Tokens or passwords are configured. */
     struct jwks_source *keys; /* NULL without tokens. */
     struct token_cache *tokens;
     struct passwords *passwords; /* NULL = none. */
@@ -43,242 +43,242 @@ struct guard {
     struct rate_table *subjects; /* NULL = no limit. */
     struct rate_table *owners;   /* NULL = no limit. */
     struct rate_table *failed;   /* NULL = no limit. */
-    struct rate_table *entered;  /* Recent logins by address and name; see accept_password(). */
+    struct rate_table *logins;   /* Recent logins by address and name; see accept_password(). */
     struct guard_counts counts;
     struct buf key; /* Scratch buffer for rate limit keys. */
     uv_work_t work; /* Reloads the policy and the passwords. */
-    bool works;
-    bool again; /* Another reload was requested meanwhile. */
+    bool reloading;
+    bool reload_pending; /* Another reload was requested meanwhile. */
     bool closing;
     bool keys_closed;
     struct policy *read; /* Set by the worker: the new policy, or NULL. */
-    char *sentence;      /* Set by the worker: why the policy failed to load. */
+    char *message;       /* Set by the worker: why the policy failed to load. */
     struct passwords *passwords_read;
-    char *passwords_sentence;
+    char *passwords_message;
     void (*closed)(void *arg);
     void *closed_arg;
 };
 
 /* ---- Lifecycle ---- */
 
-static void free_guard(struct guard *g)
+static void free_authenticator(struct authenticator *a)
 {
-    token_cache_free(g->tokens);
-    passwords_free(g->passwords);
-    policy_free(g->policy);
-    rate_table_free(g->subjects);
-    rate_table_free(g->owners);
-    rate_table_free(g->failed);
-    rate_table_free(g->entered);
-    buf_deinit(&g->key);
-    free(g);
+    token_cache_free(a->tokens);
+    passwords_free(a->passwords);
+    policy_free(a->policy);
+    rate_table_free(a->subjects);
+    rate_table_free(a->owners);
+    rate_table_free(a->failed);
+    rate_table_free(a->logins);
+    buf_deinit(&a->key);
+    free(a);
 }
 
-static int open_policy(struct guard *g, char **ret_message)
+static int open_policy(struct authenticator *a, char **ret_message)
 {
     char *why = NULL;
-    if (policy_load(g->config.policy, &g->policy, &why) == 0) {
-        policy_log_doubts(g->policy, g->config.policy);
+    if (policy_load(a->config.policy, &a->policy, &why) == 0) {
+        policy_log_doubts(a->policy, a->config.policy);
         return 0;
     }
-    struct buf sentence = BUF_INIT;
-    buf_printf(&sentence, "policy %s: %s", g->config.policy, why);
-    buf_add(&sentence, "", 1);
+    struct buf message = BUF_INIT;
+    buf_printf(&message, "policy %s: %s", a->config.policy, why);
+    buf_add(&message, "", 1);
     free(why);
-    *ret_message = (char *)sentence.data;
+    *ret_message = (char *)message.data;
     return -EINVAL;
 }
 
-static int open_keys(struct guard *g, char **ret_message)
+static int open_keys(struct authenticator *a, char **ret_message)
 {
     struct jwks_source_config config = {
-        .place = {g->config.jwks, g->config.jwks_ca, g->config.jwks_token_file},
-        .issuer = g->config.issuer,
-        .refresh_ms = g->config.jwks_refresh_ms,
-        .clock = g->config.clock,
+        .place = {a->config.jwks, a->config.jwks_ca, a->config.jwks_token_file},
+        .issuer = a->config.issuer,
+        .refresh_ms = a->config.jwks_refresh_ms,
+        .clock = a->config.clock,
     };
     char *why = NULL;
-    if (jwks_source_open(g->loop, &config, &g->keys, &why) == 0)
+    if (jwks_source_open(a->loop, &config, &a->keys, &why) == 0)
         return 0;
-    char *shown = url_without_secrets(g->config.jwks);
+    char *shown = url_without_secrets(a->config.jwks);
     *ret_message = xasprintf("keys %s: %s", shown, why);
     free(shown);
     free(why);
     return -EINVAL;
 }
 
-static int open_passwords(struct guard *g, char **ret_message)
+static int open_passwords(struct authenticator *a, char **ret_message)
 {
     char *why = NULL;
-    if (g->config.passwords == NULL ||
-        passwords_load(g->config.passwords, &g->passwords, &why) == 0)
+    if (a->config.passwords == NULL ||
+        passwords_load(a->config.passwords, &a->passwords, &why) == 0)
         return 0;
-    *ret_message = xasprintf("passwords %s: %s", g->config.passwords, why);
+    *ret_message = xasprintf("passwords %s: %s", a->config.passwords, why);
     free(why);
     return -EINVAL;
 }
 
 int guard_open(uv_loop_t *loop,
                const struct guard_config *config,
-               struct guard **ret_guard,
+               struct authenticator **ret_auth,
                char **ret_message)
 {
-    struct guard *g = xcalloc(1, sizeof *g);
-    g->loop = loop;
-    g->config = *config;
-    g->asks = config->jwks != NULL || config->passwords != NULL;
-    g->tokens = token_cache_new(TOKENS_MAX);
+    struct authenticator *a = xcalloc(1, sizeof *a);
+    a->loop = loop;
+    a->config = *config;
+    a->enabled = config->jwks != NULL || config->passwords != NULL;
+    a->tokens = token_cache_new(TOKENS_MAX);
     if (config->subject.number > 0)
-        g->subjects = rate_table_new(&config->subject, SUBJECTS_MAX);
+        a->subjects = rate_table_new(&config->subject, SUBJECTS_MAX);
     if (config->owner.number > 0)
-        g->owners = rate_table_new(&config->owner, OWNERS_MAX);
-    if (config->failed.number > 0 && g->asks)
-        g->failed = rate_table_new(&config->failed, FAILED_MAX);
+        a->owners = rate_table_new(&config->owner, OWNERS_MAX);
+    if (config->failed.number > 0 && a->enabled)
+        a->failed = rate_table_new(&config->failed, FAILED_MAX);
     if (config->passwords != NULL)
-        g->entered = rate_table_new(&once_a_week, ENTERED_MAX);
-    int result = g->asks ? open_policy(g, ret_message) : 0;
+        a->logins = rate_table_new(&once_a_week, LOGINS_MAX);
+    int result = a->enabled ? open_policy(a, ret_message) : 0;
     if (result == 0)
-        result = open_passwords(g, ret_message);
+        result = open_passwords(a, ret_message);
     if (result == 0 && config->jwks != NULL)
-        result = open_keys(g, ret_message);
+        result = open_keys(a, ret_message);
     if (result < 0) {
-        free_guard(g);
+        free_authenticator(a);
         return result;
     }
-    *ret_guard = g;
+    *ret_auth = a;
     return 0;
 }
 
-static void finish_close(struct guard *g)
+static void finish_close(struct authenticator *a)
 {
-    if (!g->keys_closed || g->works)
+    if (!a->keys_closed || a->reloading)
         return;
-    void (*closed)(void *) = g->closed;
-    void *arg = g->closed_arg;
-    free_guard(g);
+    void (*closed)(void *) = a->closed;
+    void *arg = a->closed_arg;
+    free_authenticator(a);
     closed(arg);
 }
 
 static void on_keys_closed(void *arg)
 {
-    struct guard *g = arg;
-    g->keys = NULL;
-    g->keys_closed = true;
-    finish_close(g);
+    struct authenticator *a = arg;
+    a->keys = NULL;
+    a->keys_closed = true;
+    finish_close(a);
 }
 
-void guard_close(struct guard *guard, void (*closed)(void *arg), void *arg)
+void guard_close(struct authenticator *auth, void (*closed)(void *arg), void *arg)
 {
-    guard->closing = true;
-    guard->closed = closed;
-    guard->closed_arg = arg;
-    if (guard->keys != NULL)
-        jwks_source_close(guard->keys, on_keys_closed, guard);
+    auth->closing = true;
+    auth->closed = closed;
+    auth->closed_arg = arg;
+    if (auth->keys != NULL)
+        jwks_source_close(auth->keys, on_keys_closed, auth);
     else
-        on_keys_closed(guard);
+        on_keys_closed(auth);
 }
 
 /* ---- Reloading the policy and passwords ---- */
 
 static void on_work(uv_work_t *work)
 {
-    struct guard *g = work->data;
-    (void)policy_load(g->config.policy, &g->read, &g->sentence); /* Failure leaves g->read NULL. */
-    if (g->config.passwords != NULL)
-        (void)passwords_load(g->config.passwords, &g->passwords_read, &g->passwords_sentence);
+    struct authenticator *a = work->data;
+    (void)policy_load(a->config.policy, &a->read, &a->message); /* Failure leaves a->read NULL. */
+    if (a->config.passwords != NULL)
+        (void)passwords_load(a->config.passwords, &a->passwords_read, &a->passwords_message);
 }
 
-static void take_passwords(struct guard *g)
+static void take_passwords(struct authenticator *a)
 {
-    if (g->passwords_read != NULL) {
-        passwords_free(g->passwords);
-        g->passwords = g->passwords_read;
-        g->passwords_read = NULL;
-    } else if (g->passwords_sentence != NULL) {
+    if (a->passwords_read != NULL) {
+        passwords_free(a->passwords);
+        a->passwords = a->passwords_read;
+        a->passwords_read = NULL;
+    } else if (a->passwords_message != NULL) {
         LOG_ERROR("the passwords stay as they were", "file=%s why=%s",
-                  log_quote(bytes_str(g->config.passwords)),
-                  log_quote(bytes_str(g->passwords_sentence)));
+                  log_quote(bytes_str(a->config.passwords)),
+                  log_quote(bytes_str(a->passwords_message)));
     }
-    free(g->passwords_sentence);
-    g->passwords_sentence = NULL;
+    free(a->passwords_message);
+    a->passwords_message = NULL;
 }
 
-static void begin_reload(struct guard *g);
+static void begin_reload(struct authenticator *a);
 
-static void on_worked(uv_work_t *work, int status)
+static void on_work_done(uv_work_t *work, int status)
 {
-    struct guard *g = work->data;
-    const char *file = log_quote(bytes_str(g->config.policy));
+    struct authenticator *a = work->data;
+    const char *file = log_quote(bytes_str(a->config.policy));
     (void)status; /* The work is never canceled. */
-    g->works = false;
-    take_passwords(g);
-    if (g->read != NULL) {
-        policy_free(g->policy);
-        g->policy = g->read;
-        g->read = NULL;
+    a->reloading = false;
+    take_passwords(a);
+    if (a->read != NULL) {
+        policy_free(a->policy);
+        a->policy = a->read;
+        a->read = NULL;
         LOG_INFO("the policy was read again", "file=%s", file);
-        policy_log_doubts(g->policy, g->config.policy);
+        policy_log_doubts(a->policy, a->config.policy);
     } else {
         LOG_ERROR("the policy stays as it was", "file=%s why=%s", file,
-                  log_quote(bytes_str(g->sentence)));
+                  log_quote(bytes_str(a->message)));
     }
-    if (g->config.on_policy != NULL && !g->closing)
-        g->config.on_policy(g->config.arg, g->sentence);
-    free(g->sentence);
-    g->sentence = NULL;
-    if (g->closing)
-        finish_close(g);
-    else if (g->again)
-        begin_reload(g);
+    if (a->config.on_policy != NULL && !a->closing)
+        a->config.on_policy(a->config.arg, a->message);
+    free(a->message);
+    a->message = NULL;
+    if (a->closing)
+        finish_close(a);
+    else if (a->reload_pending)
+        begin_reload(a);
 }
 
-static void begin_reload(struct guard *g)
+static void begin_reload(struct authenticator *a)
 {
-    g->again = g->works;
-    if (g->works)
+    a->reload_pending = a->reloading;
+    if (a->reloading)
         return;
-    g->works = true;
-    g->work.data = g;
-    int result = uv_queue_work(g->loop, &g->work, on_work, on_worked);
+    a->reloading = true;
+    a->work.data = a;
+    int result = uv_queue_work(a->loop, &a->work, on_work, on_work_done);
     assert(result == 0); /* Fails only for a NULL callback. */
 }
 
-void guard_reload(struct guard *guard)
+void guard_reload(struct authenticator *auth)
 {
-    if (!guard->asks || guard->closing)
+    if (!auth->enabled || auth->closing)
         return;
-    if (guard->keys != NULL)
-        jwks_source_reload(guard->keys);
-    begin_reload(guard);
+    if (auth->keys != NULL)
+        jwks_source_reload(auth->keys);
+    begin_reload(auth);
 }
 
-bool guard_is_ready(const struct guard *guard)
+bool guard_is_ready(const struct authenticator *auth)
 {
-    return guard->config.jwks == NULL ||
-           (guard->keys != NULL && jwks_source_keys(guard->keys) != NULL);
+    return auth->config.jwks == NULL ||
+           (auth->keys != NULL && jwks_source_keys(auth->keys) != NULL);
 }
 
-void guard_explain(const struct guard *guard, struct buf *out)
+void guard_explain(const struct authenticator *auth, struct buf *out)
 {
-    if (guard->keys != NULL)
-        jwks_source_explain(guard->keys, out);
+    if (auth->keys != NULL)
+        jwks_source_explain(auth->keys, out);
 }
 
 /* The delay is capped because another gateway behind the same address may have keys. */
-uint64_t guard_retry_after_s(const struct guard *guard)
+uint64_t guard_retry_after_s(const struct authenticator *auth)
 {
-    uint64_t s = guard->keys != NULL ? jwks_source_next_s(guard->keys) : 1;
+    uint64_t s = auth->keys != NULL ? jwks_source_next_s(auth->keys) : 1;
     return s < RETRY_MAX_S ? s : RETRY_MAX_S;
 }
 
-struct guard_keys guard_keys(const struct guard *guard)
+struct guard_keys guard_keys(const struct authenticator *auth)
 {
-    if (guard->keys == NULL)
+    if (auth->keys == NULL)
         return (struct guard_keys){0};
-    const struct jwks *keys = jwks_source_keys(guard->keys);
+    const struct jwks *keys = jwks_source_keys(auth->keys);
     return (struct guard_keys){
         .n_usable = keys != NULL ? jwks_n_usable(keys) : 0,
-        .age_ns = jwks_source_age_ns(guard->keys),
+        .age_ns = jwks_source_age_ns(auth->keys),
     };
 }
 
@@ -293,24 +293,24 @@ static struct guard_caller *caller_new(void)
     return caller;
 }
 
-static int64_t now_s(const struct guard *g)
+static int64_t now_s(const struct authenticator *a)
 {
-    return (int64_t)(clock_wall_ns(g->config.clock) / NS_PER_S);
+    return (int64_t)(clock_wall_ns(a->config.clock) / NS_PER_S);
 }
 
-static struct guard_caller *caller_with_token(const struct guard *g, struct token *token)
+static struct guard_caller *caller_with_token(const struct authenticator *a, struct token *token)
 {
     struct guard_caller *caller = caller_new();
     caller->token = token;
-    caller->end_s = token->claims.expires_s + g->config.leeway_s;
+    caller->end_s = token->claims.expires_s + a->config.leeway_s;
     return caller;
 }
 
-static struct guard_caller *caller_with_password(const struct guard *g, struct bytes name)
+static struct guard_caller *caller_with_password(const struct authenticator *a, struct bytes name)
 {
     struct guard_caller *caller = caller_new();
     caller->name = xasprintf("%.*s", (int)name.size, (const char *)name.data);
-    caller->end_s = now_s(g) + PASSWORD_S;
+    caller->end_s = now_s(a) + PASSWORD_S;
     return caller;
 }
 
@@ -372,38 +372,39 @@ static bool find_token(const char *authorization, struct bytes *ret)
     return true;
 }
 
-static int refuse_token(struct guard *g, int result, const char *reason, struct guard_refusal *r)
+static int
+refuse_token(struct authenticator *a, int result, const char *reason, struct guard_refusal *r)
 {
     if (result == JWT_SCOPE) {
-        g->counts.denied++;
+        a->counts.denied++;
         (void)challenge(r, 403, "insufficient_scope", reason);
     } else {
-        g->counts.unauthenticated++;
+        a->counts.unauthenticated++;
         (void)challenge(r, 401, "invalid_token", reason);
     }
     LOG_DEBUG("token refused", "status=%u why=%s", r->status, log_quote(bytes_str(reason)));
     return 1;
 }
 
-static int refuse_without_keys(struct guard *g, const char *detail, struct guard_refusal *r)
+static int refuse_without_keys(struct authenticator *a, const char *detail, struct guard_refusal *r)
 {
-    g->counts.no_keys++;
+    a->counts.no_keys++;
     *r = (struct guard_refusal){
         .status = 503,
         .detail = detail,
-        .retry_after_s = guard_retry_after_s(g),
+        .retry_after_s = guard_retry_after_s(a),
     };
     return 1;
 }
 
 /* Return true, and fill in a 429 refusal, if the peer has had too many authentication failures. */
-static bool is_throttled(struct guard *g, struct bytes peer, struct guard_refusal *r)
+static bool is_throttled(struct authenticator *a, struct bytes peer, struct guard_refusal *r)
 {
     struct rate_state now;
-    if (g->failed == NULL || peer.size == 0 ||
-        rate_would_take(g->failed, peer, clock_mono_ns(g->config.clock), &now))
+    if (a->failed == NULL || peer.size == 0 ||
+        rate_would_take(a->failed, peer, clock_mono_ns(a->config.clock), &now))
         return false;
-    g->counts.throttled++;
+    a->counts.throttled++;
     *r = (struct guard_refusal){
         .status = 429,
         .detail = "too many tokens or passwords from this address had to be refused",
@@ -415,58 +416,58 @@ static bool is_throttled(struct guard *g, struct bytes peer, struct guard_refusa
 
 /* Verify a token. Return: 0; -EAGAIN if its key is unknown and a refetch may help; 1 if it is
  * rejected. */
-static int check_token(struct guard *g,
+static int check_token(struct authenticator *a,
                        struct bytes text,
                        struct bytes peer,
                        bool final,
                        struct token **ret_token,
                        struct guard_refusal *r)
 {
-    const struct jwks *keys = g->closing ? NULL : jwks_source_keys(g->keys);
+    const struct jwks *keys = a->closing ? NULL : jwks_source_keys(a->keys);
     if (keys == NULL)
-        return refuse_without_keys(g, "the keys to check tokens with can't be had at present", r);
+        return refuse_without_keys(a, "the keys to check tokens with can't be had at present", r);
     const struct jwt_rules rules = {
-        .issuer = g->config.issuer,
-        .audiences = g->config.audiences,
-        .scope = g->config.scope,
-        .roles_claim = g->config.roles_claim,
-        .strict_typ = g->config.strict_typ,
-        .leeway_s = g->config.leeway_s,
-        .now_s = now_s(g),
+        .issuer = a->config.issuer,
+        .audiences = a->config.audiences,
+        .scope = a->config.scope,
+        .roles_claim = a->config.roles_claim,
+        .strict_typ = a->config.strict_typ,
+        .leeway_s = a->config.leeway_s,
+        .now_s = now_s(a),
     };
-    uint64_t generation = jwks_source_generation(g->keys);
+    uint64_t generation = jwks_source_generation(a->keys);
     const char *reason = NULL;
-    int result = token_cache_find(g->tokens, generation, &rules, text, ret_token, &reason);
+    int result = token_cache_find(a->tokens, generation, &rules, text, ret_token, &reason);
     if (result == -ENOENT) {
-        if (is_throttled(g, peer, r))
+        if (is_throttled(a, peer, r))
             return 1;
-        result = token_cache_verify(g->tokens, keys, generation, &rules, text, ret_token, &reason);
+        result = token_cache_verify(a->tokens, keys, generation, &rules, text, ret_token, &reason);
     }
     if (result == 0)
         return 0;
-    if (result == JWT_NO_KEY && !final && jwks_source_may_refetch(g->keys))
+    if (result == JWT_NO_KEY && !final && jwks_source_may_refetch(a->keys))
         return -EAGAIN;
     struct rate_state failed = {0};
-    if (g->failed != NULL && peer.size > 0)
-        (void)rate_take(g->failed, peer, clock_mono_ns(g->config.clock), &failed);
+    if (a->failed != NULL && peer.size > 0)
+        (void)rate_take(a->failed, peer, clock_mono_ns(a->config.clock), &failed);
     /* The token may have a valid new key. Respond 503 so that the client keeps the token. */
-    if (result == JWT_NO_KEY && jwks_source_is_failing(g->keys))
+    if (result == JWT_NO_KEY && jwks_source_is_failing(a->keys))
         return refuse_without_keys(
-            g, "no key that is known signed this token, and newer ones can't be had at present", r);
-    int rv = refuse_token(g, result, reason, r);
+            a, "no key that is known signed this token, and newer ones can't be had at present", r);
+    int rv = refuse_token(a, result, reason, r);
     r->failed = failed;
     return rv;
 }
 
 /* Reject a wrong name or password, and count the failure against the peer. */
-static int refuse_password(struct guard *g, struct bytes peer, struct guard_refusal *r)
+static int refuse_password(struct authenticator *a, struct bytes peer, struct guard_refusal *r)
 {
     struct rate_state failed = {0};
-    if (is_throttled(g, peer, r))
+    if (is_throttled(a, peer, r))
         return 1;
-    if (g->failed != NULL && peer.size > 0)
-        (void)rate_take(g->failed, peer, clock_mono_ns(g->config.clock), &failed);
-    int rv = refuse_token(g, -EACCES, "the name or the password is wrong", r);
+    if (a->failed != NULL && peer.size > 0)
+        (void)rate_take(a->failed, peer, clock_mono_ns(a->config.clock), &failed);
+    int rv = refuse_token(a, -EACCES, "the name or the password is wrong", r);
     r->failed = failed;
     return rv;
 }
@@ -474,33 +475,33 @@ static int refuse_password(struct guard *g, struct bytes peer, struct guard_refu
 /* Accept a correct password. A throttled address is still refused, so that guessing reveals
  * nothing, unless this user logged in from it recently. That keeps an attacker at the same address
  * from locking the user out. */
-static int accept_password(struct guard *g,
+static int accept_password(struct authenticator *a,
                            struct bytes name,
                            struct bytes peer,
                            struct guard_caller **ret_caller,
                            struct guard_refusal *r)
 {
-    uint64_t now_ns = clock_mono_ns(g->config.clock);
-    g->key.size = 0;
-    buf_add(&g->key, peer.data, peer.size);
-    buf_add(&g->key, "", 1);
-    buf_add(&g->key, name.data, name.size);
-    const struct bytes key = bytes_of(g->key.data, g->key.size);
-    if (rate_would_take(g->entered, key, now_ns, NULL) && is_throttled(g, peer, r))
+    uint64_t now_ns = clock_mono_ns(a->config.clock);
+    a->key.size = 0;
+    buf_add(&a->key, peer.data, peer.size);
+    buf_add(&a->key, "", 1);
+    buf_add(&a->key, name.data, name.size);
+    const struct bytes key = bytes_of(a->key.data, a->key.size);
+    if (rate_would_take(a->logins, key, now_ns, NULL) && is_throttled(a, peer, r))
         return 1;
-    (void)rate_take(g->entered, key, now_ns, NULL);
-    *ret_caller = caller_with_password(g, name);
+    (void)rate_take(a->logins, key, now_ns, NULL);
+    *ret_caller = caller_with_password(a, name);
     return 0;
 }
 
 /* Return true if a Basic password looks like a JWT, which always contains dots. */
-static bool may_be_token(const struct guard *g, struct bytes password)
+static bool may_be_token(const struct authenticator *a, struct bytes password)
 {
-    return g->config.jwks != NULL && password.size > 0 &&
+    return a->config.jwks != NULL && password.size > 0 &&
            memchr(password.data, '.', password.size) != NULL;
 }
 
-static int authenticate(struct guard *g,
+static int authenticate(struct authenticator *a,
                         const char *authorization,
                         struct bytes peer,
                         bool final,
@@ -511,24 +512,24 @@ static int authenticate(struct guard *g,
     struct buf sent = BUF_INIT;
     struct token *token = NULL;
     int rv;
-    if (!g->asks) {
+    if (!a->enabled) {
         *ret_caller = caller_new();
         return 0;
     }
     bool has_password = passwords_sent(authorization, &sent, &name, &text);
-    if (has_password && g->passwords != NULL && passwords_match(g->passwords, name, text)) {
-        rv = accept_password(g, name, peer, ret_caller, r);
-    } else if (has_password ? may_be_token(g, text)
-                            : g->config.jwks != NULL && find_token(authorization, &text)) {
-        rv = check_token(g, text, peer, final, &token, r);
+    if (has_password && a->passwords != NULL && passwords_match(a->passwords, name, text)) {
+        rv = accept_password(a, name, peer, ret_caller, r);
+    } else if (has_password ? may_be_token(a, text)
+                            : a->config.jwks != NULL && find_token(authorization, &text)) {
+        rv = check_token(a, text, peer, final, &token, r);
         if (rv == 0)
-            *ret_caller = caller_with_token(g, token);
-    } else if (has_password && g->passwords != NULL) {
-        rv = refuse_password(g, peer, r);
+            *ret_caller = caller_with_token(a, token);
+    } else if (has_password && a->passwords != NULL) {
+        rv = refuse_password(a, peer, r);
     } else {
-        g->counts.unauthenticated++;
+        a->counts.unauthenticated++;
         rv = challenge(r, 401, NULL,
-                       g->config.jwks != NULL
+                       a->config.jwks != NULL
                            ? "an access token is needed: Authorization: Bearer"
                            : "a name and a password are needed: Authorization: Basic");
     }
@@ -536,37 +537,37 @@ static int authenticate(struct guard *g,
     return rv;
 }
 
-int guard_look(struct guard *guard,
+int guard_look(struct authenticator *auth,
                const char *authorization,
                struct bytes peer,
                struct guard_caller **ret_caller,
                struct guard_refusal *ret_refusal)
 {
-    return authenticate(guard, authorization, peer, false, ret_caller, ret_refusal);
+    return authenticate(auth, authorization, peer, false, ret_caller, ret_refusal);
 }
 
-int guard_authenticate(struct guard *guard,
+int guard_authenticate(struct authenticator *auth,
                        const char *authorization,
                        struct bytes peer,
                        struct jwks_waiter *waiter,
                        struct guard_caller **ret_caller,
                        struct guard_refusal *ret_refusal)
 {
-    int rv = authenticate(guard, authorization, peer, waiter == NULL, ret_caller, ret_refusal);
+    int rv = authenticate(auth, authorization, peer, waiter == NULL, ret_caller, ret_refusal);
     if (rv == -EAGAIN) {
-        bool waits = jwks_source_refetch(guard->keys, waiter);
+        bool waits = jwks_source_refetch(auth->keys, waiter);
         assert(waits); /* check_token() has just seen that a refetch is allowed. */
     }
     return rv;
 }
 
-static bool decide(const struct guard *g,
+static bool decide(const struct authenticator *a,
                    const struct guard_caller *caller,
                    enum policy_verb verb,
                    struct bytes path,
                    struct buf *explanation)
 {
-    if (!g->asks)
+    if (!a->enabled)
         return true;
     struct policy_subject subject = {
         .kind = POLICY_TOKEN,
@@ -576,23 +577,23 @@ static bool decide(const struct guard *g,
         subject.roles = (const char *const *)caller->token->claims.roles.names;
         subject.n_roles = caller->token->claims.roles.n;
     }
-    return policy_allows(g->policy, &subject, verb, path, explanation);
+    return policy_allows(a->policy, &subject, verb, path, explanation);
 }
 
-bool guard_allows(struct guard *guard,
+bool guard_allows(struct authenticator *auth,
                   const struct guard_caller *caller,
                   enum policy_verb verb,
                   struct bytes path,
                   struct guard_refusal *ret_refusal)
 {
-    if (decide(guard, caller, verb, path, NULL))
+    if (decide(auth, caller, verb, path, NULL))
         return true;
     struct buf why = BUF_INIT;
-    (void)decide(guard, caller, verb, path, &why); /* Repeat to get the explanation. */
+    (void)decide(auth, caller, verb, path, &why); /* Repeat to get the explanation. */
     LOG_INFO("denied", "subject=%s verb=%s path=%s why=%s",
              log_quote(bytes_str(guard_caller_subject(caller))), policy_verb_name(verb),
              log_quote(path), log_quote(bytes_of(why.data, why.size)));
-    guard->counts.denied++;
+    auth->counts.denied++;
     (void)challenge(ret_refusal, 403, "insufficient_scope", "the policy does not allow this");
     (void)snprintf(ret_refusal->reason, sizeof ret_refusal->reason, "%.*s", (int)why.size,
                    why.size > 0 ? (const char *)why.data : "");
@@ -600,87 +601,88 @@ bool guard_allows(struct guard *guard,
     return false;
 }
 
-bool guard_permits(const struct guard *guard,
+bool guard_permits(const struct authenticator *auth,
                    const struct guard_caller *caller,
                    enum policy_verb verb,
                    struct bytes path)
 {
-    return decide(guard, caller, verb, path, NULL);
+    return decide(auth, caller, verb, path, NULL);
 }
 
-bool guard_sees(const struct guard *guard, const struct guard_caller *caller, struct bytes path)
+bool guard_sees(const struct authenticator *auth,
+                const struct guard_caller *caller,
+                struct bytes path)
 {
-    return guard_permits(guard, caller, POLICY_READ, path);
+    return guard_permits(auth, caller, POLICY_READ, path);
 }
 
-static bool take(struct guard *g,
+static bool take(struct authenticator *a,
                  struct rate_table *table,
                  struct bytes key,
                  struct rate_state *state,
                  struct guard_refusal *ret_refusal)
 {
     struct rate_state now;
-    bool granted = rate_take(table, key, clock_mono_ns(g->config.clock), &now);
+    bool granted = rate_take(table, key, clock_mono_ns(a->config.clock), &now);
     *state = state->limit == 0 ? now : *rate_tighter(state, &now);
     if (granted)
         return true;
-    g->counts.rate_limited++;
+    a->counts.rate_limited++;
     *ret_refusal = (struct guard_refusal){
         .status = 429,
-        .detail = table == g->owners ? "too many requests of this owner_id"
+        .detail = table == a->owners ? "too many requests of this owner_id"
                                      : "too many requests of this subject",
         .retry_after_s = now.retry_after_s,
     };
     return false;
 }
 
-bool guard_take_subject(struct guard *guard,
+bool guard_take_subject(struct authenticator *auth,
                         const struct guard_caller *caller,
                         struct rate_state *state,
                         struct guard_refusal *ret_refusal)
 {
-    return guard->subjects == NULL ||
-           take(guard, guard->subjects, bytes_str(guard_caller_subject(caller)), state,
-                ret_refusal);
+    return auth->subjects == NULL ||
+           take(auth, auth->subjects, bytes_str(guard_caller_subject(caller)), state, ret_refusal);
 }
 
 /* Build the key "subject NUL owner_id" in the scratch buffer. Valid until the buffer's next use. */
 static struct bytes
-owner_key(struct guard *guard, const struct guard_caller *caller, struct bytes owner_id)
+owner_key(struct authenticator *auth, const struct guard_caller *caller, struct bytes owner_id)
 {
     const char *subject = guard_caller_subject(caller);
-    guard->key.size = 0;
-    buf_add(&guard->key, subject, strlen(subject) + 1);
-    buf_add(&guard->key, owner_id.data, owner_id.size);
-    return bytes_of(guard->key.data, guard->key.size);
+    auth->key.size = 0;
+    buf_add(&auth->key, subject, strlen(subject) + 1);
+    buf_add(&auth->key, owner_id.data, owner_id.size);
+    return bytes_of(auth->key.data, auth->key.size);
 }
 
-bool guard_take_owner(struct guard *guard,
+bool guard_take_owner(struct authenticator *auth,
                       const struct guard_caller *caller,
                       struct bytes owner_id,
                       struct rate_state *state,
                       struct guard_refusal *ret_refusal)
 {
-    return guard->owners == NULL ||
-           take(guard, guard->owners, owner_key(guard, caller, owner_id), state, ret_refusal);
+    return auth->owners == NULL ||
+           take(auth, auth->owners, owner_key(auth, caller, owner_id), state, ret_refusal);
 }
 
-void guard_charge(struct guard *guard,
+void guard_charge(struct authenticator *auth,
                   const struct guard_caller *caller,
                   struct bytes owner_id,
                   unsigned times,
                   struct rate_state *subject,
                   struct rate_state *owner)
 {
-    uint64_t now_ns = clock_mono_ns(guard->config.clock);
-    if (guard->subjects != NULL)
-        rate_charge(guard->subjects, bytes_str(guard_caller_subject(caller)), times, now_ns,
+    uint64_t now_ns = clock_mono_ns(auth->config.clock);
+    if (auth->subjects != NULL)
+        rate_charge(auth->subjects, bytes_str(guard_caller_subject(caller)), times, now_ns,
                     subject);
-    if (guard->owners != NULL)
-        rate_charge(guard->owners, owner_key(guard, caller, owner_id), times, now_ns, owner);
+    if (auth->owners != NULL)
+        rate_charge(auth->owners, owner_key(auth, caller, owner_id), times, now_ns, owner);
 }
 
-struct guard_counts guard_counts(const struct guard *guard)
+struct guard_counts guard_counts(const struct authenticator *auth)
 {
-    return guard->counts;
+    return auth->counts;
 }

@@ -28,7 +28,7 @@
 #include "raftstore/auth/rate.h"
 #include "raftstore/base/clock.h"
 
-struct guard;
+struct authenticator;
 
 struct guard_config {
     const char *jwks;            /* File or URL; NULL: no tokens. */
@@ -81,24 +81,24 @@ struct guard_refusal {
  * Return: 0; -EINVAL with an error message in *ret_message. The caller owns either result. */
 int guard_open(uv_loop_t *loop,
                const struct guard_config *config,
-               struct guard **ret_guard,
+               struct authenticator **ret_auth,
                char **ret_message);
 
 /* Close and free the authenticator. Wakes requests that wait for keys and calls `closed` once.
  * Caller objects may be released later. */
-void guard_close(struct guard *guard, void (*closed)(void *arg), void *arg);
+void guard_close(struct authenticator *auth, void (*closed)(void *arg), void *arg);
 
 /* Reload the keys, passwords and policy in a worker thread (SIGHUP). An invalid file is logged and
  * ignored. */
-void guard_reload(struct guard *guard);
+void guard_reload(struct authenticator *auth);
 
 /* Return true if keys for verifying tokens are available or not needed. */
-bool guard_is_ready(const struct guard *guard);
+bool guard_is_ready(const struct authenticator *auth);
 
 /* When no keys are available: append the reason, and return the seconds (at least 1) until a retry.
  */
-void guard_explain(const struct guard *guard, struct buf *out);
-uint64_t guard_retry_after_s(const struct guard *guard);
+void guard_explain(const struct authenticator *auth, struct buf *out);
+uint64_t guard_retry_after_s(const struct authenticator *auth);
 
 /* Authenticate a request.
  *
@@ -111,7 +111,7 @@ uint64_t guard_retry_after_s(const struct guard *guard);
  * @waiter: used to wait for new keys if the token's key is unknown; may be NULL.
  * Return: 0, with a new reference in *ret_caller; -EAGAIN: call again with a NULL waiter after
  * waiter->fn runs; positive: rejected, see *ret_refusal. */
-int guard_authenticate(struct guard *guard,
+int guard_authenticate(struct authenticator *auth,
                        const char *authorization,
                        struct bytes peer,
                        struct jwks_waiter *waiter,
@@ -121,7 +121,7 @@ int guard_authenticate(struct guard *guard,
 /* Authenticate from the headers alone, so that the body of a rejected request is never buffered.
  * Return: as guard_authenticate(). After -EAGAIN, call that function once the request is complete.
  */
-int guard_look(struct guard *guard,
+int guard_look(struct authenticator *auth,
                const char *authorization,
                struct bytes peer,
                struct guard_caller **ret_caller,
@@ -129,30 +129,32 @@ int guard_look(struct guard *guard,
 
 /* Return true if the policy allows the caller `verb` on `path`. Otherwise log the denial and fill
  * *ret_refusal. */
-bool guard_allows(struct guard *guard,
+bool guard_allows(struct authenticator *auth,
                   const struct guard_caller *caller,
                   enum policy_verb verb,
                   struct bytes path,
                   struct guard_refusal *ret_refusal);
 
 /* Return true if the policy allows the caller `verb` on `path`. Logs and counts nothing. */
-bool guard_permits(const struct guard *guard,
+bool guard_permits(const struct authenticator *auth,
                    const struct guard_caller *caller,
                    enum policy_verb verb,
                    struct bytes path);
 
 /* Return true if the caller may read `path`. Logs and counts nothing. */
-bool guard_sees(const struct guard *guard, const struct guard_caller *caller, struct bytes path);
+bool guard_sees(const struct authenticator *auth,
+                const struct guard_caller *caller,
+                struct bytes path);
 
 /* Apply the rate limit of the subject, or of the subject's owner_id.
  * @state: for the RateLimit-* headers. Start with {0}; each call keeps the tighter state. If limit
  * stays 0, no limit applies.
  * Return: true if allowed; false with a 429 in *ret_refusal. */
-bool guard_take_subject(struct guard *guard,
+bool guard_take_subject(struct authenticator *auth,
                         const struct guard_caller *caller,
                         struct rate_state *state,
                         struct guard_refusal *ret_refusal);
-bool guard_take_owner(struct guard *guard,
+bool guard_take_owner(struct authenticator *auth,
                       const struct guard_caller *caller,
                       struct bytes owner_id,
                       struct rate_state *state,
@@ -161,7 +163,7 @@ bool guard_take_owner(struct guard *guard,
 /* Charge an admitted but expensive request `times` more against the subject and owner limits. Never
  * rejects: later requests wait for the deficit. @subject, owner: overwritten with the new rate
  * limit states. */
-void guard_charge(struct guard *guard,
+void guard_charge(struct authenticator *auth,
                   const struct guard_caller *caller,
                   struct bytes owner_id,
                   unsigned times,
@@ -176,13 +178,13 @@ struct guard_counts {
     uint64_t no_keys;         /* 503. */
     uint64_t throttled;       /* 429 for too many failed logins from an address. */
 };
-struct guard_counts guard_counts(const struct guard *guard);
+struct guard_counts guard_counts(const struct authenticator *auth);
 
 /* State of the verification keys, for metrics. All 0 without tokens. */
 struct guard_keys {
     size_t n_usable;
     uint64_t age_ns; /* As jwks_source_age_ns(). */
 };
-struct guard_keys guard_keys(const struct guard *guard);
+struct guard_keys guard_keys(const struct authenticator *auth);
 
 #endif

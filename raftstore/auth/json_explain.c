@@ -4,21 +4,21 @@
 #include "raftstore/auth/unicode.h"
 
 /* The context of a JSON syntax error. */
-struct sight {
-    const char *said; /* libjansson's error message. */
+struct error_context {
+    const char *message; /* libjansson's error message. */
     enum json_error_code code;
     const char *here; /* The input, starting at the rejected token. */
     size_t left;      /* Bytes remaining at `here`. */
     char before;      /* The previous non-space character; '\0' = none. */
 };
 
-static bool begins(const struct sight *s, const char *word)
+static bool begins(const struct error_context *s, const char *word)
 {
     size_t n = strlen(word);
     return s->left >= n && memcmp(s->here, word, n) == 0;
 }
 
-static bool begins_with_one_of(const struct sight *s, const char *const *words)
+static bool begins_with_one_of(const struct error_context *s, const char *const *words)
 {
     while (*words != NULL && !begins(s, *words))
         words++;
@@ -31,19 +31,19 @@ static bool is_letter(char c)
 }
 
 /* Return a hint for an error inside a string, or NULL. */
-static const char *explain_string(const struct sight *s)
+static const char *explain_string(const struct error_context *s)
 {
-    if (strstr(s->said, "invalid escape") != NULL)
+    if (strstr(s->message, "invalid escape") != NULL)
         return "a backslash in a string is written twice (\\\\)";
-    if (strstr(s->said, "unexpected newline") != NULL)
+    if (strstr(s->message, "unexpected newline") != NULL)
         return "this string has no closing quote in its line";
-    if (strstr(s->said, "control character") != NULL)
+    if (strstr(s->message, "control character") != NULL)
         return "write a tab in a string as \\t";
     return NULL;
 }
 
 /* Return a hint for a character that is not JSON syntax, or NULL. */
-static const char *explain_sign(const struct sight *s)
+static const char *explain_sign(const struct error_context *s)
 {
     static const char *const quotes[] = {"\u201c", "\u201d", "\u201e", "\u2018", "\u2019", "\u201a",
                                          "\u00ab", "\u00bb", "'",      "`",      NULL};
@@ -67,7 +67,7 @@ static const char *explain_sign(const struct sight *s)
 }
 
 /* Return a hint for a misplaced token, or NULL. */
-static const char *explain_order(const struct sight *s)
+static const char *explain_order(const struct error_context *s)
 {
     if (s->before == ',' && (begins(s, "}") || begins(s, "]")))
         return "take away the comma before it";
@@ -75,14 +75,14 @@ static const char *explain_order(const struct sight *s)
         return "there is a comma too many";
     if (s->code == json_error_end_of_input_expected)
         return "the text goes on behind its last }; is a bracket too many before?";
-    if (strstr(s->said, "' expected") != NULL && (begins(s, "\"") || begins(s, "{")))
+    if (strstr(s->message, "' expected") != NULL && (begins(s, "\"") || begins(s, "{")))
         return s->before == ':' ? NULL : "a comma is missing before it";
     if (is_letter(s->here[0]))
         return "names and strings stand between double quotes";
     return NULL;
 }
 
-static const char *explain(const struct sight *s)
+static const char *explain(const struct error_context *s)
 {
     const char *why = NULL;
     if (s->code == json_error_duplicate_key)
@@ -123,7 +123,7 @@ void json_explain(struct bytes text, const json_error_t *error, struct buf *out)
                    (unsigned char)p[valid]);
         return;
     }
-    struct sight s = {error->text, json_error_code(error), p + at, text.size - at, '\0'};
+    struct error_context s = {error->text, json_error_code(error), p + at, text.size - at, '\0'};
     while (at > 0 && strchr(" \t\r\n", p[at - 1]) != NULL)
         at--;
     s.before = at > 0 ? p[at - 1] : '\0';

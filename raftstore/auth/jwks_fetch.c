@@ -160,7 +160,7 @@ static void set_up(CURL *curl, struct transfer *t, const struct jwks_place *plac
 /* ---- Bearer token ---------------------------------------------------------------------- */
 
 /* Read a bearer token from a one-line file. Return: false, with an error appended to `message`. */
-static bool read_token(const char *path, struct buf *ret_token, struct buf *sentence)
+static bool read_token(const char *path, struct buf *ret_token, struct buf *message)
 {
     const char *wrong = NULL;
     int rv = text_file_read(path, TOKEN_BYTES_MAX, ret_token);
@@ -178,18 +178,18 @@ static bool read_token(const char *path, struct buf *ret_token, struct buf *sent
             wrong = "a token is one line without spaces";
     buf_add(ret_token, "", 1);
     if (wrong != NULL)
-        buf_printf(sentence, "the token file %s: %s", path, wrong);
+        buf_printf(message, "the token file %s: %s", path, wrong);
     return wrong == NULL;
 }
 
 int jwks_token_check(const char *path, char **ret_message)
 {
-    struct buf token = BUF_INIT, sentence = BUF_INIT;
-    bool is_good = read_token(path, &token, &sentence);
+    struct buf token = BUF_INIT, message = BUF_INIT;
+    bool is_good = read_token(path, &token, &message);
     buf_deinit(&token);
     if (!is_good)
-        *ret_message = xasprintf("%.*s", (int)sentence.size, (const char *)sentence.data);
-    buf_deinit(&sentence);
+        *ret_message = xasprintf("%.*s", (int)message.size, (const char *)message.data);
+    buf_deinit(&message);
     return is_good ? 0 : -EINVAL;
 }
 
@@ -197,21 +197,21 @@ int jwks_token_check(const char *path, char **ret_message)
 
 /* Append an error message for an HTTP status other than 200. */
 static void
-explain_status(CURL *curl, const struct jwks_place *place, long status, struct buf *sentence)
+explain_status(CURL *curl, const struct jwks_place *place, long status, struct buf *message)
 {
     char *target = NULL;
     CURLU *url = parse_url(place->location);
     bool has_credential = place->token_file != NULL || has_user(url);
     curl_url_cleanup(url);
-    buf_printf(sentence, "the server answered with status %ld", status);
+    buf_printf(message, "the server answered with status %ld", status);
     (void)curl_easy_getinfo(curl, CURLINFO_REDIRECT_URL, &target);
     if (target != NULL) {
         char *shown = url_without_secrets(target);
-        buf_printf(sentence,
+        buf_printf(message,
                    " and points to %s, which is not followed: name that URL if it is right", shown);
         free(shown);
     } else if (status == 401 || status == 403) {
-        buf_printf(sentence, "%s",
+        buf_printf(message, "%s",
                    has_credential ? ": it does not take the credential"
                                   : ": it may want a credential");
     }
@@ -220,7 +220,7 @@ explain_status(CURL *curl, const struct jwks_place *place, long status, struct b
 static int fetch_url(struct transfer *t,
                      const struct jwks_place *place,
                      uint64_t timeout_ms,
-                     struct buf *sentence,
+                     struct buf *message,
                      uint64_t *ret_retry_after_s)
 {
     char words[CURL_ERROR_SIZE] = "";
@@ -228,7 +228,7 @@ static int fetch_url(struct transfer *t,
     curl_off_t after_s = 0;
     struct buf token = BUF_INIT;
     int result = 0;
-    if (place->token_file != NULL && !read_token(place->token_file, &token, sentence)) {
+    if (place->token_file != NULL && !read_token(place->token_file, &token, message)) {
         buf_deinit(&token);
         return -EIO;
     }
@@ -245,15 +245,15 @@ static int fetch_url(struct transfer *t,
     (void)curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
     (void)curl_easy_getinfo(curl, CURLINFO_RETRY_AFTER, &after_s);
     if (t->too_long || code == CURLE_FILESIZE_EXCEEDED) {
-        buf_printf(sentence, "the document is longer than 256 KiB");
+        buf_printf(message, "the document is longer than 256 KiB");
         result = -EFBIG;
     } else if (code != CURLE_OK) {
         /* libcurl's message may quote a proxy URL with its password. */
         bool quiet = words[0] == '\0' || strchr(words, '@') != NULL;
-        buf_printf(sentence, "%s", quiet ? curl_easy_strerror(code) : words);
+        buf_printf(message, "%s", quiet ? curl_easy_strerror(code) : words);
         result = -EIO;
     } else if (status != 200) {
-        explain_status(curl, place, status, sentence);
+        explain_status(curl, place, status, message);
         *ret_retry_after_s = after_s > 0 ? (uint64_t)after_s : 0;
         result = -EIO;
     }
@@ -262,13 +262,13 @@ static int fetch_url(struct transfer *t,
     return result;
 }
 
-static int fetch_file(struct buf *document, const char *path, struct buf *sentence)
+static int fetch_file(struct buf *document, const char *path, struct buf *message)
 {
     int result = text_file_read(path, JWKS_BYTES_MAX, document);
     if (result == -EFBIG) {
-        buf_printf(sentence, "the document is longer than 256 KiB");
+        buf_printf(message, "the document is longer than 256 KiB");
     } else if (result < 0) {
-        buf_printf(sentence, "%s", strerror(-result));
+        buf_printf(message, "%s", strerror(-result));
         result = -EIO;
     }
     return result;
@@ -281,20 +281,20 @@ int jwks_fetch(const struct jwks_place *place,
                struct jwks_failure *ret_failure)
 {
     struct transfer t = {ret_document, ret_document->size, false, cancel};
-    struct buf sentence = BUF_INIT;
+    struct buf message = BUF_INIT;
     const char *wrong = NULL;
     uint64_t retry_after_s = 0;
     int result = jwks_place_check(place, &wrong);
     if (result < 0)
-        buf_printf(&sentence, "%s", wrong);
+        buf_printf(&message, "%s", wrong);
     else if (jwks_location_is_url(place->location))
-        result = fetch_url(&t, place, timeout_ms, &sentence, &retry_after_s);
+        result = fetch_url(&t, place, timeout_ms, &message, &retry_after_s);
     else
-        result = fetch_file(ret_document, place->location, &sentence);
+        result = fetch_file(ret_document, place->location, &message);
     if (result < 0) {
         ret_document->size = t.start;
-        buf_add(&sentence, "", 1);
-        *ret_failure = (struct jwks_failure){(char *)sentence.data, retry_after_s};
+        buf_add(&message, "", 1);
+        *ret_failure = (struct jwks_failure){(char *)message.data, retry_after_s};
     }
     return result;
 }

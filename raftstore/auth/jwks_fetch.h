@@ -25,7 +25,7 @@ struct jwks_place {
 
 /* The cause of a failed fetch. */
 struct jwks_failure {
-    char *sentence;         /* Owned by the caller; contains no URL credentials. */
+    char *message;          /* Owned by the caller; contains no URL credentials. */
     uint64_t retry_after_s; /* The server's Retry-After; 0 = none. */
 };
 

@@ -21,9 +21,9 @@ struct keys_reading {
 };
 
 /* Record a failure and take ownership of `message`. */
-static bool fail(struct keys_reading *r, char *sentence)
+static bool fail(struct keys_reading *r, char *message)
 {
-    r->failure = (struct jwks_failure){.sentence = sentence};
+    r->failure = (struct jwks_failure){.message = message};
     return false;
 }
 
@@ -41,13 +41,13 @@ static bool fetch(struct keys_reading *r, const struct jwks_place *place)
 static bool follow_configuration(struct keys_reading *r)
 {
     char *url = NULL;
-    char *sentence = NULL;
+    char *message = NULL;
     struct bytes document = bytes_of(r->document.data, r->document.size);
-    int result = openid_keys_url(document, r->issuer, &url, &sentence);
+    int result = openid_keys_url(document, r->issuer, &url, &message);
     if (result == -ENOENT)
         return true;
     if (result < 0)
-        return fail(r, sentence);
+        return fail(r, message);
     const struct jwks_place place = {.location = url, .ca_file = r->place->ca_file};
     /* A server must not redirect to a local file, or from https to http. */
     bool secure = jwks_location_is_https(url) ||
@@ -61,16 +61,16 @@ static bool follow_configuration(struct keys_reading *r)
 /* Return an allocated error message: the position of a JSON syntax error, or else `wrong`. */
 static char *explain(struct bytes document, const char *wrong)
 {
-    struct buf sentence = BUF_INIT;
+    struct buf message = BUF_INIT;
     json_error_t error;
     json_t *root = json_parse_object(document, &error);
     if (root != NULL || document.size > JWKS_BYTES_MAX)
-        buf_printf(&sentence, "%s", wrong);
+        buf_printf(&message, "%s", wrong);
     else
-        json_explain(document, &error, &sentence);
+        json_explain(document, &error, &message);
     json_decref(root);
-    buf_add(&sentence, "", 1);
-    return (char *)sentence.data;
+    buf_add(&message, "", 1);
+    return (char *)message.data;
 }
 
 struct jwks *jwks_read(const struct jwks_place *place,
@@ -88,8 +88,8 @@ struct jwks *jwks_read(const struct jwks_place *place,
         (void)fail(&r, explain(bytes_of(r.document.data, r.document.size), wrong));
     buf_deinit(&r.document);
     if (keys == NULL && r.named != NULL) {
-        char *why = r.failure.sentence;
-        r.failure.sentence = xasprintf("the keys at %s: %s", r.named, why);
+        char *why = r.failure.message;
+        r.failure.message = xasprintf("the keys at %s: %s", r.named, why);
         free(why);
     }
     free(r.named);

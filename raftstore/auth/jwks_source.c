@@ -23,17 +23,17 @@ struct jwks_source {
     uint64_t generation;
     /* Monotonic start time of the last successful fetch, or of the first attempt. */
     uint64_t confirmed_ns;
-    uint64_t asked_ns;    /* Last fetch triggered by an unknown key. */
-    bool asked;           /* requested_ns is valid. */
-    unsigned n_failures;  /* Consecutive fetches without a usable key. */
-    char *why;            /* Error of the last fetch; owned; NULL = success. */
-    struct random random; /* For jitter. */
+    uint64_t requested_ns; /* Last fetch triggered by an unknown key. */
+    bool requested;        /* requested_ns is valid. */
+    unsigned n_failures;   /* Consecutive fetches without a usable key. */
+    char *why;             /* Error of the last fetch; owned; NULL = success. */
+    struct random random;  /* For jitter. */
     struct waiters waiters;
     uv_timer_t timer; /* The next fetch. */
     uint64_t next_ns; /* When `timer` fires. */
     uv_work_t work;
-    bool fetches; /* `work` is running and owns the fetch state below. */
-    bool again;   /* Another fetch was requested meanwhile. */
+    bool fetching;      /* `work` is running and owns the fetch state below. */
+    bool fetch_pending; /* Another fetch was requested meanwhile. */
     bool closing;
     bool timer_closed;
     void (*closed)(void *arg);
@@ -83,7 +83,7 @@ static void arm(struct jwks_source *s, bool usable, uint64_t retry_after_s)
 uint64_t jwks_source_next_s(const struct jwks_source *source)
 {
     uint64_t now = now_ns(source);
-    return source->fetches || source->next_ns <= now
+    return source->fetching || source->next_ns <= now
                ? 1
                : (source->next_ns - now + NS_PER_S - 1) / NS_PER_S;
 }
@@ -101,7 +101,7 @@ static bool same_skipped(const struct jwks *a, const struct jwks *b)
     return true;
 }
 
-static void tell_skipped(const struct jwks_source *s)
+static void log_skipped(const struct jwks_source *s)
 {
     for (size_t i = 0; i < jwks_n_skipped(s->keys); i++) {
         const struct jwks_skipped *k = jwks_skipped(s->keys, i);
@@ -129,7 +129,7 @@ static void take_set(struct jwks_source *s)
         LOG_INFO("keys are refreshed again", "from=%s", log_quote(bytes_str(s->shown)));
     }
     if (old == NULL || !same_skipped(old, s->keys))
-        tell_skipped(s);
+        log_skipped(s);
     if (n_usable == 0 && !same)
         LOG_WARN("no key can be used: requests with tokens get 503", "from=%s next_try_s=%llu",
                  log_quote(bytes_str(s->shown)), (unsigned long long)jwks_source_next_s(s));
@@ -139,8 +139,8 @@ static void take_set(struct jwks_source *s)
 static void take_failure(struct jwks_source *s)
 {
     char *before = s->why;
-    s->why = s->failure.sentence;
-    s->failure.sentence = NULL;
+    s->why = s->failure.message;
+    s->failure.message = NULL;
     arm(s, false, s->failure.retry_after_s);
     /* An invalid file is reread every second, so log only a changed error. */
     if (s->is_url || before == NULL || strcmp(before, s->why) != 0)
@@ -178,13 +178,13 @@ static void free_source(struct jwks_source *s)
     free((char *)(uintptr_t)s->config.issuer);
     free(s->shown);
     free(s->why);
-    free(s->failure.sentence);
+    free(s->failure.message);
     free(s);
 }
 
 static void finish_close(struct jwks_source *s)
 {
-    if (!s->timer_closed || s->fetches)
+    if (!s->timer_closed || s->fetching)
         return;
     void (*closed)(void *) = s->closed;
     void *arg = s->closed_arg;
@@ -209,31 +209,31 @@ static void wake(struct jwks_source *s)
     }
 }
 
-static void on_worked(uv_work_t *work, int status)
+static void on_work_done(uv_work_t *work, int status)
 {
     struct jwks_source *s = work->data;
     (void)status; /* The work is never canceled. */
-    s->fetches = false;
+    s->fetching = false;
     if (s->closing) {
         finish_close(s);
         return;
     }
     take(s);
     wake(s);
-    if (s->again && !s->closing)
+    if (s->fetch_pending && !s->closing)
         begin_fetch(s);
 }
 
 static void begin_fetch(struct jwks_source *s)
 {
-    s->again = s->fetches;
-    if (s->fetches)
+    s->fetch_pending = s->fetching;
+    if (s->fetching)
         return;
-    s->fetches = true;
+    s->fetching = true;
     s->began_ns = now_ns(s);
     (void)uv_timer_stop(&s->timer); /* Never fails. */
     s->work.data = s;
-    int result = uv_queue_work(s->loop, &s->work, on_work, on_worked);
+    int result = uv_queue_work(s->loop, &s->work, on_work, on_work_done);
     assert(result == 0); /* Fails only for a NULL callback. */
 }
 
@@ -284,8 +284,8 @@ int jwks_source_open(uv_loop_t *loop,
     s->confirmed_ns = s->began_ns;
     fetch(s);
     if (s->fetched == NULL && !s->is_url) {
-        *ret_message = s->failure.sentence;
-        s->failure.sentence = NULL;
+        *ret_message = s->failure.message;
+        s->failure.message = NULL;
         free_source(s);
         return -EINVAL;
     }
@@ -365,10 +365,10 @@ uint64_t jwks_source_generation(const struct jwks_source *source)
 bool jwks_source_may_refetch(const struct jwks_source *source)
 {
     uint64_t interval_ns = source->config.refetch_min_ms * NS_PER_MS;
-    bool due = !source->asked || now_ns(source) - source->asked_ns >= interval_ns;
+    bool due = !source->requested || now_ns(source) - source->requested_ns >= interval_ns;
     if (source->n_failures > 0) /* Unknown keys must not bypass the backoff. */
         due = now_ns(source) >= source->next_ns;
-    return !source->closing && (source->fetches || due);
+    return !source->closing && (source->fetching || due);
 }
 
 bool jwks_source_refetch(struct jwks_source *source, struct jwks_waiter *waiter)
@@ -376,9 +376,9 @@ bool jwks_source_refetch(struct jwks_source *source, struct jwks_waiter *waiter)
     assert(!waiter->waits);
     if (!jwks_source_may_refetch(source))
         return false;
-    if (!source->fetches) {
-        source->asked = true;
-        source->asked_ns = now_ns(source);
+    if (!source->fetching) {
+        source->requested = true;
+        source->requested_ns = now_ns(source);
         begin_fetch(source);
     }
     waiter->waits = true;

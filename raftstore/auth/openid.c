@@ -17,19 +17,19 @@ char *openid_configuration_url(const char *issuer)
 
 int openid_keys_url(struct bytes document, const char *issuer, char **ret_url, char **ret_message)
 {
-    const char *told = NULL;
+    const char *doc_issuer = NULL;
     const char *url = NULL;
     int result = 0;
     json_t *root = json_parse_object(document, NULL);
     if (json_object_get(root, "jwks_uri") == NULL) {
         result = -ENOENT;
-    } else if (!json_get_text(root, "jwks_uri", &url) || !json_get_text(root, "issuer", &told) ||
-               told == NULL) {
+    } else if (!json_get_text(root, "jwks_uri", &url) ||
+               !json_get_text(root, "issuer", &doc_issuer) || doc_issuer == NULL) {
         *ret_message = xstrdup("a configuration whose \"issuer\" or \"jwks_uri\" is no text");
         result = -EINVAL;
-    } else if (strcmp(told, issuer) != 0) {
-        *ret_message =
-            xasprintf("it is the configuration of the issuer '%.200s', not of '%s'", told, issuer);
+    } else if (strcmp(doc_issuer, issuer) != 0) {
+        *ret_message = xasprintf("it is the configuration of the issuer '%.200s', not of '%s'",
+                                 doc_issuer, issuer);
         result = -EINVAL;
     } else {
         *ret_url = xstrdup(url);

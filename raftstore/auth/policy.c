@@ -240,12 +240,12 @@ static bool search(const struct policy *policy,
 }
 
 /* Evaluate the policy. `composed` is `path` in NFC and is used for matching. */
-static bool judge(const struct policy *policy,
-                  const struct policy_subject *subject,
-                  enum policy_verb verb,
-                  struct bytes path,
-                  struct bytes composed,
-                  struct buf *explanation)
+static bool evaluate(const struct policy *policy,
+                     const struct policy_subject *subject,
+                     enum policy_verb verb,
+                     struct bytes path,
+                     struct bytes composed,
+                     struct buf *explanation)
 {
     struct policy_role_set set = {0};
     size_t role = 0;
@@ -283,8 +283,8 @@ bool policy_allows(const struct policy *policy,
     bool ascii = unicode_is_ascii(clean);
     if (!ascii)
         unicode_compose(clean, &composed);
-    bool allowed = judge(policy, &who.subject, verb, clean,
-                         ascii ? clean : bytes_of(composed.data, composed.size), explanation);
+    bool allowed = evaluate(policy, &who.subject, verb, clean,
+                            ascii ? clean : bytes_of(composed.data, composed.size), explanation);
     buf_deinit(&composed);
     policy_composed_deinit(&who);
     return allowed;
@@ -292,12 +292,12 @@ bool policy_allows(const struct policy *policy,
 
 size_t policy_n_doubts(const struct policy *policy)
 {
-    return policy->n_doubts;
+    return policy->n_warnings;
 }
 
 const char *policy_doubt(const struct policy *policy, size_t i)
 {
-    return policy->doubts[i];
+    return policy->warnings[i];
 }
 
 static void free_rules(struct policy_rule *rules, size_t n)
@@ -323,8 +323,8 @@ void policy_free(struct policy *policy)
         free(policy->bindings[i].pattern);
         free(policy->bindings[i].roles);
     }
-    while (policy->n_doubts > 0)
-        free(policy->doubts[--policy->n_doubts]);
+    while (policy->n_warnings > 0)
+        free(policy->warnings[--policy->n_warnings]);
     free(policy->roles);
     free(policy->bindings);
     free(policy);

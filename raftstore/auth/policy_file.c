@@ -34,11 +34,11 @@ void policy_log_doubts(const struct policy *policy, const char *path)
 void policy_check(const char *name, const char *path)
 {
     struct policy *policy = NULL;
-    char *sentence = NULL;
-    int rv = policy_load(path, &policy, &sentence);
-    char *whole = rv < 0 ? xasprintf("%s: %s", path, sentence) : NULL;
+    char *message = NULL;
+    int rv = policy_load(path, &policy, &message);
+    char *whole = rv < 0 ? xasprintf("%s: %s", path, message) : NULL;
     option_check_result(name, rv, &whole);
-    free(sentence);
+    free(message);
     for (size_t i = 0; rv == 0 && i < policy_n_doubts(policy); i++)
         option_doubt("%s: %s: %s", name, path, policy_doubt(policy, i));
     policy_free(policy);

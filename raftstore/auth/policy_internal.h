@@ -6,8 +6,8 @@
 
 #include <stdint.h>
 
-#define POLICY_ROLES_MAX  1024 /* So that a set of roles fits on the stack. */
-#define POLICY_DOUBTS_MAX 20   /* Keeps warnings from flooding the log. */
+#define POLICY_ROLES_MAX    1024 /* So that a set of roles fits on the stack. */
+#define POLICY_WARNINGS_MAX 20   /* Keeps warnings from flooding the log. */
 
 struct policy_rule {
     unsigned verbs; /* Bit 1 << enum policy_verb. */
@@ -35,8 +35,8 @@ struct policy {
     size_t n_roles;
     struct policy_binding *bindings;
     size_t n_bindings;
-    char *doubts[POLICY_DOUBTS_MAX]; /* Owned. */
-    size_t n_doubts;
+    char *warnings[POLICY_WARNINGS_MAX]; /* Owned. */
+    size_t n_warnings;
 };
 
 struct policy_role_set {
@@ -71,7 +71,7 @@ enum policy_name {
 };
 
 /* Check a name for a likely mistake. Return: true if a warning was appended to `out`. */
-bool policy_name_doubt(enum policy_name kind, const char *name, struct buf *out);
+bool policy_lint_name(enum policy_name kind, const char *name, struct buf *out);
 
 /* Add the roles of a normalized subject to `set`: its own known roles and those of matching
  * bindings. */

@@ -28,7 +28,7 @@ static bool is_invisible(ucs4_t c, ucs4_t before)
     return uc_is_property_default_ignorable_code_point(c) && !(joins && before >= 0x80);
 }
 
-static bool doubt_character(ucs4_t c, ucs4_t before, struct buf *out)
+static bool lint_character(ucs4_t c, ucs4_t before, struct buf *out)
 {
     if (c < 0x20 || (c >= 0x7f && c < 0xa0))
         buf_printf(out, "it has a control character (U+%04X): in JSON, a backslash is written \\\\",
@@ -42,14 +42,14 @@ static bool doubt_character(ucs4_t c, ucs4_t before, struct buf *out)
     return true;
 }
 
-static bool doubt_part(struct part part, struct buf *out)
+static bool lint_part(struct part part, struct buf *out)
 {
     ucs4_t c = 0, before = 0;
     for (size_t at = 0; at < part.size; before = c) {
         int n = u8_mbtouc(&c, part.text + at, part.size - at);
         bool at_end = at == 0 || at + (size_t)n == part.size;
         at += (size_t)n;
-        if (doubt_character(c, before, out))
+        if (lint_character(c, before, out))
             return true;
         if (at_end && (c == ' ' || is_quote(c))) {
             buf_printf(out, "it begins or ends with a %s", c == ' ' ? "space" : "quote sign");
@@ -70,7 +70,7 @@ static bool has_percent_escape(const char *name)
 }
 
 /* Return a warning for URL, glob or regular expression syntax, which policies treat literally. */
-static const char *doubt_signs(const char *name)
+static const char *lint_syntax(const char *name)
 {
     if (has_percent_escape(name))
         return "%XX stands for itself here, not for a character as in URLs";
@@ -81,17 +81,17 @@ static const char *doubt_signs(const char *name)
     return NULL;
 }
 
-static const char *doubt_path(const char *path)
+static const char *lint_path(const char *path)
 {
     enum lock_name_fault fault =
         path[0] != '\0' ? lock_name_check(bytes_str(path)) : LOCK_NAME_FINE;
     if (fault != LOCK_NAME_FINE)
         return "no lock can have this name: it is too long, too deep, or reserved";
     return strchr(path, '\\') != NULL ? "the parts of a path are separated by /"
-                                      : doubt_signs(path);
+                                      : lint_syntax(path);
 }
 
-static const char *doubt_certificate(const char *pattern)
+static const char *lint_certificate(const char *pattern)
 {
     static const char known[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:@/*";
@@ -100,28 +100,28 @@ static const char *doubt_certificate(const char *pattern)
                : NULL;
 }
 
-static const char *doubt_subject(const char *pattern)
+static const char *lint_subject(const char *pattern)
 {
     return policy_certificate_valid(pattern)
                ? "for a certificate of this name the binding needs \"certificate\", not \"subject\""
-               : doubt_signs(pattern);
+               : lint_syntax(pattern);
 }
 
-bool policy_name_doubt(enum policy_name kind, const char *name, struct buf *out)
+bool policy_lint_name(enum policy_name kind, const char *name, struct buf *out)
 {
     const char *why = NULL;
     for (const char *p = name; *p != '\0'; p += *p == '/') {
         size_t n = kind == POLICY_NAME_PATH ? strcspn(p, "/") : strlen(p);
-        if (doubt_part((struct part){(const uint8_t *)p, n}, out))
+        if (lint_part((struct part){(const uint8_t *)p, n}, out))
             return true;
         p += n;
     }
     if (kind == POLICY_NAME_PATH)
-        why = doubt_path(name);
+        why = lint_path(name);
     else if (kind == POLICY_NAME_CERTIFICATE)
-        why = doubt_certificate(name);
+        why = lint_certificate(name);
     else if (kind == POLICY_NAME_SUBJECT)
-        why = doubt_subject(name);
+        why = lint_subject(name);
     buf_printf(out, "%s", why != NULL ? why : "");
     return why != NULL;
 }

@@ -39,9 +39,9 @@ static void add_place(const struct parser *p, struct buf *out)
     buf_printf(out, "line %u: column %u: ", place.line, place.column);
 }
 
-static bool complain(struct parser *p, const char *format, ...)
+static bool parse_error(struct parser *p, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-static bool complain(struct parser *p, const char *format, ...)
+static bool parse_error(struct parser *p, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -54,34 +54,34 @@ static bool complain(struct parser *p, const char *format, ...)
 }
 
 /* Record a lint warning about the current value. */
-static void add_doubt(struct parser *p, const char *name, struct bytes why)
+static void add_warning(struct parser *p, const char *name, struct bytes why)
 {
     struct buf text = BUF_INIT;
-    if (p->policy->n_doubts == POLICY_DOUBTS_MAX)
+    if (p->policy->n_warnings == POLICY_WARNINGS_MAX)
         return;
     add_place(p, &text);
     buf_printf(&text, "%s: %.*s", log_quote(bytes_str(name)), (int)why.size,
                (const char *)why.data);
     buf_add(&text, "", 1);
-    p->policy->doubts[p->policy->n_doubts++] = (char *)text.data;
+    p->policy->warnings[p->policy->n_warnings++] = (char *)text.data;
 }
 
-static void doubt_name(struct parser *p, enum policy_name kind, const char *name)
+static void lint_name(struct parser *p, enum policy_name kind, const char *name)
 {
     struct buf why = BUF_INIT;
-    if (policy_name_doubt(kind, name, &why))
-        add_doubt(p, name, bytes_of(why.data, why.size));
+    if (policy_lint_name(kind, name, &why))
+        add_warning(p, name, bytes_of(why.data, why.size));
     buf_deinit(&why);
 }
 
 /* Report a word that is not in `known`, with a suggestion. */
-static bool complain_of_word(
+static bool unknown_word_error(
     struct parser *p, const char *where, const char *what, const char *word, const char *known)
 {
     char *meant = similar_of(word, known);
-    complain(p, "%s has the %s %s, which is not known%s%s%s (known are: %s)", where, what,
-             log_quote(bytes_str(word)), meant != NULL ? "; did you mean \"" : "",
-             meant != NULL ? meant : "", meant != NULL ? "\"?" : "", known);
+    parse_error(p, "%s has the %s %s, which is not known%s%s%s (known are: %s)", where, what,
+                log_quote(bytes_str(word)), meant != NULL ? "; did you mean \"" : "",
+                meant != NULL ? meant : "", meant != NULL ? "\"?" : "", known);
     free(meant);
     return false;
 }
@@ -92,7 +92,7 @@ static bool
 check_members(struct parser *p, const json_t *object, const char *where, const char *known)
 {
     if (!json_is_object(object))
-        return complain(p, "%s is not an object", where);
+        return parse_error(p, "%s is not an object", where);
     const char *name;
     json_t *value;
     json_object_foreach((json_t *)(uintptr_t)object, name, value)
@@ -105,7 +105,7 @@ check_members(struct parser *p, const json_t *object, const char *where, const c
             at += strcspn(at, " ") + (at[strcspn(at, " ")] == ' ');
         if (*at == '\0') {
             enter(p, name, 0);
-            return complain_of_word(p, where, "member", name, known);
+            return unknown_word_error(p, where, "member", name, known);
         }
     }
     return true;
@@ -117,7 +117,7 @@ need_array(struct parser *p, const json_t *object, const char *name, const char 
     const json_t *array = json_object_get(object, name);
     if (json_is_array(array) && json_array_size(array) > 0)
         return array;
-    complain(p, "%s needs \"%s\", an array with something in it", where, name);
+    parse_error(p, "%s needs \"%s\", an array with something in it", where, name);
     return NULL;
 }
 
@@ -125,7 +125,7 @@ static const char *need_text(struct parser *p, const json_t *value, const char *
 {
     const char *text = json_string_value(value);
     if (text == NULL || text[0] == '\0')
-        complain(p, "%s has something else than a string with something in it", where);
+        parse_error(p, "%s has something else than a string with something in it", where);
     return text != NULL && text[0] != '\0' ? text : NULL;
 }
 
@@ -143,7 +143,7 @@ static bool parse_verbs(struct parser *p, const json_t *rule, const char *where,
         if (word == NULL)
             return false;
         if (policy_verb_parse(word, &verb) < 0)
-            return complain_of_word(p, where, "verb", word, "read acquire break admin");
+            return unknown_word_error(p, where, "verb", word, "read acquire break admin");
         *ret |= 1u << verb;
         leave(p);
     }
@@ -186,11 +186,11 @@ parse_paths(struct parser *p, const json_t *rule, const char *where, struct poli
             return false;
         char *path = clean_path(text);
         if (path == NULL)
-            return complain(
+            return parse_error(
                 p, "%s has the path %s, which is none (\"/\", \"/jobs\", \"/jobs/nightly\")", where,
                 log_quote(bytes_str(text)));
         ret->paths[ret->n_paths++] = path;
-        doubt_name(p, POLICY_NAME_PATH, path);
+        lint_name(p, POLICY_NAME_PATH, path);
         leave(p);
     }
     leave(p);
@@ -219,7 +219,7 @@ static bool parse_rules(struct parser *p,
     enter(p, kind, 0);
     (void)snprintf(where, sizeof where, "\"%s\" of role %s", kind, log_quote(bytes_str(name)));
     if (!json_is_array(rules))
-        return complain(p, "%s is not an array", where);
+        return parse_error(p, "%s is not an array", where);
     *ret_rules = xcalloc(json_array_size(rules) + 1, sizeof **ret_rules);
     size_t i;
     const json_t *value;
@@ -231,7 +231,7 @@ static bool parse_rules(struct parser *p,
             !parse_verbs(p, value, where, &rule->verbs) || !parse_paths(p, value, where, rule))
             return false;
         if ((rule->verbs & 1u << POLICY_ADMIN) != 0 && !has_root(rule))
-            add_doubt(p, "admin", bytes_str("this verb counts on the path / alone"));
+            add_warning(p, "admin", bytes_str("this verb counts on the path / alone"));
         leave(p);
     }
     leave(p);
@@ -246,10 +246,10 @@ static int compare_roles(const void *a, const void *b)
 static bool parse_roles(struct parser *p, const json_t *roles)
 {
     if (!json_is_object(roles))
-        return complain(p, "\"roles\" (an object) is missing");
+        return parse_error(p, "\"roles\" (an object) is missing");
     enter(p, "roles", 0);
     if (json_object_size(roles) > POLICY_ROLES_MAX)
-        return complain(p, "there are more than %d roles", POLICY_ROLES_MAX);
+        return parse_error(p, "there are more than %d roles", POLICY_ROLES_MAX);
     p->policy->roles = xcalloc(json_object_size(roles) + 1, sizeof *p->policy->roles);
     const char *name;
     json_t *value;
@@ -259,10 +259,10 @@ static bool parse_roles(struct parser *p, const json_t *roles)
         (void)snprintf(where, sizeof where, "role %s", log_quote(bytes_str(name)));
         enter(p, name, 0);
         if (name[0] == '\0')
-            return complain(p, "a role has no name");
+            return parse_error(p, "a role has no name");
         struct policy_role *role = &p->policy->roles[p->policy->n_roles++];
         role->name = policy_name_compose(name);
-        doubt_name(p, POLICY_NAME_ROLE, name);
+        lint_name(p, POLICY_NAME_ROLE, name);
         if (!check_members(p, value, where, "allow deny") ||
             !parse_rules(p, value, name, "allow", &role->allow, &role->n_allow) ||
             !parse_rules(p, value, name, "deny", &role->deny, &role->n_deny))
@@ -274,7 +274,7 @@ static bool parse_roles(struct parser *p, const json_t *roles)
     qsort(r, p->policy->n_roles, sizeof *r, compare_roles);
     for (size_t i = 1; i < p->policy->n_roles; i++)
         if (strcmp(r[i - 1].name, r[i].name) == 0)
-            add_doubt(p, r[i].name, bytes_str("two roles have this name, typed in two ways"));
+            add_warning(p, r[i].name, bytes_str("two roles have this name, typed in two ways"));
     return true;
 }
 
@@ -295,10 +295,10 @@ static bool check_certificate(struct parser *p, const char *pattern)
 {
     if (strcmp(pattern, "*") == 0 || policy_certificate_valid(pattern))
         return true;
-    return complain(p,
-                    "no certificate is named %s: it is KIND/NAME, as in \"mount/web1\" or "
-                    "\"mount/*\", with node, mount, gateway or client as the kind",
-                    log_quote(bytes_str(pattern)));
+    return parse_error(p,
+                       "no certificate is named %s: it is KIND/NAME, as in \"mount/web1\" or "
+                       "\"mount/*\", with node, mount, gateway or client as the kind",
+                       log_quote(bytes_str(pattern)));
 }
 
 static bool parse_pattern(struct parser *p, const json_t *value, struct policy_binding *binding)
@@ -306,16 +306,16 @@ static bool parse_pattern(struct parser *p, const json_t *value, struct policy_b
     const json_t *subject = json_object_get(value, "subject");
     const json_t *certificate = json_object_get(value, "certificate");
     if ((subject == NULL) == (certificate == NULL))
-        return complain(p, "a binding needs either \"subject\" or \"certificate\"");
+        return parse_error(p, "a binding needs either \"subject\" or \"certificate\"");
     binding->kind = subject != NULL ? POLICY_TOKEN : POLICY_CERTIFICATE;
     enter(p, subject != NULL ? "subject" : "certificate", 0);
     const char *pattern = need_text(p, subject != NULL ? subject : certificate, "a binding's name");
     if (pattern == NULL || (subject == NULL && !check_certificate(p, pattern)))
         return false;
     if (strchr(pattern, '*') != strrchr(pattern, '*'))
-        return complain(p, "the pattern %s has more than one *", log_quote(bytes_str(pattern)));
+        return parse_error(p, "the pattern %s has more than one *", log_quote(bytes_str(pattern)));
     binding->pattern = policy_name_compose(pattern);
-    doubt_name(p, subject != NULL ? POLICY_NAME_SUBJECT : POLICY_NAME_CERTIFICATE, pattern);
+    lint_name(p, subject != NULL ? POLICY_NAME_SUBJECT : POLICY_NAME_CERTIFICATE, pattern);
     leave(p);
     return true;
 }
@@ -345,8 +345,8 @@ static bool parse_binding(struct parser *p, const json_t *value, struct policy_b
         int role = policy_find_role(p->policy, composed);
         free(composed);
         if (role < 0)
-            return complain(p, "%s names the role %s, which is not under \"roles\"", where,
-                            log_quote(bytes_str(name)));
+            return parse_error(p, "%s names the role %s, which is not under \"roles\"", where,
+                               log_quote(bytes_str(name)));
         binding->roles[binding->n_roles++] = (uint16_t)role;
         leave(p);
     }
@@ -360,7 +360,7 @@ static bool parse_bindings(struct parser *p, const json_t *bindings)
         return true;
     enter(p, "bindings", 0);
     if (!json_is_array(bindings))
-        return complain(p, "\"bindings\" is not an array");
+        return parse_error(p, "\"bindings\" is not an array");
     p->policy->bindings = xcalloc(json_array_size(bindings) + 1, sizeof *p->policy->bindings);
     size_t i;
     const json_t *value;
@@ -381,7 +381,7 @@ static bool parse_root(struct parser *p, const json_t *root)
         return false;
     if (!json_is_number(version) || json_number_value(version) != 1) {
         enter(p, "version", 0);
-        return complain(p, "the policy needs \"version\": 1");
+        return parse_error(p, "the policy needs \"version\": 1");
     }
     return parse_roles(p, json_object_get(root, "roles")) &&
            parse_bindings(p, json_object_get(root, "bindings"));

@@ -131,7 +131,8 @@ void policy_rights_free(struct policy_rights *rights)
     free(rights);
 }
 
-typedef bool question(const struct policy_rights *rights, enum policy_verb verb, struct bytes path);
+typedef bool
+rights_check_fn(const struct policy_rights *rights, enum policy_verb verb, struct bytes path);
 
 static bool list_is_within(const struct path_list *list, struct bytes path)
 {
@@ -156,16 +157,16 @@ allows_below(const struct policy_rights *rights, enum policy_verb verb, struct b
     return list_is_within(list, path);
 }
 
-static __attribute__((noinline)) bool ask_composed(question *ask,
-                                                   const struct policy_rights *rights,
-                                                   enum policy_verb verb,
-                                                   struct bytes path)
+static __attribute__((noinline)) bool check_composed(rights_check_fn *check,
+                                                     const struct policy_rights *rights,
+                                                     enum policy_verb verb,
+                                                     struct bytes path)
 {
     struct buf composed = BUF_INIT;
     unicode_compose(path, &composed);
-    bool answer = ask(rights, verb, bytes_of(composed.data, composed.size));
+    bool allowed = check(rights, verb, bytes_of(composed.data, composed.size));
     buf_deinit(&composed);
-    return answer;
+    return allowed;
 }
 
 bool policy_rights_allow(const struct policy_rights *rights,
@@ -173,7 +174,7 @@ bool policy_rights_allow(const struct policy_rights *rights,
                          struct bytes path)
 {
     return unicode_is_ascii(path) ? allows(rights, verb, path)
-                                  : ask_composed(allows, rights, verb, path);
+                                  : check_composed(allows, rights, verb, path);
 }
 
 bool policy_rights_below(const struct policy_rights *rights,
@@ -181,7 +182,7 @@ bool policy_rights_below(const struct policy_rights *rights,
                          struct bytes path)
 {
     return unicode_is_ascii(path) ? allows_below(rights, verb, path)
-                                  : ask_composed(allows_below, rights, verb, path);
+                                  : check_composed(allows_below, rights, verb, path);
 }
 
 bool policy_rights_paths_vary(const struct policy_rights *rights, enum policy_verb verb)

@@ -11,16 +11,16 @@
 
 #define ROLES_BYTES 8192 /* Average budget per token: 180 Entra ID groups. */
 
-struct known {
-    uint8_t digest[32];        /* SHA-256 of the token. */
-    struct token *token;       /* Holds a reference. */
-    TAILQ_ENTRY(known) by_use; /* LRU list, oldest first. */
-    UT_hash_handle hh;         /* In `tokens`, by digest. */
+struct cache_entry {
+    uint8_t digest[32];              /* SHA-256 of the token. */
+    struct token *token;             /* Holds a reference. */
+    TAILQ_ENTRY(cache_entry) by_use; /* LRU list, oldest first. */
+    UT_hash_handle hh;               /* In `tokens`, by digest. */
 };
 
 struct token_cache {
-    struct known *tokens;
-    TAILQ_HEAD(, known) by_use;
+    struct cache_entry *tokens;
+    TAILQ_HEAD(, cache_entry) by_use;
     size_t tokens_max;
     size_t n_bytes; /* Total size of the cached roles. */
     uint64_t generation;
@@ -35,7 +35,7 @@ struct token_cache *token_cache_new(size_t tokens_max)
     return cache;
 }
 
-static void forget(struct token_cache *cache, struct known *k)
+static void forget(struct token_cache *cache, struct cache_entry *k)
 {
     assert(cache->tokens != NULL);
     HASH_DEL(cache->tokens, k);
@@ -65,7 +65,7 @@ static void remember(struct token_cache *cache, const uint8_t digest[32], struct
     while (HASH_COUNT(cache->tokens) >= cache->tokens_max ||
            (!TAILQ_EMPTY(&cache->by_use) && cache->n_bytes > cache->tokens_max * ROLES_BYTES))
         forget(cache, TAILQ_FIRST(&cache->by_use));
-    struct known *k = xcalloc(1, sizeof *k);
+    struct cache_entry *k = xcalloc(1, sizeof *k);
     memcpy(k->digest, digest, sizeof k->digest);
     k->token = token_ref(token);
     HASH_ADD(hh, cache->tokens, digest, sizeof k->digest, k);
@@ -88,11 +88,11 @@ void token_unref(struct token *token)
 
 /* Recheck the validity period of a cached token, and evict it on failure. Return: as jwt_verify().
  */
-static int ask_known(struct token_cache *cache,
-                     struct known *k,
-                     const struct jwt_rules *rules,
-                     struct token **ret_token,
-                     const char **ret_reason)
+static int use_cached(struct token_cache *cache,
+                      struct cache_entry *k,
+                      const struct jwt_rules *rules,
+                      struct token **ret_token,
+                      const char **ret_reason)
 {
     int result = jwt_check_time(&k->token->claims, rules, ret_reason);
     if (result != 0) {
@@ -123,9 +123,9 @@ static int find(struct token_cache *cache,
         *ret_reason = text.size > 0 ? JWS_TOO_LONG : "the token is empty";
         return JWT_INVALID;
     }
-    struct known *k = NULL;
+    struct cache_entry *k = NULL;
     HASH_FIND(hh, cache->tokens, ret_digest, 32, k);
-    return k != NULL ? ask_known(cache, k, rules, ret_token, ret_reason) : -ENOENT;
+    return k != NULL ? use_cached(cache, k, rules, ret_token, ret_reason) : -ENOENT;
 }
 
 int token_cache_find(struct token_cache *cache,

@@ -125,11 +125,11 @@ char *config_unknown_name(const char *name, const char *known)
 {
     /* The user may have copied the option with its dashes. */
     char *meant = similar_of(name + strspn(name, "-"), known);
-    char *sentence = meant != NULL
-                         ? xasprintf("there is no option '%s': did you mean '%s'?", name, meant)
-                         : xstrdup("the line does not begin with the name of an option");
+    char *message = meant != NULL
+                        ? xasprintf("there is no option '%s': did you mean '%s'?", name, meant)
+                        : xstrdup("the line does not begin with the name of an option");
     free(meant);
-    return sentence;
+    return message;
 }
 
 void config_file_deinit(struct config_file *file)

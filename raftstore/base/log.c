@@ -36,8 +36,8 @@ bool log_enabled(enum log_level level)
     return (int)level <= atomic_load(&level_max);
 }
 
-static _Atomic uint64_t n_dropped; /* Lines dropped because stderr was full. */
-static _Atomic uint64_t n_untold;  /* Dropped lines not yet reported in the log. */
+static _Atomic uint64_t n_dropped;    /* Lines dropped because stderr was full. */
+static _Atomic uint64_t n_unreported; /* Dropped lines not yet reported in the log. */
 
 uint64_t log_dropped(void)
 {
@@ -67,15 +67,15 @@ static bool end_line(struct buf *line)
     return log_out(bytes_of(line->data, line->size));
 }
 
-static void tell_dropped(struct buf *line)
+static void report_dropped(struct buf *line)
 {
-    uint64_t n = atomic_exchange(&n_untold, 0);
+    uint64_t n = atomic_exchange(&n_unreported, 0);
     if (n == 0)
         return;
     begin_line(line, LOG_LEVEL_WARN, "log lines were dropped: they were not read");
     buf_printf(line, "n=%llu", (unsigned long long)n);
     if (!end_line(line))
-        (void)atomic_fetch_add(&n_untold, n);
+        (void)atomic_fetch_add(&n_unreported, n);
 }
 
 /* Write one log line. `n_left_out` counts similar lines that rate limiting suppressed. */
@@ -83,14 +83,14 @@ static void write_line(
     enum log_level level, const char *msg, uint64_t n_left_out, const char *fields, va_list args)
 {
     struct buf line = BUF_INIT;
-    tell_dropped(&line);
+    report_dropped(&line);
     begin_line(&line, level, msg);
     buf_vprintf(&line, fields, args);
     if (n_left_out > 0)
         buf_printf(&line, " left_out=%llu", (unsigned long long)n_left_out);
     if (!end_line(&line)) {
         (void)atomic_fetch_add(&n_dropped, 1);
-        (void)atomic_fetch_add(&n_untold, 1);
+        (void)atomic_fetch_add(&n_unreported, 1);
     }
     buf_deinit(&line);
 }
@@ -108,12 +108,12 @@ void log_line(enum log_level level, const char *msg, const char *fields, ...)
 void log_line_limited(
     struct log_limit *limit, enum log_level level, const char *msg, const char *fields, ...)
 {
-    uint64_t now = clock_mono_ns(clock_system()), told = atomic_load(&limit->told_mono_ns);
+    uint64_t now = clock_mono_ns(clock_system()), last = atomic_load(&limit->last_mono_ns);
     va_list args;
     if (!log_enabled(level))
         return;
-    if ((told != 0 && now - told < NS_PER_S) ||
-        !atomic_compare_exchange_strong(&limit->told_mono_ns, &told, now)) {
+    if ((last != 0 && now - last < NS_PER_S) ||
+        !atomic_compare_exchange_strong(&limit->last_mono_ns, &last, now)) {
         (void)atomic_fetch_add(&limit->n_left_out, 1);
         return;
     }

@@ -40,7 +40,7 @@ uint64_t log_dropped(void);
 /* Limits a message that unauthenticated clients can trigger to one line per second. The next line
  * reports the suppressed count as `left_out`. */
 struct log_limit {
-    _Atomic uint64_t told_mono_ns; /* 0 = never. */
+    _Atomic uint64_t last_mono_ns; /* 0 = never. */
     _Atomic uint64_t n_left_out;
 };
 void log_line_limited(struct log_limit *limit,

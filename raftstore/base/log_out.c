@@ -15,7 +15,7 @@ static bool torn; /* The last line was only partly written. */
 /* Write to a pipe or terminal without blocking. Opens a private nonblocking description each time,
  * because a cached descriptor could be closed by other code. If that fails, polls first, which can
  * still block if another process fills the pipe in between. */
-static ssize_t put_waitless(const void *data, size_t size)
+static ssize_t put_nonblocking(const void *data, size_t size)
 {
     int fd = open("/proc/self/fd/2", O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
     if (fd >= 0) {
@@ -40,7 +40,7 @@ static size_t put(const void *data, size_t size)
     if (S_ISSOCK(st.st_mode))
         n = send(STDERR_FILENO, data, size, MSG_DONTWAIT | MSG_NOSIGNAL);
     else if (S_ISFIFO(st.st_mode) || S_ISCHR(st.st_mode))
-        n = put_waitless(data, size);
+        n = put_nonblocking(data, size);
     else
         n = write(STDERR_FILENO, data, size); /* A full disk fails without blocking. */
     return n > 0 ? (size_t)n : 0;

@@ -44,7 +44,7 @@ void notify_systemd_fd(const char *state, int with_fd)
 {
     const char *path = getenv("NOTIFY_SOCKET");
     struct sockaddr_un sun = {.sun_family = AF_UNIX};
-    struct timeval patience = {.tv_sec = 1}; /* systemd may not be reading. */
+    struct timeval timeout = {.tv_sec = 1}; /* systemd may not be reading. */
     if (path == NULL || (path[0] != '/' && path[0] != '@') || strlen(path) >= sizeof sun.sun_path)
         return;
     memcpy(sun.sun_path, path, strlen(path));
@@ -54,7 +54,7 @@ void notify_systemd_fd(const char *state, int with_fd)
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return;
-    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience); /* Best effort. */
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout); /* Best effort. */
     if (send_state(fd, &sun, size, state, with_fd) < 0)
         LOG_WARN("telling systemd failed", "why=%s", log_quote(bytes_str(strerror(errno))));
     (void)close(fd); /* The datagram is sent. */

@@ -14,12 +14,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-void option_check_result(const char *name, int rv, char **sentence)
+void option_check_result(const char *name, int rv, char **message)
 {
     if (rv < 0)
-        (void)option_refuse("%s: %s", name, *sentence != NULL ? *sentence : strerror(-rv));
-    free(*sentence);
-    *sentence = NULL;
+        (void)option_refuse("%s: %s", name, *message != NULL ? *message : strerror(-rv));
+    free(*message);
+    *message = NULL;
 }
 
 /* ---- Addresses ---------------------------------------------------------------------------------------- */

@@ -26,7 +26,7 @@ void option_doubt(const char *format, ...) __attribute__((format(printf, 1, 2)))
 /* Report the result of loading the file or value of an option.
  * @rv: negative on failure.
  * @message: an error message or NULL; freed and set to NULL. */
-void option_check_result(const char *name, int rv, char **sentence);
+void option_check_result(const char *name, int rv, char **message);
 
 /* Check an address to connect to. Warns if its name does not resolve. */
 void option_check_reach(const char *name, const struct address *address);

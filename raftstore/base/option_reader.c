@@ -60,13 +60,13 @@ static char *unknown_name(const char *name)
         if (row->use != OPTION_TYPED)
             buf_printf(&known, "%s%s", known.size > 0 ? " " : "", row->name);
     buf_add(&known, "", 1);
-    char *sentence = config_unknown_name(name, (const char *)known.data);
+    char *message = config_unknown_name(name, (const char *)known.data);
     buf_deinit(&known);
-    return sentence;
+    return message;
 }
 
 /* Validate the file line at `index`. Return: an allocated error message, or NULL. */
-static char *judge(const struct option_row *row, unsigned index)
+static char *check_line(const struct option_row *row, unsigned index)
 {
     const struct config_line *line = &reader.file.lines[index];
     unsigned before = config_file_repeats(&reader.file, index);
@@ -87,16 +87,16 @@ static char *judge(const struct option_row *row, unsigned index)
 
 static void read_file(const char *path)
 {
-    char *sentence = NULL;
-    if (config_file_read(path, &reader.file, &sentence) < 0)
-        add((struct option_item){.wrong = sentence});
+    char *message = NULL;
+    if (config_file_read(path, &reader.file, &message) < 0)
+        add((struct option_item){.wrong = message});
     for (unsigned i = 0; i < reader.file.n_lines; i++) {
         const struct config_line *line = &reader.file.lines[i];
         const struct option_row *row = row_named(line->name);
         add((struct option_item){.id = row->use != OPTION_TYPED ? row->id : 0,
                                  .value = line->value,
                                  .line = line->number,
-                                 .wrong = judge(row, i)});
+                                 .wrong = check_line(row, i)});
     }
 }
 
@@ -160,14 +160,14 @@ void option_reader_open(const struct option_row *rows, int argc, char **argv)
 
 /* ---- Iteration ---- */
 
-static void speak_of(const struct option_item *item)
+static void set_error_location(const struct option_item *item)
 {
     option_set_place(item->line != 0 ? reader.file.path : NULL, item->line);
 }
 
 /* Return true if the command line overrides this file option. Warns if the values differ, because
  * editing the file would otherwise have no visible effect. */
-static bool is_overruled(const struct option_item *item)
+static bool is_overridden(const struct option_item *item)
 {
     bool is_typed = false, is_same = false;
     for (unsigned i = 0; i < reader.n_items && item->line != 0 && item->id != 0; i++) {
@@ -216,8 +216,8 @@ int option_reader_next(int *ret_option, const char **ret_value)
     settle();
     while (reader.next < reader.n_items) {
         struct option_item *item = &reader.items[reader.next++];
-        speak_of(item);
-        if (is_overruled(item))
+        set_error_location(item);
+        if (is_overridden(item))
             continue;
         item->is_refused = item->wrong != NULL;
         if (item->is_refused && (code = option_refuse("%s", item->wrong)) >= 0)
@@ -260,7 +260,7 @@ void option_reader_go_to(const char *name, unsigned index)
         const struct option_item *item = &reader.items[i];
         if (item->id != id || !item->is_read || item->is_refused)
             continue;
-        speak_of(item); /* For a single-valued option, the last occurrence wins. */
+        set_error_location(item); /* For a single-valued option, the last occurrence wins. */
         if (is_list && index-- == 0)
             return;
     }

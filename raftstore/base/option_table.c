@@ -65,74 +65,75 @@ static struct {
     unsigned line;
     bool is_checking;
     unsigned n_refused;
-} saying;
+} report_state;
 
 void option_set_place(const char *path, unsigned line)
 {
-    saying.file = path;
-    saying.line = line;
+    report_state.file = path;
+    report_state.line = line;
 }
 
 /* Print "PROGRAM: FILE:LINE: MESSAGE". Strips the dashes from an option that comes from a file. */
-static void say(const char *kind, const char *format, va_list args)
+static void report(const char *kind, const char *format, va_list args)
 {
     struct buf line = BUF_INIT;
-    char *sentence = xvasprintf(format, args);
+    char *message = xvasprintf(format, args);
     const char *program = program_invocation_short_name;
-    bool in_file = saying.line != 0;
+    bool in_file = report_state.line != 0;
     buf_printf(&line, "%s: ", program);
     if (in_file)
-        buf_printf(&line, "%s:%u: ", saying.file, saying.line);
+        buf_printf(&line, "%s:%u: ", report_state.file, report_state.line);
     buf_printf(&line, "%s%s", kind,
-               in_file && strncmp(sentence, "--", 2) == 0 ? sentence + 2 : sentence);
-    if (!in_file && !saying.is_checking && saying.file != NULL)
-        buf_printf(&line, " (its options go into %s; %s --help tells more)", saying.file, program);
-    else if (!in_file && !saying.is_checking)
+               in_file && strncmp(message, "--", 2) == 0 ? message + 2 : message);
+    if (!in_file && !report_state.is_checking && report_state.file != NULL)
+        buf_printf(&line, " (its options go into %s; %s --help tells more)", report_state.file,
+                   program);
+    else if (!in_file && !report_state.is_checking)
         buf_printf(&line, " (%s --help tells more)", program);
     buf_printf(&line, "\n");
     (void)fwrite(line.data, 1, line.size, stderr);
     buf_deinit(&line);
-    free(sentence);
+    free(message);
 }
 
 int option_refuse(const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    say("", format, args);
+    report("", format, args);
     va_end(args);
-    saying.n_refused++;
-    return saying.is_checking ? -1 : OPTION_EXIT_USAGE;
+    report_state.n_refused++;
+    return report_state.is_checking ? -1 : OPTION_EXIT_USAGE;
 }
 
 void option_doubt(const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    say("warning: ", format, args);
+    report("warning: ", format, args);
     va_end(args);
 }
 
 void option_check_begin(void)
 {
-    saying.is_checking = true;
+    report_state.is_checking = true;
 }
 
 bool option_is_checking(void)
 {
-    return saying.is_checking;
+    return report_state.is_checking;
 }
 
 unsigned option_n_refused(void)
 {
-    return saying.n_refused;
+    return report_state.n_refused;
 }
 
 int option_check_end(int status)
 {
-    if (saying.n_refused == 0)
+    if (report_state.n_refused == 0)
         (void)printf("%s: the configuration is good\n", program_invocation_short_name);
-    return saying.n_refused == 0 ? 0 : status;
+    return report_state.n_refused == 0 ? 0 : status;
 }
 
 int option_refuse_url(const char *name, const char *url, const char *wrong)
@@ -156,9 +157,9 @@ char *option_unknown(int returned, char **argv)
     const char *wrong = returned == ':'             ? "needs an argument"
                         : optopt >= OPTION_ID_FIRST ? "takes no argument"
                                                     : "is unknown, or short for several";
-    char *sentence = xasprintf("option '%s' %s", shown, wrong);
+    char *message = xasprintf("option '%s' %s", shown, wrong);
     free(shown);
-    return sentence;
+    return message;
 }
 
 int option_log_level(const char *word)

@@ -20,7 +20,7 @@ static bool is_utf16(const struct buf *text)
 }
 
 /* "\r\n" and a lone '\r' become '\n'. */
-static void mend_line_ends(struct buf *text)
+static void normalize_line_ends(struct buf *text)
 {
     uint8_t *p = text->data;
     size_t n = 0;
@@ -42,7 +42,7 @@ const char *text_file_clean(struct buf *text)
         return "no text, since it has NUL bytes: another sort of file, or a damaged one";
     if (begins_with(text, "\xef\xbb\xbf", 3))
         buf_consume(text, 3);
-    mend_line_ends(text);
+    normalize_line_ends(text);
     return NULL;
 }
 

@@ -16,7 +16,7 @@ size_t utf8_size(const uint8_t *p, size_t left)
 
 /* Match the bidirectional controls U+061C, U+200E, U+200F, U+202A to U+202E and U+2066 to U+2069.
  */
-static bool turns_direction(const uint8_t *p, size_t n)
+static bool is_bidi_control(const uint8_t *p, size_t n)
 {
     if (n == 2)
         return p[0] == 0xd8 && p[1] == 0x9c;
@@ -30,7 +30,7 @@ size_t utf8_char(const uint8_t *p, size_t left)
 {
     size_t n = utf8_size(p, left);
     bool control = p[0] < 0x20 || p[0] == 0x7f || (n == 2 && p[0] == 0xc2 && p[1] < 0xa0); /* C1 */
-    return control || turns_direction(p, n) ? 0 : n;
+    return control || is_bidi_control(p, n) ? 0 : n;
 }
 
 size_t utf8_escape_next(struct bytes value,

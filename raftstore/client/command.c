@@ -29,16 +29,16 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define FRAME_EXTRA_BYTES    80u /* Maximum framing overhead of a command. */
-#define BUSY_BACKOFF_MS      4
-#define BUSY_MAX_MS          500
-#define UNKNOWN_BACKOFF_MS   20
-#define REPEAT_MS            3000 /* Retry timeout on a live connection. */
-#define REPEAT_BACKLOG_BYTES (64u * 1024u)
-#define QUEUED_REPEAT_MS     30000 /* Poll interval while queued, in case an event is lost. */
-#define CANCEL_REPEAT_MS     200   /* Poll delay after a cancel, in case an event is lost. */
-#define DENIED_MS            500   /* Delay when the retry budget is exhausted. */
-#define PARK_WINDOW          1024u /* Park a waiter after this many later commands. */
+#define FRAME_EXTRA_BYTES   80u /* Maximum framing overhead of a command. */
+#define BUSY_BACKOFF_MS     4
+#define BUSY_MAX_MS         500
+#define UNKNOWN_BACKOFF_MS  20
+#define RETRY_TIMEOUT_MS    3000 /* Retry timeout on a live connection. */
+#define RETRY_BACKLOG_BYTES (64u * 1024u)
+#define QUEUED_POLL_MS      30000 /* Poll interval while queued, in case an event is lost. */
+#define CANCEL_POLL_MS      200   /* Poll delay after a cancel, in case an event is lost. */
+#define DENIED_MS           500   /* Delay when the retry budget is exhausted. */
+#define PARK_WINDOW         1024u /* Park a waiter after this many later commands. */
 
 static void on_timer(struct boot_timer *t);
 static void send_command(struct client *c, struct command *k, uint64_t now);
@@ -55,7 +55,7 @@ static bool counts_on_wire(const struct command *k)
 
 static enum bulkhead_place place_of(const struct command *k)
 {
-    if (k->state == COMMAND_IN_LINE)
+    if (k->state == COMMAND_UNSENT)
         return BULKHEAD_LINE;
     return counts_on_wire(k) ? BULKHEAD_FLIGHT : BULKHEAD_SETTLED;
 }
@@ -141,7 +141,7 @@ commands_new(struct client *c, const Hf__Command *command, struct client_trace *
         command->wait_ms != 0 && (command->op == WIRE_OP_ACQUIRE || command->op == WIRE_OP_CONVERT);
     *k = (struct command){
         .id = c->id_next++,
-        .state = COMMAND_IN_LINE,
+        .state = COMMAND_UNSENT,
         .op = (uint8_t)command->op,
         .waits = waits,
         .class = class_of(command, waits),
@@ -166,11 +166,11 @@ void commands_enroll(struct client *c, struct command *k)
 {
     HASH_ADD(hh, c->commands.by_id, id, sizeof k->id, k);
     c->commands.n++;
-    if (line_may_pass(c, k)) {
+    if (send_queue_may_bypass(c, k)) {
         commands_start(c, k, now_boot(c));
         return;
     }
-    line_add(c, k);
+    send_queue_add(c, k);
     client_record_command(c, k);
     commands_pump(c); /* The commands ahead may be blocked only by their own owners. */
 }
@@ -189,7 +189,7 @@ void commands_take_over(struct client *c, struct command *k)
     HASH_ADD(hh, c->commands.by_id, id, sizeof k->id, k);
     c->commands.n++;
     if (k->seq == 0) {
-        line_add(c, k);
+        send_queue_add(c, k);
         return;
     }
     assign(c, k);
@@ -204,7 +204,7 @@ static void unassign(struct client *c, struct command *k)
         TAILQ_REMOVE(&c->commands.assigned, k, link);
     if (k->waits)
         HASH_DELETE(hh_seq, c->commands.by_seq, k);
-    k->parked = k->cancel_sent = k->no_session = k->asks = false;
+    k->parked = k->cancel_sent = k->no_session = k->polling = false;
     k->seq = 0;
 }
 
@@ -212,7 +212,7 @@ void commands_park_old(struct client *c)
 {
     struct commands *all = &c->commands;
     struct command *k;
-    while ((k = TAILQ_FIRST(&all->assigned)) != NULL && k->state == COMMAND_QUEUED && !k->asks &&
+    while ((k = TAILQ_FIRST(&all->assigned)) != NULL && k->state == COMMAND_QUEUED && !k->polling &&
            c->session.seq_next - k->seq > PARK_WINDOW) {
         TAILQ_REMOVE(&all->assigned, k, link);
         TAILQ_INSERT_TAIL(&all->parked, k, link);
@@ -229,7 +229,7 @@ static void remove_command(struct client *c, struct command *k)
     if (k->seq != 0)
         unassign(c, k);
     else
-        line_remove(c, k);
+        send_queue_remove(c, k);
     all->n_wire -= counts_on_wire(k);
     bulkhead_leave(&c->bulkhead, k->class, place_of(k));
     commands_unbar_owner(c, k);
@@ -272,7 +272,7 @@ void commands_drop(struct client *c, struct command *k)
 }
 
 /* Record the latency of a command's first response. */
-static void count_answer(struct client *c, struct command *k)
+static void count_response(struct client *c, struct command *k)
 {
     if (!k->internal && !k->orphan && !k->counted)
         stats_answered(c, &c->stats.commands, k->sent_boot_ns);
@@ -329,7 +329,7 @@ static void send_command(struct client *c, struct command *k, uint64_t now)
     client_trace_sent(k->trace, p);
     if (k->state != COMMAND_QUEUED) {
         commands_set_state(c, k, COMMAND_SENT);
-        set_timer(c, k, now + REPEAT_MS * NS_PER_MS);
+        set_timer(c, k, now + RETRY_TIMEOUT_MS * NS_PER_MS);
     }
     route_expect(c);
 }
@@ -348,18 +348,18 @@ void commands_start(struct client *c, struct command *k, uint64_t now)
 
 /* Resend a queued command to learn its state. Retried until a response arrives, because the event
  * may have been missed. */
-static void ask(struct client *c, struct command *k, uint64_t now)
+static void poll_queued(struct client *c, struct command *k, uint64_t now)
 {
-    k->asks = true;
+    k->polling = true;
     if (c->route.primary != NULL) /* Otherwise commands_on_primary() sends it. */
         send_command(c, k, now);
-    set_timer(c, k, now + REPEAT_MS * NS_PER_MS);
+    set_timer(c, k, now + RETRY_TIMEOUT_MS * NS_PER_MS);
 }
 
 void commands_pump(struct client *c)
 {
-    if (c->commands.n_line > 0)
-        line_pump(c, now_boot(c));
+    if (c->commands.n_unsent > 0)
+        send_queue_pump(c, now_boot(c));
 }
 
 /* The retry budget does not limit upkeep, commands without a caller, or the rare polls of queued
@@ -370,7 +370,7 @@ static bool is_exempt(const struct command *k)
 }
 
 /* Return true if the command may be retried now, and charge the retry budget. */
-static bool may_repeat(struct client *c, struct command *k, uint64_t now)
+static bool may_retry(struct client *c, struct command *k, uint64_t now)
 {
     bool paid = k->paid;
     k->paid = false;
@@ -383,7 +383,7 @@ static bool may_repeat(struct client *c, struct command *k, uint64_t now)
 }
 
 /* Postpone a retry that the budget denied. */
-static void repeat_later(struct client *c, struct command *k)
+static void retry_later(struct client *c, struct command *k)
 {
     commands_set_state(c, k, COMMAND_PAUSED);
     set_timer(c, k, client_after_ms(c, client_backoff_ms(c, DENIED_MS, DENIED_MS, 0)));
@@ -396,16 +396,16 @@ void commands_on_primary(struct client *c)
     bool burst = client_burst(&c->commands.burst_boot_ns, now);
     TAILQ_FOREACH(k, &c->commands.assigned, link)
     {
-        if (!counts_on_wire(k) && !k->asks)
+        if (!counts_on_wire(k) && !k->polling)
             continue;
         if (burst)
             retry_budget_charge(&c->budget, now);
-        if (k->asks)
-            ask(c, k, now);
-        else if (burst || may_repeat(c, k, now))
+        if (k->polling)
+            poll_queued(c, k, now);
+        else if (burst || may_retry(c, k, now))
             send_command(c, k, now);
         else
-            repeat_later(c, k);
+            retry_later(c, k);
     }
     commands_pump(c);
 }
@@ -415,17 +415,17 @@ void commands_on_primary_lost(struct client *c)
     (void)c; /* commands_on_primary() resends the commands in flight. */
 }
 
-void commands_ask_anew(struct client *c, struct command *k)
+void commands_resubmit(struct client *c, struct command *k)
 {
     Hf__Command command = HF__COMMAND__INIT;
     command.op = WIRE_OP_CANCEL;
     command.cancel_seq = k->seq;
     unassign(c, k);
-    commands_set_state(c, k, COMMAND_IN_LINE);
+    commands_set_state(c, k, COMMAND_UNSENT);
     k->deadline_ns = UINT64_MAX; /* The command was queued, so its wait_ms limits it. */
     /* Cancels have priority, so the cancel is sent before the resubmitted command. */
     commands_enroll(c, commands_new_internal(c, &command));
-    line_add(c, k);
+    send_queue_add(c, k);
     client_record_command(c, k);
 }
 
@@ -434,11 +434,11 @@ void commands_on_gap(struct client *c)
     struct command *k;
     uint64_t now = now_boot(c);
     while ((k = TAILQ_FIRST(&c->commands.parked)) != NULL)
-        commands_ask_anew(c, k);
+        commands_resubmit(c, k);
     TAILQ_FOREACH(k, &c->commands.assigned, link)
     {
         if (k->state == COMMAND_QUEUED)
-            ask(c, k, now);
+            poll_queued(c, k, now);
     }
     commands_pump(c);
 }
@@ -448,11 +448,11 @@ void commands_on_gap(struct client *c)
 static void on_queued(struct client *c, struct command *k)
 {
     bool first = k->state != COMMAND_QUEUED;
-    count_answer(c, k);
+    count_response(c, k);
     commands_set_state(c, k, COMMAND_QUEUED);
     k->n_tries = 0;
-    k->asks = false;
-    set_timer(c, k, client_after_ms(c, QUEUED_REPEAT_MS + random_below(&c->random, 5000)));
+    k->polling = false;
+    set_timer(c, k, client_after_ms(c, QUEUED_POLL_MS + random_below(&c->random, 5000)));
     if (first && (k->orphan || k->canceled) && !k->cancel_sent)
         commands_cancel(c, k);
     commands_pump(c);
@@ -472,7 +472,7 @@ static void on_cancel_done(struct client *c, uint64_t target_id, uint32_t code)
     if (code == WIRE_CODE_OK)
         finish_code(c, k, WIRE_CODE_CANCELED);
     else if (!k->parked)
-        boot_timer_set(&c->timers, &k->timer, client_after_ms(c, CANCEL_REPEAT_MS));
+        boot_timer_set(&c->timers, &k->timer, client_after_ms(c, CANCEL_POLL_MS));
 }
 
 static void on_final(struct client *c, struct command *k, const Hf__Result *r)
@@ -480,7 +480,7 @@ static void on_final(struct client *c, struct command *k, const Hf__Result *r)
     bool granted = r->code == WIRE_CODE_OK && command_makes_hold(k);
     uint64_t target = k->op == WIRE_OP_CANCEL ? k->target_id : 0;
     uint32_t code = r->code;
-    count_answer(c, k);
+    count_response(c, k);
     if (k->orphan && granted)
         commands_undo_grant(c, k, r->token);
     if (r->token > c->commands.token_max) {
@@ -510,10 +510,10 @@ bool commands_on_result(struct client *c, uint64_t id, const Hf__Result *r)
         k->no_session = true;
         if (k->state != COMMAND_QUEUED)
             commands_set_state(c, k, COMMAND_PAUSED);
-        session_doubt(c); /* Leads to commands_on_session_kept() or _ended(). */
+        session_verify(c); /* Leads to commands_on_session_kept() or _ended(). */
     } else if (r->code == WIRE_CODE_STALE_SEQ && k->parked) {
         /* The response is to a retry sent before the command was parked. */
-        commands_ask_anew(c, k);
+        commands_resubmit(c, k);
         commands_pump(c);
     } else {
         on_final(c, k, r);
@@ -534,7 +534,7 @@ void commands_on_event(struct client *c, const Hf__Event *e)
     /* There is one event per path, so fetch the complete cached result. */
     if (granted && k->many) {
         if (k->state == COMMAND_QUEUED)
-            ask(c, k, now_boot(c));
+            poll_queued(c, k, now_boot(c));
         return;
     }
     Hf__Result r = HF__RESULT__INIT;
@@ -572,7 +572,7 @@ static void on_busy(struct client *c, struct command *k)
         finish(c, k, -EBUSY, NULL);
         commands_pump(c);
     } else {
-        repeat_later(c, k);
+        retry_later(c, k);
     }
 }
 
@@ -600,7 +600,7 @@ bool commands_on_failure(struct client *c, struct client_peer *p, uint64_t id, c
         break;
     case HF__FAILURE__CODE__NOT_LEADER:
     case HF__FAILURE__CODE__SHUTTING_DOWN:
-        on_not_done(c, k, REPEAT_MS); /* Usually a new leader triggers the retry earlier. */
+        on_not_done(c, k, RETRY_TIMEOUT_MS); /* Usually a new leader triggers the retry earlier. */
         break;
     case HF__FAILURE__CODE__BUSY:
         on_busy(c, k);
@@ -634,7 +634,7 @@ static void time_out(struct client *c, struct command *k)
     k->orphan = true;
     commands_bar_owner(c, k);
     client_record_command(c, k);
-    set_timer(c, k, client_after_ms(c, REPEAT_MS));
+    set_timer(c, k, client_after_ms(c, RETRY_TIMEOUT_MS));
     if (cb != NULL)
         cb(k->arg, &out);
 }
@@ -652,18 +652,18 @@ static void on_timer(struct boot_timer *t)
     } else if (k->state != COMMAND_QUEUED && !k->orphan && now >= k->deadline_ns) {
         time_out(c, k);
     } else if (k->seq != 0 && c->route.primary != NULL &&
-               client_conn_backlog_bytes(c->route.primary->conn) < REPEAT_BACKLOG_BYTES) {
+               client_conn_backlog_bytes(c->route.primary->conn) < RETRY_BACKLOG_BYTES) {
         /* The backlog is short enough that a retry can help. */
-        if (!may_repeat(c, k, now)) {
-            repeat_later(c, k);
+        if (!may_retry(c, k, now)) {
+            retry_later(c, k);
             return;
         }
         if (k->state == COMMAND_QUEUED)
-            ask(c, k, now);
+            poll_queued(c, k, now);
         else
             send_command(c, k, now);
     } else {
-        set_timer(c, k, k->seq != 0 ? now + REPEAT_MS * NS_PER_MS : UINT64_MAX);
+        set_timer(c, k, k->seq != 0 ? now + RETRY_TIMEOUT_MS * NS_PER_MS : UINT64_MAX);
     }
 }
 
@@ -689,9 +689,9 @@ void commands_on_session_ended(struct client *c, uint64_t session_id)
                                      k->op == WIRE_OP_CANCEL || k->orphan))
             continue;
         unassign(c, k);
-        commands_set_state(c, k, COMMAND_IN_LINE);
+        commands_set_state(c, k, COMMAND_UNSENT);
         k->sent_boot_ns = 0;
-        line_add_front(c, k);
+        send_queue_add_front(c, k);
         client_record_command(c, k);
         set_timer(c, k, UINT64_MAX);
     }
@@ -705,11 +705,11 @@ void commands_on_session_ended(struct client *c, uint64_t session_id)
 }
 
 /* Return the first unsent command that has a caller and an id below `end`. */
-static struct command *first_in_line(struct client *c, uint64_t end)
+static struct command *first_unsent(struct client *c, uint64_t end)
 {
     struct command *k;
-    for (size_t i = 0; i < LINES; i++) {
-        TAILQ_FOREACH(k, &c->commands.lines[i], link)
+    for (size_t i = 0; i < SEND_QUEUES; i++) {
+        TAILQ_FOREACH(k, &c->commands.queues[i], link)
         {
             if (k->id < end && !k->internal && !k->orphan)
                 return k;
@@ -722,7 +722,7 @@ void commands_on_session_denied(struct client *c, const char *text)
 {
     uint64_t end = c->id_next; /* Callbacks may submit more commands. */
     struct command *k;
-    while ((k = first_in_line(c, end)) != NULL)
+    while ((k = first_unsent(c, end)) != NULL)
         finish_with(c, k, -EPERM, NULL, text);
 }
 
@@ -748,14 +748,14 @@ void commands_fail_all(struct client *c)
     struct command *k;
     while ((k = TAILQ_FIRST(&all->assigned)) != NULL || (k = TAILQ_FIRST(&all->parked)) != NULL)
         finish(c, k, -ECANCELED, NULL);
-    for (unsigned i = 0; i < LINES; i++)
-        while ((k = TAILQ_FIRST(&all->lines[i])) != NULL)
+    for (unsigned i = 0; i < SEND_QUEUES; i++)
+        while ((k = TAILQ_FIRST(&all->queues[i])) != NULL)
             finish(c, k, -ECANCELED, NULL);
 }
 
 void commands_init(struct client *c)
 {
-    line_init(c);
+    send_queue_init(c);
     TAILQ_INIT(&c->commands.assigned);
     TAILQ_INIT(&c->commands.parked);
 }
@@ -775,14 +775,14 @@ static int check(const struct client *c, const Hf__Command *command)
     return c->session.ttl_ms == 0 || !for_clients(command->op) ? -EINVAL : 0;
 }
 
-static int command_give(struct client *c,
-                        const Hf__Command *command,
-                        const struct trace_context *trace,
-                        bool upkeep,
-                        uint64_t timeout_ms,
-                        client_result_cb cb,
-                        void *arg,
-                        uint64_t *ret_handle)
+static int command_submit(struct client *c,
+                          const Hf__Command *command,
+                          const struct trace_context *trace,
+                          bool upkeep,
+                          uint64_t timeout_ms,
+                          client_result_cb cb,
+                          void *arg,
+                          uint64_t *ret_handle)
 {
     int rv = check(c, command);
     if (rv < 0)
@@ -811,25 +811,25 @@ static int command_give(struct client *c,
     if (ret_handle != NULL)
         *ret_handle = k->id;
     commands_enroll(c, k);
-    if (k->state == COMMAND_IN_LINE)
+    if (k->state == COMMAND_UNSENT)
         set_timer(c, k, UINT64_MAX);
     return 0;
 }
 
 /* Claim a matching command of the previous process, or else submit a new one. */
-static int claim_or_give(struct client *c,
-                         const Hf__Command *command,
-                         const struct trace_context *trace,
-                         bool upkeep,
-                         uint64_t timeout_ms,
-                         client_result_cb cb,
-                         void *arg,
-                         uint64_t *ret_handle)
+static int claim_or_submit(struct client *c,
+                           const Hf__Command *command,
+                           const struct trace_context *trace,
+                           bool upkeep,
+                           uint64_t timeout_ms,
+                           client_result_cb cb,
+                           void *arg,
+                           uint64_t *ret_handle)
 {
     int rv = check(c, command);
     uint64_t handle = rv == 0 ? resume_match(c, command) : 0;
     if (handle == 0)
-        return command_give(c, command, trace, upkeep, timeout_ms, cb, arg, ret_handle);
+        return command_submit(c, command, trace, upkeep, timeout_ms, cb, arg, ret_handle);
     if (ret_handle != NULL)
         *ret_handle = handle;
     return client_claim(c, handle, timeout_ms, cb, arg);
@@ -848,16 +848,17 @@ void commands_claim(
         send_command(c, k, now_boot(c));
     else if (k->state != COMMAND_QUEUED)
         set_timer(c, k,
-                  k->state == COMMAND_SENT ? k->last_boot_ns + REPEAT_MS * NS_PER_MS : UINT64_MAX);
+                  k->state == COMMAND_SENT ? k->last_boot_ns + RETRY_TIMEOUT_MS * NS_PER_MS
+                                           : UINT64_MAX);
 }
 
-int commands_give_anew(struct client *c,
-                       const Hf__Command *command,
-                       uint64_t timeout_ms,
-                       client_result_cb cb,
-                       void *arg)
+int commands_submit_new(struct client *c,
+                        const Hf__Command *command,
+                        uint64_t timeout_ms,
+                        client_result_cb cb,
+                        void *arg)
 {
-    return command_give(c, command, NULL, false, timeout_ms, cb, arg, NULL);
+    return command_submit(c, command, NULL, false, timeout_ms, cb, arg, NULL);
 }
 
 int client_command(struct client *c,
@@ -867,7 +868,7 @@ int client_command(struct client *c,
                    void *arg,
                    uint64_t *ret_handle)
 {
-    return claim_or_give(c, command, NULL, false, timeout_ms, cb, arg, ret_handle);
+    return claim_or_submit(c, command, NULL, false, timeout_ms, cb, arg, ret_handle);
 }
 
 int client_command_traced(struct client *c,
@@ -878,7 +879,7 @@ int client_command_traced(struct client *c,
                           void *arg,
                           uint64_t *ret_handle)
 {
-    return claim_or_give(c, command, trace, false, timeout_ms, cb, arg, ret_handle);
+    return claim_or_submit(c, command, trace, false, timeout_ms, cb, arg, ret_handle);
 }
 
 int client_upkeep(struct client *c,
@@ -888,5 +889,5 @@ int client_upkeep(struct client *c,
                   void *arg,
                   uint64_t *ret_handle)
 {
-    return claim_or_give(c, command, NULL, true, timeout_ms, cb, arg, ret_handle);
+    return claim_or_submit(c, command, NULL, true, timeout_ms, cb, arg, ret_handle);
 }

@@ -98,7 +98,7 @@ static int encrypt(struct client_conn *k)
 }
 
 /* Before closing, write as much pending output as the kernel accepts without blocking. */
-static void last_words(struct client_conn *k)
+static void flush_before_close(struct client_conn *k)
 {
     if (k->tls != NULL && encrypt(k) == 0)
         tls_session_close(k->tls);
@@ -113,7 +113,7 @@ void client_conn_close(struct client_conn *k)
     if (k->closed)
         return;
     if (k->stream_open && k->ready && !k->write_busy)
-        last_words(k);
+        flush_before_close(k);
     close_all(k);
 }
 
@@ -374,7 +374,7 @@ static void set_options(struct client_conn *k)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, sizeof ms);
 }
 
-static void say_hello(struct client_conn *k)
+static void send_hello(struct client_conn *k)
 {
     Hf__ClientHello hello = HF__CLIENT_HELLO__INIT;
     hello.version = WIRE_VERSION;
@@ -407,7 +407,7 @@ static void begin(struct client_conn *k)
     }
     set_options(k);
     (void)uv_timer_start(&k->timer, on_timeout, k->config.connect_timeout_ms, 0);
-    say_hello(k);
+    send_hello(k);
 }
 
 static void on_reached(void *arg, int status, int fd)

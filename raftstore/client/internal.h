@@ -46,7 +46,7 @@ struct client_peer {
     char text[300];           /* `address` as text. */
     bool seed;                /* Configured address, never removed. */
     bool listed;              /* In the latest member list. */
-    bool says_leader;         /* The node last reported itself as leader. */
+    bool claims_leader;       /* The node last reported itself as leader. */
     uint64_t leader_id;       /* The leader that the node last reported; 0 = unknown. */
     uint64_t node_id;         /* From its hello or a member list; 0 = not known yet. */
     struct client_conn *conn; /* NULL = none. */
@@ -66,15 +66,15 @@ struct route {
     unsigned n_peers;
     /* The connected leader, which receives commands; NULL while searching. */
     struct client_peer *primary;
-    struct boot_timer tick;    /* Periodic check of all connections. */
-    uint64_t seek_mono_ns;     /* Start of the search for a leader; 0 = not searching. */
-    bool idle;                 /* `tick` uses the long idle interval. */
-    uint32_t level;            /* Highest feature level reported. */
-    uint64_t era;              /* Highest takeover era reported (NodeHello); 0 = none. */
-    uint64_t leader_id;        /* Last reported leader; 0 = unknown. */
-    uint64_t n_connections;    /* Connections created; the source of client_peer.serial. */
-    uint64_t foreseen_mono_ns; /* Time of the last DNS prefetch; 0 = none. */
-    char error[320];           /* Why the last attempt failed. */
+    struct boot_timer tick;      /* Periodic check of all connections. */
+    uint64_t seek_mono_ns;       /* Start of the search for a leader; 0 = not searching. */
+    bool idle;                   /* `tick` uses the long idle interval. */
+    uint32_t level;              /* Highest feature level reported. */
+    uint64_t era;                /* Highest takeover era reported (NodeHello); 0 = none. */
+    uint64_t leader_id;          /* Last reported leader; 0 = unknown. */
+    uint64_t n_connections;      /* Connections created; the source of client_peer.serial. */
+    uint64_t prefetched_mono_ns; /* Time of the last DNS prefetch; 0 = none. */
+    char error[320];             /* Why the last attempt failed. */
 };
 
 int route_init(struct client *c, const char *addresses);
@@ -117,7 +117,7 @@ struct client_session {
     uint64_t acked_boot_ns;    /* When the last acknowledged keepalive was sent. */
     uint64_t deadline_boot_ns; /* Local deadline. */
     bool lost;                 /* The local deadline has passed. */
-    bool told_lost;            /* LOST was reported, but not yet RESUMED or ENDED. */
+    bool loss_reported;        /* LOST was reported, but not yet RESUMED or ENDED. */
     bool over;                 /* An inherited session had ended, which is still to be reported. */
     uint64_t ending_id;        /* Session whose end is being reported; otherwise 0. */
     bool jeopardy;
@@ -149,7 +149,7 @@ bool session_on_failure(struct client *c, uint64_t id, const Hf__Failure *f);
 
 /* After a "no such session" result, send a keepalive to learn whether the session can be resumed.
  */
-void session_doubt(struct client *c);
+void session_verify(struct client *c);
 
 /* Handle the cluster's report that session `id` has ended. */
 void session_on_ended(struct client *c, uint64_t id);
@@ -160,7 +160,7 @@ bool session_close(struct client *c);
 /* ---- command.c -------------------------------------------------------------------------- */
 
 enum command_state {
-    COMMAND_IN_LINE,  /* In the send queue, without a sequence number. */
+    COMMAND_UNSENT,   /* In the send queue, without a sequence number. */
     COMMAND_SENT,     /* In flight. */
     COMMAND_PAUSED,   /* Numbered; resent when `timer` fires or the leader changes. */
     COMMAND_QUEUED,   /* Waiting in the cluster's queue. */
@@ -181,7 +181,7 @@ struct command {
     bool parked;      /* In commands.parked. */
     /* Queued, and being resent until a response reports its state, because its event may be missing
      * or incomplete. */
-    bool asks;
+    bool polling;
     bool no_session; /* Got "no such session"; the next keepalive decides the outcome. */
     bool orphan;     /* The caller gave up. Kept until the outcome is known; a grant is undone. */
     bool internal;   /* Has no caller: issued by the library, or inherited and never claimed. */
@@ -233,22 +233,22 @@ struct busy_owner {
 };
 
 /* The unsent commands with one order_key, in submission order. */
-struct line_key {
+struct send_queue_key {
     uint64_t key;
     struct command_list list;
     UT_hash_handle hh;
 };
 
-#define LINE_CANCELS ((unsigned)CLIENT_CLASSES)
-#define LINES        (LINE_CANCELS + 1u)
+#define SEND_QUEUE_CANCELS ((unsigned)CLIENT_CLASSES)
+#define SEND_QUEUES        (SEND_QUEUE_CANCELS + 1u)
 
 struct commands {
-    struct command_list lines[LINES]; /* One FIFO per class, and one for cancels. */
-    struct line_key *line_keys;       /* Hash table by order_key. */
-    unsigned n_line;                  /* Total in all send queues. */
-    bool waits_next;                  /* Waits precede writes in the next pass. */
-    struct command_list assigned;     /* Numbered commands, ordered by seq. */
-    struct command_list parked;       /* Long waiters whose seq is acknowledged; see command.c. */
+    struct command_list queues[SEND_QUEUES]; /* One FIFO per class, and one for cancels. */
+    struct send_queue_key *queue_keys;       /* Hash table by order_key. */
+    unsigned n_unsent;                       /* Total in all send queues. */
+    bool waits_next;                         /* Waits precede writes in the next pass. */
+    struct command_list assigned;            /* Numbered commands, ordered by seq. */
+    struct command_list parked; /* Long waiters whose seq is acknowledged; see command.c. */
     struct command *by_id;
     struct busy_owner *busy_owners; /* Hash table by owner_key. */
     struct command *by_seq;         /* Numbered commands that may wait, for matching events. */
@@ -284,7 +284,7 @@ bool command_makes_hold(const struct command *k);
 
 /* Cancel and resubmit a parked command whose event may have been missed. If it was already granted,
  * its owner receives the same hold again. */
-void commands_ask_anew(struct client *c, struct command *k);
+void commands_resubmit(struct client *c, struct command *k);
 
 /* Attach a callback and a timeout to an inherited command. */
 void commands_claim(
@@ -294,11 +294,11 @@ void commands_claim(
 void commands_drop(struct client *c, struct command *k);
 
 /* Like client_command(), but never claims an inherited command, so it executes after this call. */
-int commands_give_anew(struct client *c,
-                       const Hf__Command *command,
-                       uint64_t timeout_ms,
-                       client_result_cb cb,
-                       void *arg);
+int commands_submit_new(struct client *c,
+                        const Hf__Command *command,
+                        uint64_t timeout_ms,
+                        client_result_cb cb,
+                        void *arg);
 void commands_pump(struct client *c);
 void commands_on_primary(struct client *c);
 void commands_on_primary_lost(struct client *c);
@@ -342,18 +342,18 @@ void commands_undo_grant(struct client *c, const struct command *k, uint64_t tok
 
 /* ---- send_queue.c ---- */
 
-void line_init(struct client *c);
+void send_queue_init(struct client *c);
 
 /* Insert a command at the back, or the front, of its send queue. */
-void line_add(struct client *c, struct command *k);
-void line_add_front(struct client *c, struct command *k);
-void line_remove(struct client *c, struct command *k);
+void send_queue_add(struct client *c, struct command *k);
+void send_queue_add_front(struct client *c, struct command *k);
+void send_queue_remove(struct client *c, struct command *k);
 
 /* Return true if the command can be sent immediately without being queued. */
-bool line_may_pass(struct client *c, const struct command *k);
+bool send_queue_may_bypass(struct client *c, const struct command *k);
 
 /* Send all eligible queued commands, cancels and upkeep first. */
-void line_pump(struct client *c, uint64_t now);
+void send_queue_pump(struct client *c, uint64_t now);
 
 /* ---- request.c -------------------------------------------------------------------------- */
 
@@ -364,8 +364,8 @@ struct client_request {
     bool admin;
     bool snapshot;
     bool on_leader;
-    bool in_line;             /* In requests.unsent. */
-    bool asked;               /* Sent at least once. */
+    bool is_unsent;           /* In requests.unsent. */
+    bool sent;                /* Sent at least once. */
     bool paid;                /* The next retry is already charged to the budget. */
     bool started;             /* A snapshot chunk has arrived. */
     struct client_peer *peer; /* Node that has the request; NULL while unsent or backing off. */
@@ -387,8 +387,8 @@ struct client_request {
 TAILQ_HEAD(request_list, client_request);
 
 struct client_requests {
-    struct request_list line; /* Requests ready to send, in submission order. */
-    struct request_list list; /* Requests in flight or backing off. */
+    struct request_list unsent; /* Requests ready to send, in submission order. */
+    struct request_list list;   /* Requests in flight or backing off. */
     struct client_request *by_id;
     unsigned n;
     unsigned n_admin;
@@ -430,7 +430,7 @@ struct watch {
     bool session_wanted;       /* Session events are needed for a waiter or the application. */
     bool events_wanted;        /* The application receives session events. */
     struct prefix_set *wanted; /* Holds a reference. */
-    uint64_t told_version;     /* Highest version passed to config.on_watch. */
+    uint64_t notified_version; /* Highest version passed to config.on_watch. */
     /* Last acknowledged subscription, to which the position refers. Its connection may be closed.
      * NULL = none. */
     struct subscription *acked;
@@ -441,11 +441,11 @@ struct watch {
     uint64_t stamp_ns;   /* Cluster time of the event at `index` or an earlier one; 0 = unknown. */
     uint64_t n_at_index; /* Events seen at `index`; 0 = all. */
     uint64_t skip;       /* Duplicate events at `index` still to skip. */
-    uint64_t told_index; /* `index` before the event being delivered. */
-    uint64_t n_told_at_index; /* `n_at_index` before the event being delivered. */
-    bool anew;                /* The position was discarded: report a gap with the next one. */
-    bool checking;            /* A query is verifying that the leader's log reaches the position. */
-    uint64_t checked_index;   /* `index` when that query was sent. */
+    uint64_t delivered_index;      /* `index` before the event being delivered. */
+    uint64_t n_delivered_at_index; /* `n_at_index` before the event being delivered. */
+    bool gap_pending;              /* The position was discarded: report a gap with the next one. */
+    bool checking;          /* A query is verifying that the leader's log reaches the position. */
+    uint64_t checked_index; /* `index` when that query was sent. */
     uint64_t checked_stamp_ns; /* `stamp_ns` when that query was sent. */
 };
 

@@ -19,9 +19,9 @@ struct client_lease {
     uint64_t n_clusters;       /* client.n_clusters when stamp_ns was set. */
     uint64_t cap_boot_ns;      /* Earliest expiry that an announced renewal may cause; 0 = none. */
     unsigned n_announced;      /* Announced renewals in flight. */
-    bool later;        /* The only announced renewal was sent while resolves_uncertainty() held. */
-    bool doubt;        /* An announced renewal has an unknown outcome. */
-    uint64_t n_doubts; /* Number of unknown outcomes so far. */
+    bool later;     /* The only announced renewal was sent while resolves_uncertainty() held. */
+    bool uncertain; /* An announced renewal has an unknown outcome. */
+    uint64_t n_uncertain; /* Number of unknown outcomes so far. */
     bool keep;
     struct lease_renewal *renewal; /* Auto-renewal in flight; NULL = none. */
     struct boot_timer end;         /* Fires at the deadline. */
@@ -36,8 +36,8 @@ struct client_lease {
 struct lease_renewal {
     struct client_lease *lease; /* NULL once the lease is freed or lost. */
     struct client *client;
-    bool ends_doubt;   /* Success clears client_lease.uncertain. */
-    uint64_t n_doubts; /* The lease's count at send time; a change voids the flag above. */
+    bool resolves_uncertainty; /* Success clears client_lease.uncertain. */
+    uint64_t n_uncertain;      /* The lease's count at send time; a change voids the flag above. */
     uint64_t token;
     uint8_t *path; /* Owned copy, set when the lease is lost; otherwise NULL. */
     size_t path_bytes;
@@ -82,7 +82,7 @@ static void renewal_free(struct lease_renewal *n)
 }
 
 /* Release a lost lease that a late renewal may have kept alive. */
-static void give_back(struct client *c, struct bytes path, uint64_t token)
+static void release_lost(struct client *c, struct bytes path, uint64_t token)
 {
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData packed = pack_binary(path);
@@ -94,7 +94,7 @@ static void give_back(struct client *c, struct bytes path, uint64_t token)
     command.n_paths = 1;
     command.token = token;
     /* If the client is closing or full, the lease simply expires. */
-    (void)commands_give_anew(c, &command, CLIENT_NO_TIMEOUT, NULL, NULL);
+    (void)commands_submit_new(c, &command, CLIENT_NO_TIMEOUT, NULL, NULL);
 }
 
 static void lose(struct client_lease *l, uint32_t reason)
@@ -110,8 +110,8 @@ static void lose(struct client_lease *l, uint32_t reason)
         l->renewal->path_bytes = l->path_bytes;
     }
     l->renewal = NULL;
-    if (reason == WIRE_CODE_EXPIRED && (l->doubt || resume_renews(l->client, l->token)))
-        give_back(l->client, bytes_of(l->path, l->path_bytes), l->token);
+    if (reason == WIRE_CODE_EXPIRED && (l->uncertain || resume_renews(l->client, l->token)))
+        release_lost(l->client, bytes_of(l->path, l->path_bytes), l->token);
     l->on_lost(l->arg, l, reason);
 }
 
@@ -124,7 +124,7 @@ static void on_end(struct boot_timer *t)
         boot_timer_set(&l->client->timers, t, l->deadline_boot_ns);
 }
 
-static void plan(struct client_lease *l, uint64_t in_ms)
+static void schedule_renewal(struct client_lease *l, uint64_t in_ms)
 {
     if (l->keep && l->deadline_boot_ns != 0 && l->renewal == NULL)
         boot_timer_set(&l->client->timers, &l->renew, client_after_ms(l->client, in_ms));
@@ -170,7 +170,7 @@ extend(struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t dead
     ttl_ms -= ttl_ms > l->grace_ms ? l->grace_ms : 0;
     deadline_boot_ns = deadline_before_grace(deadline_boot_ns, l->grace_ms);
     if (is_old(l, stamp_ns, ttl_ms, deadline_boot_ns)) {
-        plan(l, l->ttl_ms / 3);
+        schedule_renewal(l, l->ttl_ms / 3);
         return;
     }
     if (stamp_ns != 0) {
@@ -180,20 +180,20 @@ extend(struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t dead
     l->ttl_ms = ttl_ms;
     l->until_boot_ns = deadline_boot_ns;
     set_deadline(l);
-    plan(l, ttl_ms / 3);
+    schedule_renewal(l, ttl_ms / 3);
 }
 
 /* Return true if a command submitted now executes after every renewal with an unknown outcome. That
  * holds once none of those renewals is still being retried. */
-static bool ends_doubt(const struct client_lease *l)
+static bool resolves_uncertainty(const struct client_lease *l)
 {
-    return !l->doubt || l->client->commands.n_lost_renewals == 0;
+    return !l->uncertain || l->client->commands.n_lost_renewals == 0;
 }
 
 /* Remove the deadline cap: the latest result postdates all announced renewals. */
 static void uncap(struct client_lease *l)
 {
-    l->doubt = false;
+    l->uncertain = false;
     if (l->n_announced > 0 || l->cap_boot_ns == 0 || l->deadline_boot_ns == 0)
         return;
     l->cap_boot_ns = 0;
@@ -204,15 +204,15 @@ static void on_renewed(void *arg, const struct client_result *r)
 {
     struct lease_renewal *n = arg;
     struct client_lease *l = n->lease;
-    bool was_later = n->ends_doubt && l != NULL && n->n_doubts == l->n_doubts;
+    bool was_later = n->resolves_uncertainty && l != NULL && n->n_uncertain == l->n_uncertain;
     if (n->path != NULL && r->status == 0 && r->result->code == WIRE_CODE_OK)
-        give_back(n->client, bytes_of(n->path, n->path_bytes), n->token);
+        release_lost(n->client, bytes_of(n->path, n->path_bytes), n->token);
     renewal_free(n);
     if (l == NULL)
         return;
     l->renewal = NULL;
     if (r->status != 0) {
-        plan(l, retry_ms(l));
+        schedule_renewal(l, retry_ms(l));
         return;
     }
     switch (r->result->code) {
@@ -220,8 +220,8 @@ static void on_renewed(void *arg, const struct client_result *r)
         extend(l, r->result->stamp_ns, r->result->ttl_ms, r->deadline_boot_ns);
         if (was_later)
             uncap(l);
-        else if (l->doubt)
-            plan(l, retry_ms(l));
+        else if (l->uncertain)
+            schedule_renewal(l, retry_ms(l));
         break;
     case WIRE_CODE_NOT_HELD:
     case WIRE_CODE_NOT_OWNER:
@@ -229,7 +229,7 @@ static void on_renewed(void *arg, const struct client_result *r)
         lose(l, r->result->code);
         break;
     default: /* Transient, for example an ended session or a limit: retry. */
-        plan(l, retry_ms(l));
+        schedule_renewal(l, retry_ms(l));
         break;
     }
 }
@@ -249,14 +249,14 @@ static void on_renew(struct boot_timer *t)
     command.token = l->token;
     n->lease = l;
     n->client = l->client;
-    n->ends_doubt = ends_doubt(l);
-    n->n_doubts = l->n_doubts;
+    n->resolves_uncertainty = resolves_uncertainty(l);
+    n->n_uncertain = l->n_uncertain;
     n->token = l->token;
     /* A third of the ttl is left when two renewals have failed. */
     uint64_t timeout_ms = l->ttl_ms / 3 > RENEW_RETRY_MIN_MS ? l->ttl_ms / 3 : RENEW_RETRY_MIN_MS;
-    if (commands_give_anew(l->client, &command, timeout_ms, on_renewed, n) < 0) {
+    if (commands_submit_new(l->client, &command, timeout_ms, on_renewed, n) < 0) {
         renewal_free(n);
-        plan(l, retry_ms(l));
+        schedule_renewal(l, retry_ms(l));
         return;
     }
     l->renewal = n;
@@ -310,9 +310,10 @@ void client_lease_resume(struct client_lease *l, const struct client_lease_state
     l->stamp_ns = state->stamp_ns;
     l->n_clusters = state->n_clusters;
     l->cap_boot_ns = state->cap_boot_ns;
-    l->doubt = state->cap_boot_ns != 0; /* The announced renewal's outcome may never be reported. */
+    l->uncertain =
+        state->cap_boot_ns != 0; /* The announced renewal's outcome may never be reported. */
     set_deadline(l);
-    plan(l, 0);
+    schedule_renewal(l, 0);
 }
 
 void client_lease_on_change(struct client_lease *l, void (*on_change)(void *arg))
@@ -336,7 +337,7 @@ void client_lease_free(struct client_lease *l)
 void client_lease_keep(struct client_lease *l, bool keep)
 {
     reorder(l, l->deadline_boot_ns, keep);
-    plan(l, 0);
+    schedule_renewal(l, 0);
 }
 
 void client_lease_renewed(struct client_lease *l,
@@ -353,7 +354,7 @@ void client_lease_shorten(struct client_lease *l, uint64_t ttl_ms)
     /* Compute the deadline as if the lease were granted now. */
     struct deadline_pair now = {clock_boot_ns(l->client->config.clock), 1};
     uint64_t ttl_ns, end_ns;
-    l->later = l->n_announced++ == 0 && ends_doubt(l);
+    l->later = l->n_announced++ == 0 && resolves_uncertainty(l);
     if (__builtin_mul_overflow(ttl_ms, NS_PER_MS, &ttl_ns) ||
         __builtin_add_overflow(ttl_ns, now.stamp_ns, &end_ns) || l->deadline_boot_ns == 0)
         return;
@@ -367,10 +368,10 @@ void client_lease_shortened(struct client_lease *l, enum client_lease_outcome ou
 {
     l->n_announced--;
     if (outcome == CLIENT_LEASE_UNKNOWN) {
-        l->doubt = true;
-        l->n_doubts++;
-        plan(l, retry_ms(l));
-    } else if (!l->doubt || (outcome == CLIENT_LEASE_RENEWED && l->later)) {
+        l->uncertain = true;
+        l->n_uncertain++;
+        schedule_renewal(l, retry_ms(l));
+    } else if (!l->uncertain || (outcome == CLIENT_LEASE_RENEWED && l->later)) {
         uncap(l);
     }
 }

@@ -5,34 +5,34 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LOOK_MS  500u
+#define POLL_MS  500u
 #define GRACE_MS 3000u  /* Longer than a leader election. */
 #define AGAIN_MS 60000u /* Minimum interval between warnings. */
 
-static void on_look(uv_timer_t *timer)
+static void on_poll(uv_timer_t *timer)
 {
     struct client_outage *o = timer->data;
-    char why[sizeof o->told];
+    char why[sizeof o->last_reason];
     uint64_t now = clock_mono_ns(clock_system());
     if (client_in_touch(o->client)) {
-        if (o->told_mono_ns != 0)
+        if (o->logged_mono_ns != 0)
             LOG_WARN("the cluster answers again", "after_s=%llu",
                      (unsigned long long)((now - o->since_mono_ns) / NS_PER_S));
-        o->since_mono_ns = o->told_mono_ns = 0;
+        o->since_mono_ns = o->logged_mono_ns = 0;
         return;
     }
     if (o->since_mono_ns == 0)
         o->since_mono_ns = now;
     if (now - o->since_mono_ns < GRACE_MS * NS_PER_MS ||
-        (o->told_mono_ns != 0 && now - o->told_mono_ns < AGAIN_MS * NS_PER_MS))
+        (o->logged_mono_ns != 0 && now - o->logged_mono_ns < AGAIN_MS * NS_PER_MS))
         return;
     client_reason(o->client, why, sizeof why);
     if (why[0] == '\0')
         (void)snprintf(why, sizeof why, "no answer yet");
-    if (o->told_mono_ns != 0 && strcmp(why, o->told) == 0)
+    if (o->logged_mono_ns != 0 && strcmp(why, o->last_reason) == 0)
         return;
-    memcpy(o->told, why, sizeof why);
-    o->told_mono_ns = now;
+    memcpy(o->last_reason, why, sizeof why);
+    o->logged_mono_ns = now;
     LOG_WARN("no answer from the cluster", "why=%s", log_quote(bytes_str(why)));
 }
 
@@ -42,7 +42,7 @@ void client_outage_open(struct client_outage *o, uv_loop_t *loop, const struct c
     (void)uv_timer_init(loop, &o->timer); /* These calls cannot fail. */
     uv_unref((uv_handle_t *)&o->timer);
     o->timer.data = o;
-    (void)uv_timer_start(&o->timer, on_look, LOOK_MS, LOOK_MS);
+    (void)uv_timer_start(&o->timer, on_poll, POLL_MS, POLL_MS);
 }
 
 void client_outage_close(struct client_outage *o)

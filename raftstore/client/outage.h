@@ -10,8 +10,8 @@ struct client_outage {
     uv_timer_t timer;
     const struct client *client; /* NULL: not open. */
     uint64_t since_mono_ns;      /* Start of the outage; 0 = no outage. */
-    uint64_t told_mono_ns;       /* Time of the last warning; 0 = none. */
-    char told[CLIENT_REASON_BYTES];
+    uint64_t logged_mono_ns;     /* Time of the last warning; 0 = none. */
+    char last_reason[CLIENT_REASON_BYTES];
 };
 
 /* Start monitoring. The timer does not keep the loop alive.

@@ -34,7 +34,7 @@ void client_record_session(struct client *c)
         return;
     m.id = s->id != 0 ? s->id : s->ending_id;
     m.ended = s->ending_id != 0 || s->over || s->state == SESSION_CLOSING;
-    m.lost = s->told_lost;
+    m.lost = s->loss_reported;
     m.seq_end = s->seq_end;
     m.ttl_ms = s->granted_ttl_ms;
     m.grace_ms = s->grace_ms;
@@ -54,8 +54,8 @@ void client_record_position(struct client *c)
     if (records_of(c) == NULL)
         return;
     size_t n = client_put_field(packed, 1, c->commands.token_max);
-    n += client_put_field(packed + n, 2, c->watch.told_index);
-    n += client_put_field(packed + n, 3, c->watch.n_told_at_index);
+    n += client_put_field(packed + n, 2, c->watch.delivered_index);
+    n += client_put_field(packed + n, 3, c->watch.n_delivered_at_index);
     records_put(c->config.records, &c->records.position, RECORD_POSITION, bytes_of(packed, n));
 }
 

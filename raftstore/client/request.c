@@ -41,20 +41,20 @@ static void set_timer(struct client_request *q, uint64_t again_ns)
 
 /* ---- Sending ---- */
 
-static void enter_line(struct client_request *q)
+static void enqueue(struct client_request *q)
 {
     struct client_requests *all = &q->client->requests;
     TAILQ_REMOVE(&all->list, q, link);
-    TAILQ_INSERT_TAIL(&all->line, q, link);
-    q->in_line = true;
+    TAILQ_INSERT_TAIL(&all->unsent, q, link);
+    q->is_unsent = true;
 }
 
-static void leave_line(struct client_request *q)
+static void dequeue(struct client_request *q)
 {
     struct client_requests *all = &q->client->requests;
-    TAILQ_REMOVE(&all->line, q, link);
+    TAILQ_REMOVE(&all->unsent, q, link);
     TAILQ_INSERT_TAIL(&all->list, q, link);
-    q->in_line = false;
+    q->is_unsent = false;
 }
 
 /* Set the node that has the request (NULL = none) and update the bulkhead. */
@@ -68,7 +68,7 @@ static void set_peer(struct client_request *q, struct client_peer *p)
 }
 
 /* Return a node that the request can be sent to now, or NULL. */
-static struct client_peer *where(const struct client_request *q)
+static struct client_peer *choose_peer(const struct client_request *q)
 {
     struct client *c = q->client;
     if (!q->admin && !bulkhead_has_room(&c->bulkhead, CLIENT_READ))
@@ -86,11 +86,11 @@ static void send_to(struct client_request *q, struct client_peer *p)
     buf_add(out, q->body, q->body_bytes);
     buf_add(out, client_trace_packed(q->trace).data, client_trace_packed(q->trace).size);
     frame_end(out, mark);
-    if (!q->asked)
+    if (!q->sent)
         retry_budget_request(&c->budget, q->began_boot_ns);
     else
         c->n_retries++;
-    q->asked = true;
+    q->sent = true;
     set_peer(q, p);
     q->serial = p->serial;
     client_trace_sent(q->trace, p);
@@ -99,14 +99,14 @@ static void send_to(struct client_request *q, struct client_peer *p)
 }
 
 /* Send the request now, or queue it. */
-static void ask(struct client_request *q)
+static void send_or_queue(struct client_request *q)
 {
-    struct client_peer *p = TAILQ_EMPTY(&q->client->requests.line) ? where(q) : NULL;
+    struct client_peer *p = TAILQ_EMPTY(&q->client->requests.unsent) ? choose_peer(q) : NULL;
     if (p != NULL) {
         send_to(q, p);
         return;
     }
-    enter_line(q);
+    enqueue(q);
     set_timer(q, UINT64_MAX);
 }
 
@@ -116,13 +116,13 @@ void requests_pump(struct client *c)
     struct client_peer *p;
     if (c->stopped || route_any(c) == NULL)
         return;
-    TAILQ_FOREACH_SAFE(q, &c->requests.line, link, next)
+    TAILQ_FOREACH_SAFE(q, &c->requests.unsent, link, next)
     {
         if (!q->admin && !bulkhead_has_room(&c->bulkhead, CLIENT_READ))
             break;
-        if ((p = where(q)) == NULL)
+        if ((p = choose_peer(q)) == NULL)
             continue; /* The request needs the leader, which is unknown. */
-        leave_line(q);
+        dequeue(q);
         send_to(q, p);
     }
 }
@@ -131,7 +131,7 @@ void requests_pump(struct client *c)
 static void finish(struct client_request *q, struct client_reply *reply)
 {
     struct client *c = q->client;
-    TAILQ_REMOVE(q->in_line ? &c->requests.line : &c->requests.list, q, link);
+    TAILQ_REMOVE(q->is_unsent ? &c->requests.unsent : &c->requests.list, q, link);
     HASH_DELETE(hh, c->requests.by_id, q);
     c->requests.n--;
     c->requests.n_admin -= q->admin;
@@ -151,7 +151,7 @@ static void finish(struct client_request *q, struct client_reply *reply)
         q->cb(q->arg, reply);
     client_trace_free(q->trace);
     free(q);
-    if (!TAILQ_EMPTY(&c->requests.line))
+    if (!TAILQ_EMPTY(&c->requests.unsent))
         requests_pump(c);
 }
 
@@ -206,15 +206,15 @@ void requests_on_silent(struct client *c, struct client_peer *p)
 }
 
 /* Return true if the request may be retried now, and charge the retry budget. */
-static bool may_repeat(struct client_request *q, uint64_t now)
+static bool may_retry(struct client_request *q, uint64_t now)
 {
-    bool free = q->paid || q->admin || !q->asked;
+    bool free = q->paid || q->admin || !q->sent;
     q->paid = false;
     return free || retry_budget_take(&q->client->budget, now);
 }
 
 /* Schedule a retry with backoff. */
-static void again(struct client_request *q)
+static void schedule_retry(struct client_request *q)
 {
     struct client *c = q->client;
     set_peer(q, NULL);
@@ -228,7 +228,7 @@ static void on_busy(struct client_request *q)
     struct client *c = q->client;
     q->paid = !q->admin && retry_budget_take(&c->budget, clock_boot_ns(c->config.clock));
     if (q->paid || q->admin)
-        again(q);
+        schedule_retry(q);
     else
         finish_status(q, -EBUSY);
 }
@@ -265,7 +265,7 @@ static void on_failure(struct client_request *q, const Hf__Failure *f)
     else if (f->code == HF__FAILURE__CODE__BUSY)
         on_busy(q);
     else
-        again(q);
+        schedule_retry(q);
 }
 
 static void on_chunk(struct client_request *q, const Hf__SnapshotChunk *chunk)
@@ -307,7 +307,7 @@ void requests_fail_all(struct client *c)
 {
     struct client_request *q;
     while ((q = TAILQ_FIRST(&c->requests.list)) != NULL ||
-           (q = TAILQ_FIRST(&c->requests.line)) != NULL)
+           (q = TAILQ_FIRST(&c->requests.unsent)) != NULL)
         finish_status(q, -ECANCELED);
 }
 
@@ -322,17 +322,17 @@ static void on_timer(struct boot_timer *t)
         finish_status(q, q->failure != 0 ? q->failure : -ETIMEDOUT);
         return;
     }
-    if (q->peer != NULL || q->in_line)
+    if (q->peer != NULL || q->is_unsent)
         return;
-    if (may_repeat(q, now))
-        ask(q);
+    if (may_retry(q, now))
+        send_or_queue(q);
     else
         set_timer(q, client_after_ms(c, client_backoff_ms(c, DENIED_MS, DENIED_MS, 0)));
 }
 
 void requests_init(struct client *c)
 {
-    TAILQ_INIT(&c->requests.line);
+    TAILQ_INIT(&c->requests.unsent);
     TAILQ_INIT(&c->requests.list);
 }
 
@@ -381,7 +381,7 @@ static int request_add(struct client *c,
     HASH_ADD(hh, c->requests.by_id, id, sizeof q->id, q);
     c->requests.n++;
     c->requests.n_admin += q->admin;
-    ask(q);
+    send_or_queue(q);
     return 0;
 }
 

@@ -362,7 +362,7 @@ bool resume_renews(struct client *c, uint64_t token)
 void resume_on_answer(struct client *c, struct command *k, uint64_t granted_token)
 {
     if (k->parked) { /* The seq was acknowledged, so the cluster no longer has the result. */
-        commands_ask_anew(c, k);
+        commands_resubmit(c, k);
         return;
     }
     k->granted_token = granted_token;

@@ -32,7 +32,7 @@
 #define LEADER_PAUSE_MS   250  /* Maximum backoff for a reported leader. */
 #define SEEK_PAUSE_MS     1000 /* Maximum backoff while there is no leader. */
 #define BEST_TRY_MS       100  /* Connect interval when all breakers are open. */
-#define FORESEE_MS        60000
+#define PREFETCH_MS       60000
 #define RELAY_WAIT_MS     10000u /* Minimum time to wait for an absent proxy. */
 
 static const struct breaker_rule rule = {
@@ -82,7 +82,7 @@ static struct client_peer *peer_add(struct client *c, const char *text, bool see
     p->address = a;
     p->seed = seed;
     p->listed = true;
-    c->route.foreseen_mono_ns = 0;
+    c->route.prefetched_mono_ns = 0;
     (void)address_format(&a, p->text, sizeof p->text);
     c->route.peers[c->route.n_peers++] = p;
     return p;
@@ -94,7 +94,7 @@ static void peer_drop_conn(struct client_peer *p)
         return;
     struct client_conn *k = p->conn;
     p->conn = NULL;
-    p->says_leader = p->greeted = false;
+    p->claims_leader = p->greeted = false;
     p->pinged_mono_ns = 0;
     breaker_abandon(&p->breaker);
     client_conn_close(k);
@@ -149,7 +149,7 @@ static void learn_members(struct client *c, const Hf__NodeHello *hello)
 }
 
 /* Remove other learned addresses of the same node. One connection is enough. */
-static void drop_twins(struct client *c, struct client_peer *p)
+static void drop_duplicates(struct client *c, struct client_peer *p)
 {
     for (unsigned i = c->route.n_peers; i-- > 0;) {
         struct client_peer *q = c->route.peers[i];
@@ -172,7 +172,7 @@ static bool peer_on_write(void *arg)
 
 static void demote(struct client *c, struct client_peer *p)
 {
-    p->says_leader = false;
+    p->claims_leader = false;
     if (c->route.primary != p)
         return;
     c->route.primary = NULL;
@@ -220,12 +220,12 @@ static void trip(struct client *c, struct client_peer *p, uint64_t now)
 }
 
 /* Resolve all node names periodically, so that failover works during a DNS outage. */
-static void foresee(struct client *c, uint64_t now)
+static void prefetch_names(struct client *c, uint64_t now)
 {
     struct route *r = &c->route;
-    if (r->foreseen_mono_ns != 0 && now - r->foreseen_mono_ns < FORESEE_MS * NS_PER_MS)
+    if (r->prefetched_mono_ns != 0 && now - r->prefetched_mono_ns < PREFETCH_MS * NS_PER_MS)
         return;
-    r->foreseen_mono_ns = now;
+    r->prefetched_mono_ns = now;
     for (unsigned i = 0; i < r->n_peers; i++)
         client_conn_foresee(&r->peers[i]->address);
 }
@@ -242,7 +242,7 @@ static void promote(struct client *c, struct client_peer *p)
         if (old->pinged_mono_ns != 0 && now - old->pinged_mono_ns > SUSPECT_MS * NS_PER_MS)
             trip(c, old, now);
         client_on_primary_lost(c);
-        old->says_leader = false;
+        old->claims_leader = false;
     }
     r->primary = p;
     r->seek_mono_ns = 0;
@@ -250,7 +250,7 @@ static void promote(struct client *c, struct client_peer *p)
     if (!c->config.pinned)
         drop_others(c);
     if (c->session.ttl_ms != 0) /* A client without a session is usually short-lived. */
-        foresee(c, now_mono(c));
+        prefetch_names(c, now_mono(c));
     client_on_primary(c);
     boot_timer_set(&c->timers, &r->tick, client_after_ms(c, BUSY_TICK_MS));
 }
@@ -267,14 +267,14 @@ static void try_leader(struct client *c, struct client_peer *leader)
 }
 
 /* Handle a node's report of who the leader is. */
-static void heard_of_leader(struct client *c,
-                            struct client_peer *p,
-                            uint64_t leader_id,
-                            struct client_peer *leader)
+static void on_leader_report(struct client *c,
+                             struct client_peer *p,
+                             uint64_t leader_id,
+                             struct client_peer *leader)
 {
     struct route *r = &c->route;
     p->leader_id = leader_id;
-    p->says_leader = leader_id != 0 && leader_id == p->node_id;
+    p->claims_leader = leader_id != 0 && leader_id == p->node_id;
     if (leader_id != 0 || p == r->primary)
         r->leader_id = leader_id;
     if (c->config.pinned) {
@@ -282,7 +282,7 @@ static void heard_of_leader(struct client *c,
             promote(c, p);
         return;
     }
-    if (p->says_leader) {
+    if (p->claims_leader) {
         if (r->primary == NULL || suspect(c, r->primary, now_mono(c)))
             promote(c, p);
         return;
@@ -335,12 +335,12 @@ static void peer_on_hello(void *arg, const Hf__NodeHello *hello)
     p->refused = false;
     p->why[0] = '\0';
     breaker_succeed(&p->breaker);
-    drop_twins(c, p);
+    drop_duplicates(c, p);
     if (!c->config.pinned)
         learn_members(c, hello);
     struct client_peer *leader =
         c->config.pinned ? NULL : learn(c, hello->leader_id, hello->leader_client_address);
-    heard_of_leader(c, p, hello->leader_id, leader);
+    on_leader_report(c, p, hello->leader_id, leader);
 }
 
 static void peer_on_frame(void *arg, const Hf__NodeFrame *frame)
@@ -357,7 +357,7 @@ static void peer_on_frame(void *arg, const Hf__NodeFrame *frame)
     uint64_t leader_id = frame->pong->leader_id;
     struct client_peer *leader = peer_by_id(c, leader_id);
     bool is_news = leader_id != 0 && leader_id != p->leader_id;
-    heard_of_leader(c, p, leader_id, leader);
+    on_leader_report(c, p, leader_id, leader);
     /* The leader joined after this connection was made. Reconnect to get its address from a hello.
      */
     if (leader == NULL && is_news && !c->config.pinned)
@@ -473,7 +473,7 @@ static void peer_connect(struct client_peer *p)
         config.relay_key = c->config.relay_key;
     }
     c->n_refs++;
-    p->says_leader = p->greeted = false;
+    p->claims_leader = p->greeted = false;
     p->pinged_mono_ns = 0;
     p->tried_mono_ns = now_mono(c);
     breaker_begin(&p->breaker);
@@ -523,7 +523,7 @@ static void watch_primary(struct client *c, uint64_t now)
 }
 
 /* During a leader search, connect to one node or ping it to learn the leader. */
-static void ask(struct client *c, struct client_peer *p, uint64_t now)
+static void seek_peer(struct client *c, struct client_peer *p, uint64_t now)
 {
     if (p->conn == NULL) {
         if (breaker_allows(&p->breaker, now, SEEK_PAUSE_MS * NS_PER_MS))
@@ -556,7 +556,7 @@ static void try_best(struct client *c, uint64_t now)
         peer_connect(r->peers[best]);
 }
 
-static void look_around(struct client *c)
+static void seek_leader(struct client *c)
 {
     struct route *r = &c->route;
     uint64_t now = now_mono(c);
@@ -564,7 +564,7 @@ static void look_around(struct client *c)
     unsigned n = r->n_connections == 0 ? 1 : r->n_peers;
     for (unsigned i = 0; i < n && i < r->n_peers; i++)
         if (r->peers[i] != r->primary)
-            ask(c, r->peers[i], now);
+            seek_peer(c, r->peers[i], now);
     try_best(c, now);
 }
 
@@ -590,14 +590,14 @@ static void on_tick(struct boot_timer *t)
     if (r->primary != NULL)
         watch_primary(c, now);
     if (r->primary == NULL || (!c->config.pinned && suspect(c, r->primary, now))) {
-        look_around(c);
+        seek_leader(c);
         bool slow = r->seek_mono_ns != 0 && now - r->seek_mono_ns > SEEK_FAST_MS * NS_PER_MS;
         next_ms = slow ? SEEK_TICK_SLOW_MS : SEEK_TICK_MS;
         next_ms += random_below(&c->random, next_ms / 4);
     } else if (!c->config.pinned) {
         drop_others(c);
         probe(c, now);
-        foresee(c, now);
+        prefetch_names(c, now);
     }
     if (r->primary != NULL && r->primary->pinged_mono_ns != 0 && next_ms > BUSY_TICK_MS)
         next_ms = BUSY_TICK_MS; /* A pong is expected. */
@@ -714,7 +714,7 @@ void route_not_leader(struct client *c,
         leader_id = 0; /* Ignore a node that both claims and denies leadership. */
     if (p->conn == NULL || c->config.pinned)
         return;
-    heard_of_leader(c, p, leader_id, leader);
+    on_leader_report(c, p, leader_id, leader);
 }
 
 uint32_t client_level(const struct client *c)

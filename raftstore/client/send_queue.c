@@ -11,74 +11,74 @@
 #define RESULTS_WINDOW 4096u /* LOCK_RESULTS_MAX: results cached per session. */
 #define UPKEEP_WINDOW  512u  /* Part of that window reserved for upkeep. */
 
-void line_init(struct client *c)
+void send_queue_init(struct client *c)
 {
-    for (unsigned i = 0; i < LINES; i++)
-        TAILQ_INIT(&c->commands.lines[i]);
+    for (unsigned i = 0; i < SEND_QUEUES; i++)
+        TAILQ_INIT(&c->commands.queues[i]);
 }
 
 /* ---- Per-key ordering ---- */
 
-static struct line_key *key_find(const struct client *c, uint64_t key)
+static struct send_queue_key *key_find(const struct client *c, uint64_t key)
 {
-    struct line_key *l = NULL;
-    if (c->commands.line_keys != NULL)
-        HASH_FIND(hh, c->commands.line_keys, &key, sizeof key, l);
+    struct send_queue_key *l = NULL;
+    if (c->commands.queue_keys != NULL)
+        HASH_FIND(hh, c->commands.queue_keys, &key, sizeof key, l);
     return l;
 }
 
-static struct line_key *key_get(struct client *c, uint64_t key)
+static struct send_queue_key *key_get(struct client *c, uint64_t key)
 {
-    struct line_key *l = key_find(c, key);
+    struct send_queue_key *l = key_find(c, key);
     if (l == NULL) {
         l = xcalloc(1, sizeof *l);
         l->key = key;
         TAILQ_INIT(&l->list);
-        HASH_ADD(hh, c->commands.line_keys, key, sizeof l->key, l);
+        HASH_ADD(hh, c->commands.queue_keys, key, sizeof l->key, l);
     }
     return l;
 }
 
 static void key_remove(struct client *c, struct command *k)
 {
-    struct line_key *l = key_find(c, k->order_key);
+    struct send_queue_key *l = key_find(c, k->order_key);
     assert(l != NULL);
     TAILQ_REMOVE(&l->list, k, key_link);
     if (!TAILQ_EMPTY(&l->list))
         return;
-    HASH_DELETE(hh, c->commands.line_keys, l);
+    HASH_DELETE(hh, c->commands.queue_keys, l);
     free(l);
 }
 
 /* ---- Insertion and removal ---- */
 
-static struct command_list *line_of(struct client *c, const struct command *k)
+static struct command_list *queue_of(struct client *c, const struct command *k)
 {
-    return &c->commands.lines[k->op == WIRE_OP_CANCEL ? LINE_CANCELS : (unsigned)k->class];
+    return &c->commands.queues[k->op == WIRE_OP_CANCEL ? SEND_QUEUE_CANCELS : (unsigned)k->class];
 }
 
-void line_add(struct client *c, struct command *k)
+void send_queue_add(struct client *c, struct command *k)
 {
-    TAILQ_INSERT_TAIL(line_of(c, k), k, link);
+    TAILQ_INSERT_TAIL(queue_of(c, k), k, link);
     if (k->order_key != 0)
         TAILQ_INSERT_TAIL(&key_get(c, k->order_key)->list, k, key_link);
-    c->commands.n_line++;
+    c->commands.n_unsent++;
 }
 
-void line_add_front(struct client *c, struct command *k)
+void send_queue_add_front(struct client *c, struct command *k)
 {
-    TAILQ_INSERT_HEAD(line_of(c, k), k, link);
+    TAILQ_INSERT_HEAD(queue_of(c, k), k, link);
     if (k->order_key != 0)
         TAILQ_INSERT_HEAD(&key_get(c, k->order_key)->list, k, key_link);
-    c->commands.n_line++;
+    c->commands.n_unsent++;
 }
 
-void line_remove(struct client *c, struct command *k)
+void send_queue_remove(struct client *c, struct command *k)
 {
-    TAILQ_REMOVE(line_of(c, k), k, link);
+    TAILQ_REMOVE(queue_of(c, k), k, link);
     if (k->order_key != 0)
         key_remove(c, k);
-    c->commands.n_line--;
+    c->commands.n_unsent--;
 }
 
 /* ---- Scheduling ---- */
@@ -107,33 +107,33 @@ static bool can_send(const struct client *c)
     return c->route.primary != NULL && c->session.state == SESSION_OPEN && !c->stopped;
 }
 
-bool line_may_pass(struct client *c, const struct command *k)
+bool send_queue_may_bypass(struct client *c, const struct command *k)
 {
-    return can_send(c) && TAILQ_EMPTY(line_of(c, k)) && has_room(c, k) && !held_back(c, k) &&
+    return can_send(c) && TAILQ_EMPTY(queue_of(c, k)) && has_room(c, k) && !held_back(c, k) &&
            (k->order_key == 0 || key_find(c, k->order_key) == NULL);
 }
 
-static void pump(struct client *c, unsigned line, uint64_t now)
+static void pump(struct client *c, unsigned queue, uint64_t now)
 {
     struct command *k, *next;
-    for (k = TAILQ_FIRST(&c->commands.lines[line]); k != NULL && has_room(c, k); k = next) {
+    for (k = TAILQ_FIRST(&c->commands.queues[queue]); k != NULL && has_room(c, k); k = next) {
         next = TAILQ_NEXT(k, link);
         if (held_back(c, k) ||
             (k->order_key != 0 && TAILQ_FIRST(&key_find(c, k->order_key)->list) != k))
             continue;
-        line_remove(c, k);
+        send_queue_remove(c, k);
         commands_start(c, k, now);
     }
 }
 
-void line_pump(struct client *c, uint64_t now)
+void send_queue_pump(struct client *c, uint64_t now)
 {
-    if (c->commands.n_line == 0 || !can_send(c))
+    if (c->commands.n_unsent == 0 || !can_send(c))
         return;
     commands_park_old(c); /* Parking may free space in the result window. */
     bool waits = c->commands.waits_next;
     c->commands.waits_next = !waits;
-    pump(c, LINE_CANCELS, now);
+    pump(c, SEND_QUEUE_CANCELS, now);
     pump(c, CLIENT_UPKEEP, now);
     pump(c, waits ? CLIENT_WAIT : CLIENT_WRITE, now);
     pump(c, waits ? CLIENT_WRITE : CLIENT_WAIT, now);

@@ -14,7 +14,7 @@
 
 #define OPEN_BACKOFF_MS     100
 #define OPEN_BACKOFF_MAX_MS 2000
-#define OPEN_ANSWER_MS      1500 /* Retry timeout for SESSION_OPEN. */
+#define OPEN_TIMEOUT_MS     1500 /* Retry timeout for SESSION_OPEN. */
 #define KEEPALIVE_MIN_MS    3
 #define SEQ_STEP            64u /* Sequence numbers reserved per record update. */
 
@@ -28,7 +28,7 @@ uint64_t session_take_seq(struct client *c)
     return s->seq_next++;
 }
 
-static void tell(struct client *c, enum client_session_event event)
+static void notify_session(struct client *c, enum client_session_event event)
 {
     if (c->config.on_session != NULL && !c->stopped)
         c->config.on_session(c->config.arg, event);
@@ -92,7 +92,7 @@ static void send_open(struct client *c)
     command.host = pack_binary(bytes_str(c->host));
     s->state = SESSION_OPENING;
     send_frame(c, &command, 0, now);
-    boot_timer_set(&c->timers, &s->keepalive, now + OPEN_ANSWER_MS * NS_PER_MS);
+    boot_timer_set(&c->timers, &s->keepalive, now + OPEN_TIMEOUT_MS * NS_PER_MS);
 }
 
 static void send_keepalive(struct client *c)
@@ -133,9 +133,9 @@ static void on_watch(struct boot_timer *t)
     if (s->id == 0 || s->lost)
         return;
     if (now >= s->deadline_boot_ns) {
-        s->lost = s->told_lost = s->jeopardy = true;
+        s->lost = s->loss_reported = s->jeopardy = true;
         client_record_session(c);
-        tell(c, CLIENT_SESSION_LOST);
+        notify_session(c, CLIENT_SESSION_LOST);
         if (s->over)
             session_on_ended(c, s->id);
         return;
@@ -143,7 +143,7 @@ static void on_watch(struct boot_timer *t)
     boot_timer_set(&c->timers, t, s->deadline_boot_ns);
     if (!s->jeopardy) {
         s->jeopardy = true;
-        tell(c, CLIENT_SESSION_JEOPARDY);
+        notify_session(c, CLIENT_SESSION_JEOPARDY);
     }
 }
 
@@ -156,7 +156,8 @@ static void watch_from(struct client *c)
 
 /* Return true if a response's cluster time precedes one seen before the request was sent. Cluster
  * time is monotonic, so this is a different cluster or one restored from a backup. */
-static bool ran_back(struct client *c, const struct session_frame *frame, const Hf__Result *r)
+static bool
+time_went_backwards(struct client *c, const struct session_frame *frame, const Hf__Result *r)
 {
     struct client_session *s = &c->session;
     bool back = r->stamp_ns < frame->stamp_ns;
@@ -203,7 +204,7 @@ static void on_opened(struct client *c, uint64_t sent_ns, const Hf__Result *r)
     client_record_session(c);
     watch_on_session_opened(c, r->index);
     watch_update(c);
-    tell(c, CLIENT_SESSION_OPENED);
+    notify_session(c, CLIENT_SESSION_OPENED);
     commands_pump(c);
 }
 
@@ -219,10 +220,10 @@ static void on_kept(struct client *c, uint64_t sent_ns, const Hf__Result *r)
     /* The interval counts from the send time, not from the response. */
     boot_timer_set(&c->timers, &s->keepalive, sent_ns + s->granted_ttl_ms * NS_PER_MS / 3);
     if (was_lost)
-        tell(c, CLIENT_SESSION_RESUMED);
+        notify_session(c, CLIENT_SESSION_RESUMED);
     else if (was_in_jeopardy)
-        tell(c, CLIENT_SESSION_SAFE);
-    s->told_lost = false;
+        notify_session(c, CLIENT_SESSION_SAFE);
+    s->loss_reported = false;
     client_record_session(c);
     watch_update(c); /* Retry a refused subscription. */
     commands_on_session_kept(c);
@@ -243,7 +244,8 @@ bool session_on_result(struct client *c, uint64_t id, const Hf__Result *r)
     struct session_frame frame;
     if (!take_frame(s, id, &frame))
         return false;
-    bool back = r->code == WIRE_CODE_OK && s->state != SESSION_CLOSING && ran_back(c, &frame, r);
+    bool back =
+        r->code == WIRE_CODE_OK && s->state != SESSION_CLOSING && time_went_backwards(c, &frame, r);
     if (s->state == SESSION_CLOSING)
         client_on_session_closed(c);
     else if (s->state == SESSION_OPENING && r->code == WIRE_CODE_OK && r->session_id != 0)
@@ -295,7 +297,7 @@ bool client_session_jeopardy(const struct client *c)
     return s->id == 0 || s->lost || s->jeopardy;
 }
 
-void session_doubt(struct client *c)
+void session_verify(struct client *c)
 {
     /* A keepalive in flight was sent after the command, or its response would have arrived first.
      */
@@ -314,10 +316,10 @@ void session_on_ended(struct client *c, uint64_t id)
     forget_frames(s);
     s->state = SESSION_NONE;
     s->deadline_boot_ns = s->acked_boot_ns = 0;
-    s->lost = s->told_lost = s->over = s->jeopardy = false;
+    s->lost = s->loss_reported = s->over = s->jeopardy = false;
     boot_timer_stop(&c->timers, &s->watch);
     boot_timer_set(&c->timers, &s->keepalive, 0);
-    tell(c, CLIENT_SESSION_ENDED);
+    notify_session(c, CLIENT_SESSION_ENDED);
     commands_on_session_ended(c, id);
     s->ending_id = 0;
     client_record_session(c);

@@ -64,13 +64,13 @@ static bool set_covers(const struct prefix_set *set, struct bytes path)
 /* ---- Subscribing ----------------------------------------------------------------------- */
 
 /* Record that all events up to the current position have been delivered and handled. */
-static void set_told(struct client *c)
+static void mark_delivered(struct client *c)
 {
     struct watch *w = &c->watch;
-    if (w->told_index == w->index && w->n_told_at_index == w->n_at_index)
+    if (w->delivered_index == w->index && w->n_delivered_at_index == w->n_at_index)
         return;
-    w->told_index = w->index;
-    w->n_told_at_index = w->n_at_index;
+    w->delivered_index = w->index;
+    w->n_delivered_at_index = w->n_at_index;
     client_record_position(c);
 }
 
@@ -133,11 +133,11 @@ void watch_update(struct client *c)
     struct watch *w = &c->watch;
     struct client_peer *p = c->route.primary;
     uint64_t session_id = w->session_wanted ? c->session.id : 0;
-    bool wanted = session_id != 0 || w->wanted->n > 0 || w->told_version < w->wanted->version;
+    bool wanted = session_id != 0 || w->wanted->n > 0 || w->notified_version < w->wanted->version;
     if (p == NULL || c->stopped || (w->serial != p->serial && !wanted))
         return;
     if (w->session_wanted && session_id == 0 && w->wanted->n == 0 &&
-        w->told_version == w->wanted->version)
+        w->notified_version == w->wanted->version)
         return; /* Wait for the next session to open. */
     if (w->serial != p->serial) {
         forget_sent(w);
@@ -185,9 +185,9 @@ static void give_up_position(struct client *c)
     w->acked = NULL;
     w->acked_serial = 0;
     w->index = w->n_at_index = w->skip = w->stamp_ns = 0;
-    w->anew = true;
+    w->gap_pending = true;
     client_record_subscription(c);
-    set_told(c);
+    mark_delivered(c);
 }
 
 void watch_on_session_opened(struct client *c, uint64_t index)
@@ -237,12 +237,12 @@ static bool set_position(struct watch *w, const struct subscription *s, const Hf
         w->n_at_index = w->skip = 0;
         return true;
     }
-    bool anew = w->anew;
-    w->anew = false;
+    bool gap_pending = w->gap_pending;
+    w->gap_pending = false;
     w->n_at_index = w->skip = 0;
     if (r->index >= w->index) {
         w->index = r->index;
-        return anew;
+        return gap_pending;
     }
     /* This node lags behind the position, and the earlier events may not have covered the new
      * prefixes. */
@@ -266,13 +266,13 @@ bool watch_on_reply(struct client *c, uint64_t id, const Hf__SubscribeReply *r)
         if (c->config.on_gap != NULL && !c->stopped)
             c->config.on_gap(c->config.arg);
     }
-    if (w->acked == s && s->set == w->wanted && w->told_version < s->set->version) {
-        w->told_version = s->set->version;
+    if (w->acked == s && s->set == w->wanted && w->notified_version < s->set->version) {
+        w->notified_version = s->set->version;
         if (c->config.on_watch != NULL && !c->stopped)
-            c->config.on_watch(c->config.arg, w->told_version, w->index);
+            c->config.on_watch(c->config.arg, w->notified_version, w->index);
     }
     client_record_subscription(c);
-    set_told(c);
+    mark_delivered(c);
     if (s->resumes && !gap)
         check_log(c);
     return true;
@@ -324,8 +324,8 @@ void watch_on_events(struct client *c, const Hf__Events *events)
         const Hf__Event *e = events->events[i];
         bool ours = e->session_id != 0 && e->session_id == c->session.id;
         /* A holder probe (see client_config.on_event) has no log position. */
-        bool asks = e->type == WIRE_EFFECT_WANTED && e->code == WIRE_CODE_CONFLICT;
-        if (!asks && !is_new(w, e))
+        bool is_probe = e->type == WIRE_EFFECT_WANTED && e->code == WIRE_CODE_CONFLICT;
+        if (!is_probe && !is_new(w, e))
             continue;
         if (ours)
             commands_on_event(c, e);
@@ -335,7 +335,7 @@ void watch_on_events(struct client *c, const Hf__Events *events)
             c->config.on_event(c->config.arg, e);
         if (ours && e->type == WIRE_EFFECT_SESSION_ENDED)
             session_on_ended(c, e->session_id);
-        set_told(c);
+        mark_delivered(c);
     }
 }
 
@@ -359,7 +359,7 @@ void watch_take_over(struct client *c,
 {
     struct watch *w = &c->watch;
     if (index == 0) { /* Report a gap with the next subscription. */
-        w->anew = true;
+        w->gap_pending = true;
         return;
     }
     w->acked = xcalloc(1, sizeof *w->acked);
@@ -367,8 +367,8 @@ void watch_take_over(struct client *c,
     w->acked->set =
         set_has(w->wanted, prefixes, n_prefixes) ? w->wanted : set_new(prefixes, n_prefixes, 0);
     w->acked->set->n_refs += w->acked->set == w->wanted;
-    w->index = w->told_index = index;
-    w->n_at_index = w->n_told_at_index = n_at_index;
+    w->index = w->delivered_index = index;
+    w->n_at_index = w->n_delivered_at_index = n_at_index;
 }
 
 void watch_deinit(struct client *c)

@@ -23,7 +23,7 @@
 
 struct rig {
     uv_loop_t loop;
-    struct guard *guard;
+    struct authenticator *guard;
     struct guard_config config;
     struct jwks_waiter waiter;
     int n_woken;

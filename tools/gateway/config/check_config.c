@@ -45,9 +45,9 @@ static void check_key_file(const struct jwks_place *place)
 {
     struct jwks_failure failure = {0};
     struct jwks *keys = jwks_read(place, NULL, FILE_MS, NULL, &failure);
-    char *why = keys == NULL ? xasprintf("%s: %s", place->location, failure.sentence) : NULL;
+    char *why = keys == NULL ? xasprintf("%s: %s", place->location, failure.message) : NULL;
     option_check_result("--jwks", keys == NULL ? -EINVAL : 0, &why);
-    free(failure.sentence);
+    free(failure.message);
     if (keys == NULL)
         return;
     for (size_t i = 0; i < jwks_n_skipped(keys); i++)

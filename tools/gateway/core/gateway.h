@@ -36,7 +36,7 @@
 
 struct acquire;
 struct acquire_any;
-struct guard;
+struct authenticator;
 struct metrics;
 struct server;
 struct subject_quota;
@@ -57,7 +57,7 @@ struct gateway {
     struct tls_context *tls;       /* For connections to the nodes; NULL for plaintext. */
     struct client *client;         /* Cluster client with a session, for commands and queries. */
     struct client_outage outage;   /* Tracks cluster outages seen by `client`. */
-    struct guard *guard;           /* Checks access tokens, policy and rate limits. */
+    struct authenticator *guard;           /* Checks access tokens, policy and rate limits. */
     struct server *server;         /* The HTTP server. */
     struct streams *streams;       /* Open server-sent event streams. */
     struct metrics *metrics;
