@@ -1,4 +1,5 @@
-/* mount.holdfast: arguments, and the way into the background. */
+/* Entry point of mount.holdfast: parses the arguments, detaches from the terminal unless -f is
+ * given, and starts the supervisor. */
 #include "fs/config/mount_helper.h"
 #include "fs/config/options.h"
 #include "fs/daemon/check_config.h"
@@ -30,15 +31,15 @@
 
 struct program {
     struct options options;
-    char *dir;    /* Absolute. */
-    char *data;   /* Absolute; NULL unless local. */
-    char *tls;    /* Absolute; NULL = none. */
-    char *log;    /* Absolute; NULL: standard error stays. */
-    int ready_fd; /* To the parent that waits; -1 in the foreground. */
-    int error_fd; /* Standard error as it was at the start. */
+    char *dir;    /* Absolute path of the mount point. */
+    char *data;   /* Absolute data directory; NULL unless SOURCE is local. */
+    char *tls;    /* Absolute certificate directory; NULL without TLS. */
+    char *log;    /* Absolute log file; NULL to log to standard error. */
+    int ready_fd; /* Pipe to the waiting parent; -1 in the foreground. */
+    int error_fd; /* The original standard error. */
     struct handover handover;
     struct handover_call call;
-    bool kept; /* There was a keeper. */
+    bool kept; /* The supervisor was started. */
 };
 
 static char *join(const char *a, const char *b)
@@ -49,8 +50,8 @@ static char *join(const char *a, const char *b)
     return (char *)text.data;
 }
 
-/* The daemon goes to "/", so every path must be absolute.  Where we are may be below the mount soon: "../x" must not lead
- * through it then. */
+/* Make a path absolute, because the daemon changes to "/".  Leading "." and ".." components are
+ * resolved textually, since the mount may soon cover the working directory. */
 static char *absolute(const char *path)
 {
     if (path[0] == '/')
@@ -70,7 +71,7 @@ static char *absolute(const char *path)
     return whole;
 }
 
-/* Where a daemon in the background logs, unless it was told. */
+/* Return the default log file of a background daemon (malloc()ed), or NULL if there is none. */
 static char *default_log(const struct program *p, bool is_root)
 {
     if (p->data != NULL)
@@ -89,12 +90,12 @@ static int complain(const char *what, const char *path)
     return DAEMON_EXIT_MOUNT;
 }
 
-/* Return: 0 or an exit status. */
+/* Resolve the paths in the options.  Return: 0, or an exit status. */
 static int find_paths(struct program *p, bool is_root)
 {
     const struct options *o = &p->options;
     if (o->make_dir && !o->fake && !o->remount && p->handover.records_fd < 0)
-        (void)host_make_directory(o->dir); /* Who mounts there says what is wrong with it. */
+        (void)host_make_directory(o->dir); /* A failure is reported when mounting. */
     p->dir = host_mount_point(o->dir);
     if (p->dir == NULL)
         return complain("no such mount point", o->dir);
@@ -111,7 +112,7 @@ static int find_paths(struct program *p, bool is_root)
     }
     if (o->tls != NULL)
         p->tls = absolute(o->tls);
-    if (o->otlp_headers != NULL) { /* It is read again and again, from another directory. */
+    if (o->otlp_headers != NULL) { /* The file is reread later, after chdir("/"). */
         char *headers = absolute(o->otlp_headers);
         free(p->options.otlp_headers);
         p->options.otlp_headers = headers;
@@ -123,7 +124,7 @@ static int find_paths(struct program *p, bool is_root)
     return 0;
 }
 
-/* Parent: wait until the daemon says that the mount is usable, or why not. */
+/* In the parent process: wait until the mount is usable or has failed.  Return: the exit status. */
 static int wait_for_daemon(int fd, pid_t child)
 {
     char text[1024];
@@ -145,7 +146,8 @@ static int wait_for_daemon(int fd, pid_t child)
     return DAEMON_EXIT_MOUNT;
 }
 
-/* "+" for a mount, "-" for none, and a sentence.  Then the parent has nothing to wait for. */
+/* Report the result of mounting.  A waiting parent receives "+" (mounted) or "-" (failed), followed
+ * by an optional message. */
 static void on_ready(void *arg, bool mounted, const char *sentence)
 {
     struct program *p = arg;
@@ -154,7 +156,7 @@ static void on_ready(void *arg, bool mounted, const char *sentence)
     if (p->ready_fd < 0) {
         if (mounted)
             notify_systemd(
-                "READY=1"); /* What is ordered behind the unit finds locks, and no plain directory. */
+                "READY=1"); /* Dependent systemd units must not start before the mount exists. */
         if (sentence != NULL)
             (void)dprintf(p->error_fd, "mount.holdfast: %s\n", sentence);
         return;
@@ -162,7 +164,7 @@ static void on_ready(void *arg, bool mounted, const char *sentence)
     struct buf text = BUF_INIT;
     buf_printf(&text, "%s%s", mounted ? "+" : "-", sentence != NULL ? sentence : "");
     ssize_t n = write(p->ready_fd, text.data, text.size);
-    (void)n; /* A parent that was killed does not want to know. */
+    (void)n; /* The write fails only if the parent was killed. */
     buf_deinit(&text);
     (void)close(p->ready_fd);
     p->ready_fd = -1;
@@ -210,14 +212,14 @@ static struct daemon_config daemon_config(const struct program *p)
     };
 }
 
-/* In the daemon. */
+/* Main function of each daemon process that the supervisor forks. */
 static int run_daemon(void *arg, const struct inheritance *inherited)
 {
     struct program *p = arg;
     struct daemon_config config = daemon_config(p);
     config.inherited = inherited;
     if (p->ready_fd >= 0)
-        (void)close(p->ready_fd); /* The parent waits for the keeper alone. */
+        (void)close(p->ready_fd); /* Only the supervisor reports to the parent. */
     p->ready_fd = -1;
     return daemon_run(&config);
 }
@@ -240,13 +242,15 @@ static int run(struct program *p)
         return complain("can't go there", "/");
     p->kept = true;
     (void)umask(022);
-    (void)prctl(PR_SET_NAME, "mount.holdfast"); /* Also if a link with another name was called. */
+    /* The program may have been run through a symlink. */
+    (void)prctl(PR_SET_NAME, "mount.holdfast");
     (void)signal(SIGPIPE, SIG_IGN);
-    (void)signal(SIGXFSZ, SIG_IGN); /* `ulimit -f` may forbid the memory for the state. */
+    (void)signal(SIGXFSZ, SIG_IGN); /* `ulimit -f` also limits the memfd of the saved state. */
     return keeper_run(&config);
 }
 
-/* Close what was inherited: a descriptor of somebody's pipe must not live as long as a mount. */
+/* Close all inherited descriptors except stdio and `keep`, so that a long-lived mount does not hold
+ * its caller's pipes open. */
 static void close_inherited(int keep)
 {
     if (keep > STDERR_FILENO + 1)
@@ -266,7 +270,7 @@ static int run_in_background(struct program *p)
         (void)close(fds[1]);
         return wait_for_daemon(fds[0], child);
     }
-    (void)setsid(); /* A fresh child leads no group, so this can't fail. */
+    (void)setsid(); /* Cannot fail: a new child is not a process group leader. */
     close_inherited(fds[1]);
     p->ready_fd = fds[1];
     if (p->log == NULL)
@@ -287,11 +291,13 @@ static int run_in_background(struct program *p)
 static int run_in_foreground(struct program *p)
 {
     p->error_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
-    int status = p->handover.by_program ? 0 : open_log(p); /* It has passed on its own. */
+    /* After a live upgrade, the log is already open. */
+    int status = p->handover.by_program ? 0 : open_log(p);
     return status != 0 ? status : run(p);
 }
 
-/* mount(8) says --fake: all is judged that can be without the cluster, and nothing is mounted. */
+/* Implement `mount --fake`: validate what can be validated without the cluster, and mount nothing.
+ */
 static int run_fake(struct program *p)
 {
     const struct daemon_config config = daemon_config(p);
@@ -303,7 +309,8 @@ static int run_fake(struct program *p)
     return DAEMON_EXIT_MOUNT;
 }
 
-/* The program before asks whether we could go on in its place. */
+/* Before a live upgrade: tell the old program, by the exit status, whether this version accepts the
+ * mount's options and saved state. */
 static int run_check(struct program *p)
 {
     const struct daemon_config config = daemon_config(p);
@@ -352,7 +359,7 @@ static int run_asked(struct program *p, bool is_root)
     if (p->handover.is_check)
         return run_check(p);
     if (p->handover.fuse_fd >= 0)
-        return run_in_foreground(p); /* Where the program before was. */
+        return run_in_foreground(p); /* An inherited mount must not fork again. */
     if (p->options.fake)
         return run_fake(p);
     if (p->options.remount)
@@ -362,15 +369,15 @@ static int run_asked(struct program *p, bool is_root)
     return p->options.foreground ? run_in_foreground(p) : run_in_background(p);
 }
 
-/* mount(8) takes $HOME away from the helpers of ordinary users. */
+/* Restore $HOME, which mount(8) removes from the environment when a non-root user runs a helper. */
 static void find_home(void)
 {
     const struct passwd *user = getenv("HOME") == NULL ? getpwuid(getuid()) : NULL;
     if (user != NULL && access(user->pw_dir, X_OK) == 0)
-        (void)setenv("HOME", user->pw_dir, 1); /* Without it a sentence says what is missing. */
+        (void)setenv("HOME", user->pw_dir, 1); /* find_paths() reports a missing $HOME. */
 }
 
-/* Say what is wrong, in a line for each. */
+/* Print each line of an error message with the program's name as prefix. */
 static void complain_lines(char *sentences)
 {
     char *rest = sentences, *line;
@@ -378,7 +385,8 @@ static void complain_lines(char *sentences)
         (void)fprintf(stderr, "mount.holdfast: %s\n", line);
 }
 
-/* The command line, and the file that it names.  Return: 0; -EINVAL: what is wrong has been said. */
+/* Parse the command line and the configuration file that it names.
+ * Return: 0, or -EINVAL after printing the errors. */
 static int parse(struct program *p, int argc, char **argv, bool is_root, bool by_mount)
 {
     struct config_file config = {0};

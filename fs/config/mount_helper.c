@@ -30,7 +30,7 @@ bool mount_call_shaped(int argc, char *const *argv, bool strict)
     return i == argc && (is_writable_said || !strict);
 }
 
-/* What /proc says of our parent.  Return: its length; 0: nothing. */
+/* Read the file or symlink /proc/PPID/`what` as a string.  Return: its length; 0 on failure. */
 static size_t read_parent(const char *what, bool is_link, char *ret, size_t size)
 {
     char path[64];
@@ -53,13 +53,13 @@ bool mount_call(int argc, char *const *argv)
     char text[4096];
     if (!mount_call_shaped(argc, argv, false) || getppid() == 0)
         return false;
-    /* A script may have the name, but not the program. */
+    /* Prefer the executable's name, because a script can also be called "mount". */
     if (read_parent("exe", true, text, sizeof text) > 0) {
         const char *slash = strrchr(text, '/');
         const char *name = slash != NULL ? slash + 1 : text;
         return strcmp(name, "mount") == 0 || strcmp(name, "busybox") == 0;
     }
-    /* That of a set-uid program is not shown to who started it. */
+    /* /proc hides the executable of a setuid program from the user who started it. */
     if (read_parent("comm", false, text, sizeof text) > 0)
         return strcmp(text, "mount\n") == 0;
     return mount_call_shaped(argc, argv, true);

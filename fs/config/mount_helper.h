@@ -1,24 +1,24 @@
-/* Who calls us: mount(8), or somebody by hand?
+/* Detects whether mount.holdfast was run by mount(8) or directly by a user.
  *
- * mount(8) runs /sbin/mount.holdfast SOURCE DIR [-s] [-f] [-n] [-v] [-o OPTIONS] [-t TYPE] [-N NS], where each
- * letter means what it means there: -f is --fake, while it is "foreground" to who calls us by hand. */
+ * mount(8) runs
+ *     /sbin/mount.holdfast SOURCE DIR [-s] [-f] [-n] [-v] [-o OPTIONS] [-t TYPE] [-N NS]
+ * where -f means --fake.  When a user runs the program directly, -f means --foreground. */
 #ifndef HOLDFAST_FS_CONFIG_MOUNT_HELPER_H
 #define HOLDFAST_FS_CONFIG_MOUNT_HELPER_H
 
 #include <stdbool.h>
 
-/* Is this a command line that mount(8) writes?  Pure.
- *
- * @strict: options must begin with rw or ro, as those of most of its versions do. */
+/* Return whether the arguments have the form that mount(8) passes to a helper.  Does no I/O.
+ * @strict: also require that the options begin with rw or ro, as in most versions of mount(8). */
 bool mount_call_shaped(int argc, char *const *argv, bool strict);
 
-/* The same, and is it mount(8) that waits for us?  Where /proc hides that, the command line decides. */
+/* Return whether mount(8) started this process, based on the arguments and the parent process.  If
+ * /proc hides the parent, the arguments alone decide. */
 bool mount_call(int argc, char *const *argv);
 
-/* SOURCE as it was typed: mount(8) turns `local` into a path if the working directory has an entry of that
- * name.
- *
- * Return: "local" or `source` itself. */
+/* Return SOURCE as the user typed it.  mount(8) turns `local` into a path if the working directory
+ * has an entry of that name.
+ * Return: "local", or `source` itself. */
 char *mount_call_source(char *source);
 
 #endif

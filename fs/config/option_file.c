@@ -1,4 +1,4 @@
-/* Configuration files of mounts. */
+/* Applies the lines of a mount's configuration file to its options. */
 #include "fs/config/options_internal.h"
 
 #include "raftstore/base/config_file.h"
@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Why options_set() knows nothing of a line. */
+/* Return the error message (malloc()ed) for a line that options_set() does not recognize. */
 static char *explain_name(const struct config_line *line)
 {
     struct buf known = BUF_INIT;
@@ -23,7 +23,7 @@ static char *explain_name(const struct config_line *line)
     return sentence;
 }
 
-/* Return: NULL; or what is wrong with a line (an index), owned. */
+/* Apply line `index` of the file.  Return: NULL, or an error message that the caller frees. */
 static char *take_line(struct options *o, const struct config_file *file, unsigned index)
 {
     const struct config_line *line = &file->lines[index];

@@ -1,4 +1,4 @@
-/* The options of -o, which are those of configuration files as well. */
+/* Defines and parses the mount options, which are the same for -o and for configuration files. */
 #include "fs/config/options_internal.h"
 
 #include "raftstore/base/duration.h"
@@ -46,11 +46,11 @@ enum {
     OPT_TAKE_OVER,
     OPT_REMOUNT,
     OPT_CONFIG,
-    OPT_KERNEL,  /* The kernel's mount is told. */
-    OPT_IGNORED, /* What is the default anyway, and what concerns mount(8), fstab and systemd. */
+    OPT_KERNEL,  /* Passed on to the kernel as a mount flag. */
+    OPT_IGNORED, /* Restates a default, or is meant for mount(8), fstab or systemd. */
 };
 
-/* Options of -o.  A name may be several, with ", " between. */
+/* The mount options.  One row may list several names, separated by ", ". */
 static const struct option_row rows[] = {
     {OPT_FILES, "files", NULL, "for programs that know only files; turns keep on"},
     {OPT_PERSIST, "persist", NULL, "keep every name until it is removed; turns files on"},
@@ -231,7 +231,7 @@ static int parse_lost(struct options *o, const char *value, char **ret_message)
     return options_refuse(ret_message, "lost= wants the name of a signal such as TERM, or freeze");
 }
 
-/* Options whose value is one of a few words, or a number. */
+/* Parse the value of an option that takes a keyword, a number or an address. */
 static int parse_word(struct options *o, int id, const char *value, char **ret_message)
 {
     switch (id) {
@@ -295,7 +295,7 @@ parse_value(struct options *o, const struct option_row *row, const char *value, 
     case OPT_LOG:
         return options_set_text(name, value, &o->log, ret_message);
     case OPT_HOST:
-        /* What is appended to another name is cut anyway, and Kubernetes' names may be long. */
+        /* A suffix (":NAME") may be long, as Kubernetes names are; it is truncated later. */
         if ((value[0] != ':' && strlen(value) > WIRE_HOST_BYTES_MAX) ||
             strchr(value, '/') != NULL || strcmp(value, ":") == 0)
             return options_refuse(ret_message,

@@ -25,7 +25,7 @@ static const char help_tail[] =
     "\n"
     "mount.holdfast(8) has more.\n";
 
-/* For --help only: parse_letters() and parse_long() know them. */
+/* Used only for --help.  parse_letters() and parse_long() parse these options. */
 static const struct option_row letters[] = {
     {1, "-f, --foreground", NULL, "stay in the foreground, log to standard error"},
     {1, "-v", NULL, "log more, as log_level=debug does"},
@@ -49,7 +49,7 @@ void options_print_help(void)
     (void)fputs(help_tail, stdout);
 }
 
-/* One option of -o.  Return: as options_set(). */
+/* Parse one NAME or NAME=VALUE item of -o.  Return: as options_set(). */
 static int parse_option(struct options *o, struct bytes word, char **ret_message)
 {
     char *name = xmalloc(word.size + 1);
@@ -79,7 +79,7 @@ static int parse_options(struct options *o, const char *list, bool sloppy, char 
     return result;
 }
 
-/* The argument of an option letter: the rest of the word, or the next word. */
+/* Return the argument of a short option: the rest of its word, else the next word, else NULL. */
 static const char *argument(int argc, char **argv, int *index, const char *rest)
 {
     if (*rest != '\0')
@@ -87,15 +87,15 @@ static const char *argument(int argc, char **argv, int *index, const char *rest)
     return *index + 1 < argc ? argv[++*index] : NULL;
 }
 
-/* What -o said comes after all of the command line, so that -s works wherever it stands. */
+/* The collected command line.  The -o lists are parsed last, so that -s works in any position. */
 struct arguments {
     const char *words[2]; /* SOURCE and DIR. */
     unsigned n_words;
     const char *lists[64]; /* Arguments of -o. */
     unsigned n_lists;
-    const char *config; /* Argument of --config; NULL = none. */
-    bool sloppy;        /* -s. */
-    bool by_mount;      /* mount(8) has written it. */
+    const char *config; /* Argument of --config, or NULL. */
+    bool sloppy;        /* -s: ignore unknown mount options. */
+    bool by_mount;      /* The caller is mount(8). */
 };
 
 static int parse_long(
@@ -128,7 +128,7 @@ static int parse_type(const char *type, char **ret_message)
     return options_refuse(ret_message, "-t wants holdfast");
 }
 
-/* A word of option letters, as getopt() would take it. */
+/* Parse a group of short options such as "-fv", as getopt() does. */
 static int parse_letters(
     struct options *o, struct arguments *a, int argc, char **argv, int *index, char **ret_message)
 {
@@ -161,7 +161,7 @@ static int parse_letters(
             a->lists[a->n_lists++] = list;
             return 0;
         }
-        default: /* -N as well: another mount name space is mount(8)'s to enter. */
+        default: /* Includes -N: only mount(8) can enter another mount namespace. */
             return options_refuse(ret_message, "unknown option '-%c'", *p);
         }
     }
@@ -199,7 +199,7 @@ parse_words(struct options *o, struct arguments *a, int argc, char **argv, char 
     return result;
 }
 
-/* What belongs together. */
+/* Check for missing arguments and for options that conflict with or require each other. */
 static int options_check(struct options *o, const struct config_file *config, char **ret_message)
 {
     int r = 0;
@@ -213,7 +213,7 @@ static int options_check(struct options *o, const struct config_file *config, ch
     if (!o->check &&
         (o->source == NULL || o->dir == NULL || o->source[0] == '\0' || o->dir[0] == '\0'))
         return options_refuse(ret_message, "SOURCE and DIR are needed (see --help)");
-    /* mount(8) takes `local` for a path where there is a file of that name, but not the other. */
+    /* "local:" is an alias that mount(8) never mistakes for a file in the working directory. */
     o->is_local = strcmp(o->source, "local") == 0 || strcmp(o->source, "local:") == 0;
     if (o->take_over && !o->foreground && !o->check)
         r = options_refuse(ret_message, "take_over is for a program in the foreground: say -f");
@@ -229,7 +229,8 @@ static int options_check(struct options *o, const struct config_file *config, ch
     return r;
 }
 
-/* The value of `config` in a list of -o, which is the last one's.  Return: `before` if there is none. */
+/* Return the last `config=` value in an -o list and free `before`.  If the list has no such option,
+ * return `before`. */
 static char *config_in_list(const char *list, char *before)
 {
     static const char name[] = "config=";
@@ -249,7 +250,7 @@ char *options_config(int argc, char **argv)
     struct options o = {0};
     struct arguments a = {0};
     char *sentence = NULL;
-    (void)parse_words(&o, &a, argc, argv, &sentence); /* options_parse() says what is wrong. */
+    (void)parse_words(&o, &a, argc, argv, &sentence); /* options_parse() reports errors. */
     char *path = a.config != NULL ? xstrdup(a.config) : NULL;
     for (unsigned i = 0; i < a.n_lists; i++)
         path = config_in_list(a.lists[i], path);
@@ -257,7 +258,8 @@ char *options_config(int argc, char **argv)
     return path;
 }
 
-/* With a file, which is there to say SOURCE, a single word is DIR. */
+/* Assign the positional arguments.  With a configuration file, which supplies SOURCE, a single
+ * argument is DIR. */
 static void take_words(struct options *o, const struct arguments *a)
 {
     bool has_source = a->n_words == 2 || (a->n_words == 1 && !o->make_dir);
@@ -293,11 +295,11 @@ int options_parse(int argc,
     };
     struct arguments a = {.by_mount = by_mount};
     *ret_message = NULL;
-    /* First, so that the command line wins. */
+    /* Apply the file first, so that the command line overrides it. */
     int r = config != NULL ? options_take_file(&o, config, ret_message) : 0;
     r |= parse_words(&o, &a, argc, argv, ret_message);
     take_words(&o, &a);
-    for (unsigned i = 0; i < a.n_lists; i++) /* With what the kernel says of the mount. */
+    for (unsigned i = 0; i < a.n_lists; i++) /* A remount also passes the kernel's own options. */
         a.sloppy |= options_has_name(a.lists[i], "remount");
     for (unsigned i = 0; i < a.n_lists; i++)
         r |= parse_options(&o, a.lists[i], a.sloppy, ret_message);

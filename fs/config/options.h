@@ -1,5 +1,5 @@
-/* The command line of mount.holdfast, and the configuration file that it may name.  Parsing them is pure, but for
- * the environment. */
+/* Parses the command line of mount.holdfast and applies its configuration file.  Parsing reads
+ * environment variables but does no I/O. */
 #ifndef HOLDFAST_FS_CONFIG_OPTIONS_H
 #define HOLDFAST_FS_CONFIG_OPTIONS_H
 
@@ -12,74 +12,75 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Just long enough that what a path walk looked up is not asked for again by the check that
- * follows: each walk asks the cluster all the same, but for the mount's root and working
- * directories.  0 would cost a third of all acquires a second, more than this gains nothing
- * measurable. */
+/* Default of `dircache=`.  It is just long enough for the kernel's permission check to reuse the
+ * attributes from the preceding lookup.  Every path walk still queries the cluster, except for the
+ * mount's root and working directories.  A value of 0 reduces acquire throughput by a third, and
+ * larger values gain nothing measurable. */
 #define OPTIONS_DIRCACHE_MS 10u
 
-/* What becomes of the bare directory below the mount. */
+/* Whether to make the directory underneath the mount immutable (fs/sys/mount_point.h). */
 enum guard_mode {
     GUARD_NONE,
-    GUARD_LASTING,  /* Immutable, if it is one that stays: fs/sys/mount_point.h. */
-    GUARD_ALWAYS,   /* Immutable. */
-    GUARD_REQUIRED, /* The same, or there is no mount. */
+    GUARD_LASTING,  /* Only if it is a permanent mount point that root owns. */
+    GUARD_ALWAYS,   /* Always try, but mount even if that fails. */
+    GUARD_REQUIRED, /* Refuse to mount unless the directory is immutable. */
 };
 
 struct options {
-    char *source;    /* "local", "local:" or addresses. */
+    char *source;    /* "local", "local:", or the addresses of the nodes. */
     char *dir;       /* Mount point as given. */
     bool is_local;   /* SOURCE is "local". */
-    bool foreground; /* -f by hand. */
-    bool fake;       /* -f of mount(8): check the arguments, and mount nothing. */
-    bool check;      /* Judge them, mount nothing, and end. */
-    bool remount;    /* Change what the kernel was told of the mount that is there. */
-    bool background; /* Mount also while the cluster is away. */
+    bool foreground; /* -f given by a user. */
+    bool fake;       /* -f given by mount(8): validate the arguments only. */
+    bool check;      /* --check: validate the configuration and exit. */
+    bool remount;    /* Change the kernel's flags of an existing mount. */
+    bool background; /* `bg`: mount even if the cluster is unreachable. */
     enum guard_mode guard;
-    bool make_dir;      /* DIR is made if it is missing. */
+    bool make_dir;      /* Create DIR if it is missing. */
     bool help;          /* -h: print the usage, exit 0. */
-    bool version;       /* -V. */
+    bool version;       /* -V: print the version, exit 0. */
     bool allow_other;   /* Other users may use the mount. */
-    bool dirwatch;      /* inotify on directories hears of other mounts. */
-    bool files;         /* For programs that know only files. */
-    bool persist;       /* Names stay until they are removed; implies `files`. */
-    bool release_async; /* unlink answers when the release is on its way. */
-    bool take_over;     /* Go on with a living mount at `dir`, and let others do so. */
-    bool keep;          /* Each lease is renewed as long as its maker or an heir lives. */
-    bool unseen_by_uid; /* Users may act on what a process of theirs took that we can't see. */
-    uint64_t ttl_ms;    /* Lease of an O_EXCL acquire. */
+    bool dirwatch;      /* inotify on directories also reports other mounts' changes. */
+    bool files;         /* Support programs that use ordinary lock and pid files. */
+    bool persist;       /* Names exist until they are removed; implies `files`. */
+    bool release_async; /* unlink(2) returns without waiting for the release to commit. */
+    bool take_over;     /* Take over a running mount at `dir`, and allow later takeovers. */
+    bool keep;          /* Auto-renew each lease while its creator or a successor process runs. */
+    bool unseen_by_uid; /* The uid alone authorizes access to leases of invisible processes. */
+    uint64_t ttl_ms;    /* TTL of a lease acquired with O_EXCL. */
     uint64_t session_ttl_ms;
-    uint64_t timeout_ms;  /* Longest wait for the cluster. */
-    uint64_t dircache_ms; /* How long the kernel may keep a directory's attributes. */
-    int lost_signal;      /* To the process whose hold was lost; 0 = none. */
-    bool lost_freeze;     /* Stop it instead, and go on if nothing was lost after all. */
-    uint64_t grace_ms;    /* From the loss of a hold to SIGKILL; 0 = no SIGKILL. */
-    char *data;           /* `local`: data directory; NULL = default. */
-    char *host;           /* Host that the mount speaks for; NULL = this machine's name. */
-    char *tls;            /* Directory of certificates; NULL = the cluster speaks in the clear. */
-    char *log;            /* Log file in the background; NULL = default. */
-    struct address http;  /* Where to serve metrics and health; host "" = nowhere. */
-    char *otlp;           /* URL of a collector of spans; NULL = none. */
-    char *otlp_headers;   /* File of headers for it; NULL = none. */
-    double trace_ratio; /* Share of what the mount asks for that is recorded; OTLP_RATIO_NONE = not
-                             said. */
-    bool http_insecure; /* There beyond loopback, too. */
+    uint64_t timeout_ms;  /* Timeout of a request to the cluster. */
+    uint64_t dircache_ms; /* How long the kernel may cache a directory's attributes. */
+    int lost_signal;      /* Signal for a process that loses a lock; 0: none. */
+    bool lost_freeze;     /* Stop such a process instead, and continue it if the session resumes. */
+    uint64_t grace_ms;    /* Delay from the loss of a lock to SIGKILL; 0: no SIGKILL. */
+    char *data;           /* Data directory for SOURCE `local`; NULL: the default. */
+    char *host;           /* Host name that the mount reports; NULL: this machine's name. */
+    char *tls;            /* Certificate directory; NULL: connect in plaintext. */
+    char *log;            /* Log file of a background daemon; NULL: the default. */
+    struct address http;  /* Address of the metrics and health endpoint; empty host: none. */
+    char *otlp;           /* URL of an OTLP trace collector, or NULL. */
+    char *otlp_headers;   /* File of HTTP headers for the collector, or NULL. */
+    double trace_ratio;   /* Fraction of requests to trace; OTLP_RATIO_NONE if unset. */
+    bool http_insecure;   /* Allow `http` on a non-loopback address. */
     enum log_level log_level;
-    struct buf fuse; /* Comma list of what the kernel's mount is told (ro, noexec, ...). */
-    /* Requests for locks, per uid; number 0 = no limit. */
+    struct buf fuse; /* Comma-separated mount flags for the kernel (ro, noexec, ...). */
+    /* Limit on lock requests per uid; a rate of 0 means unlimited. */
     struct rate_limit rate;
 };
 
-/* The file that a command line names with --config or config=, to be freed; NULL: none. */
+/* Return the file named by --config or -o config= (malloc()ed), or NULL if there is none. */
 char *options_config(int argc, char **argv);
 
-/* Parse.  What the command line says wins over the file.
+/* Parse the options.  The command line overrides the configuration file.
  *
  * @is_root: the default of allow_other.
- * @by_mount: mount(8) calls (mount_helper.h): what -f means, and the defaults of `background` and `guard`.
- * @config: what was read from that file, which describes a lasting mount: the same defaults; NULL = none.
- * @ret_message: on failure what is wrong, a line for each; malloc()ed.
- * Return: 0; -EINVAL.  On 0, options_deinit() frees.  With --check it is 0 always, and *ret_message tells. */
+ * @by_mount: the caller is mount(8).  This changes the meaning of -f and the defaults of
+ * `background` and `guard`.
+ * @config: the configuration file, or NULL.  A file selects the same defaults as mount(8).
+ * @ret_message: the errors, one per line; malloc()ed.
+ * Return: 0, after which the caller must call options_deinit(); or -EINVAL.  With --check the
+ * result is always 0, and *ret_message holds any errors. */
 int options_parse(int argc,
                   char **argv,
                   bool is_root,
@@ -89,10 +90,11 @@ int options_parse(int argc,
                   char **ret_message);
 void options_deinit(struct options *o);
 
-/* The default data directory of `local`, malloc()ed; NULL when there is no home. */
+/* Return the default data directory for SOURCE `local` (malloc()ed), or NULL if the user has no
+ * home directory. */
 char *options_data_default(bool is_root, const char *xdg_state_home, const char *home);
 
-/* The text of --help, on standard output. */
+/* Print the text of --help to standard output. */
 void options_print_help(void);
 
 #endif

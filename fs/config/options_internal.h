@@ -1,41 +1,40 @@
-/* The parts of the options; for options*.c only.
+/* Declarations shared by the files that parse the options of mount.holdfast:
  *
  *     options.c       the command line
- *     option_table.c  each option of -o, which configuration files have, too
- *     option_file.c  a configuration file */
+ *     option_table.c  the mount options, for -o and configuration files
+ *     option_file.c   configuration files */
 #ifndef HOLDFAST_FS_CONFIG_OPTIONS_INTERNAL_H
 #define HOLDFAST_FS_CONFIG_OPTIONS_INTERNAL_H
 
 #include "fs/config/options.h"
 
-/* Add a line to *ret_message, which is NULL before the first.  Return: -EINVAL. */
+/* Append an error line to *ret_message, which is initially NULL.  Return: -EINVAL. */
 int options_refuse(char **ret_message, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Is a word among names with "," or ", " between? */
+/* Return whether `word` occurs in `names`, a list separated by "," or ", ". */
 bool options_has_name(const char *names, const char *word);
 
-/* Take one option.
+/* Set one mount option.
  *
- * @value: NULL = there is none.
- * Return: 0; -ENOENT: there is none of that name that has, or has not, a value; -EINVAL with a sentence. */
+ * @value: NULL for an option without a value.
+ * Return: 0; -ENOENT if the name is unknown, or a value is missing or unexpected; -EINVAL with an
+ * error message if the value is invalid. */
 int options_set(struct options *o, const char *name, const char *value, char **ret_message);
 
-/* Does an option need a value?  Return: 1 or 0; -1: there is none of that name. */
+/* Return: 1 if the option takes a value, 0 if it does not, -1 if the name is unknown. */
 int options_wants_value(const char *name);
 
-/* Set a text; an empty one is refused. */
+/* Store a copy of a string option in *target.  Return: 0, or -EINVAL if the value is empty. */
 int options_set_text(const char *name, const char *value, char **target, char **ret_message);
 
-/* Append the names of all, with a space before each. */
+/* Append the name of every mount option, each preceded by a space. */
 void options_add_names(struct buf *out);
 
-/* Their part of --help. */
+/* Print the table of mount options for --help. */
 void options_print_rows(void);
 
-/* Take what a file says.
- *
- * Return: 0; -EINVAL with a sentence. */
+/* Apply a configuration file.  Return: 0, or -EINVAL with one error line per invalid line. */
 int options_take_file(struct options *o, const struct config_file *file, char **ret_message);
 
 #endif

@@ -15,11 +15,11 @@
 
 struct cluster_command {
     struct fs *fs;
-    struct buf packed;      /* The command, to be sent again. */
-    uint64_t until_mono_ns; /* End of the time-out; UINT64_MAX = none. */
+    struct buf packed;      /* The serialized command, for retries. */
+    uint64_t until_mono_ns; /* Deadline; UINT64_MAX: none. */
     unsigned n_tries;
     bool canceled;
-    uint64_t handle; /* client_cancel(). */
+    uint64_t handle; /* For client_cancel(). */
     client_result_cb cb;
     void *arg;
 };
@@ -40,7 +40,7 @@ static int send_command(struct cluster_command *c, const Hf__Command *command)
     return client_command(c->fs->client, command, rest_ms(c), on_answer, c, &c->handle);
 }
 
-/* Return: true when it was sent again. */
+/* Retry a command unless it was canceled.  Return: true if it was sent. */
 static bool send_again(struct cluster_command *c)
 {
     if (c->canceled)
@@ -136,13 +136,13 @@ static void release_hold(struct fs *fs, const char *path, uint64_t token, uint32
     command.paths = &target;
     command.n_paths = 1;
     command.token = token;
-    command.flags = flags | WIRE_F_ANYWHERE; /* It may be renamed just now. */
+    command.flags = flags | WIRE_F_ANYWHERE; /* A rename may be in flight. */
     int error = cluster_command(fs, &command, CLIENT_NO_TIMEOUT, on_released, release, NULL);
     if (error != 0) {
         LOG_WARN("release not sent", "path=%s error=%d", log_quote(bytes_str(path)), error);
         free(release->path);
         free(release);
-        return; /* It ends at its deadline. */
+        return; /* The lease expires at its deadline. */
     }
     if (h != NULL) {
         leases_releasing(h, false);

@@ -1,5 +1,5 @@
-/* What the mount asks the cluster: commands, sent again if the session ended under them, and what
- * stands at a path. */
+/* Sends the mount's commands and path queries to the cluster.  A command is retried if its session
+ * ends before it is applied. */
 #ifndef HOLDFAST_FS_CORE_CLUSTER_RPC_H
 #define HOLDFAST_FS_CORE_CLUSTER_RPC_H
 
@@ -9,11 +9,11 @@
 struct cluster_command;
 struct fuse_request;
 
-/* Send.  `cb` comes exactly once, with the last answer.
+/* Send a command.  `cb` is called exactly once, with the final result.
  *
  * @command: copied.
- * @ret_command: for cluster_command_cancel() until `cb` comes; may be NULL.
- * Return: 0; positive errno when nothing was sent (`cb` does not come). */
+ * @ret_command: for cluster_command_cancel(); valid until `cb` is called.  May be NULL.
+ * Return: 0, or a positive errno if nothing was sent, in which case `cb` is not called. */
 int cluster_command(struct fs *fs,
                     const Hf__Command *command,
                     uint64_t timeout_ms,
@@ -21,36 +21,38 @@ int cluster_command(struct fs *fs,
                     void *arg,
                     struct cluster_command **ret_command);
 
-/* Try to stop it; `cb` still comes. */
+/* Try to cancel a command.  Its callback is still called. */
 void cluster_command_cancel(struct cluster_command *c);
 
-/* Give back exactly this hold; nobody waits for the answer.  Repeated until it is answered. */
+/* Release the hold with this token in the background, retrying until the cluster responds. */
 void cluster_release(struct fs *fs, const char *path, uint64_t token);
 
-/* The same for a lease whose file is to stay. */
+/* Like cluster_release(), but keep the lease's file as a small file. */
 void cluster_leave(struct fs *fs, const char *path, uint64_t token);
 
-/* What stands at a path: a linearizable read for a FUSE request; `cb` gets what client_query() gives, with reply->query->nodes[0] present on status 0.
+/* Look up a target with a linearizable read on behalf of a FUSE request.  `cb` receives the result
+ * of client_query(); on status 0, reply->query->nodes[0] describes the target.
  *
- * Return: 0; positive errno when it could not even be asked (`cb` does not come). */
+ * Return: 0, or a positive errno if nothing was sent, in which case `cb` is not called. */
 int cluster_show(const struct fuse_request *request,
                  const struct target *target,
                  client_reply_cb cb,
                  void *arg);
 
-/* The same with the text of a small file. */
+/* Like cluster_show(), but also fetch the contents of a small file. */
 int cluster_show_text(const struct fuse_request *request,
                       const struct target *target,
                       client_reply_cb cb,
                       void *arg);
 
-/* Is this event about a small file?  And was it this mount that made, changed or removed it? */
+/* Return whether an event is about a small file.  The second function also requires that this mount
+ * created, changed or removed the file. */
 bool cluster_event_is_of_file(const Hf__Event *event);
 bool cluster_did_to_file(const struct fs *fs, const Hf__Event *event);
 
-/* The node of a reply.
+/* Return the file or directory entry in the response to cluster_show().
  *
- * @ret_error: positive errno when there is none.
+ * @ret_error: receives 0 or a positive errno.
  * Return: NULL on error. */
 const Hf__Node *cluster_shown_node(const struct client_reply *reply, int *ret_error);
 

@@ -4,8 +4,9 @@
 
 #include <errno.h>
 
-/* Rows: enum wire_code; columns: enum errno_context.  0: an answer that this request can't get.
- * NO_SESSION and SESSION_ENDED: the session ended each time that it was asked; nothing was done. */
+/* Rows: enum wire_code.  Columns: enum errno_context.  A 0 marks a code that the operation cannot
+ * return.  NO_SESSION and SESSION_ENDED mean that the session ended on every attempt and the
+ * command had no effect. */
 /* clang-format off */
 static const int table[][ERRNO_CONTEXTS] = {
     /*                           ACQUIRE  CHANGE   RELEASE    HANDLE   TOKEN    MKDIR    RMDIR      DIRECTORY  LOCK     RENAME   LINK     FILE */
@@ -42,19 +43,19 @@ int errno_of_status(int status)
     switch (status) {
     case 0:
         return 0;
-    case -ETIMEDOUT: /* No majority answered within timeout=. */
+    case -ETIMEDOUT: /* No quorum responded within timeout=. */
         return ETIMEDOUT;
-    case -EBUSY: /* Refused for load until the deadline. */
+    case -EBUSY: /* The cluster was overloaded until the deadline. */
         return EBUSY;
-    case -EPERM:  /* The cluster's policy: of a command, */
-    case -EACCES: /* and of a query. */
+    case -EPERM:  /* The access policy denied a command. */
+    case -EACCES: /* The access policy denied a query. */
         return EACCES;
-    case -EOPNOTSUPP: /* Nodes of the cluster are too old for it. */
+    case -EOPNOTSUPP: /* The cluster's feature level is too low. */
         return EOPNOTSUPP;
     case -EINVAL:
     case -EMSGSIZE:
         return EINVAL;
-    default: /* Closing, or failed. */
+    default: /* The client is closing or has failed. */
         return EIO;
     }
 }

@@ -1,30 +1,30 @@
-/* Which errno the application sees: the one place that knows.  Pure. */
+/* Maps the cluster's result codes and the client's errors to the errno that applications see. */
 #ifndef HOLDFAST_FS_CORE_ERRNO_TABLE_H
 #define HOLDFAST_FS_CORE_ERRNO_TABLE_H
 
 #include <stdint.h>
 
-/* What was asked of the cluster. */
+/* The file operation that a command was sent for.  The errno of a result code depends on it. */
 enum errno_context {
     ERRNO_ACQUIRE,   /* open(O_CREAT|O_EXCL). */
-    ERRNO_CHANGE,    /* Renew, keep, note: by a process with authority. */
-    ERRNO_RELEASE,   /* unlink, "release": likewise. */
-    ERRNO_BY_HANDLE, /* Any of them on the descriptor that acquired. */
-    ERRNO_BY_TOKEN,  /* Any of them by token. */
+    ERRNO_CHANGE,    /* Renew, keep or note, by an authorized process. */
+    ERRNO_RELEASE,   /* unlink or "release", by an authorized process. */
+    ERRNO_BY_HANDLE, /* Renew, keep, note or release on the acquiring descriptor. */
+    ERRNO_BY_TOKEN,  /* Renew, keep, note or release by fencing token. */
     ERRNO_MKDIR,
     ERRNO_RMDIR,
     ERRNO_DIRECTORY, /* Attributes and entries of directories. */
     ERRNO_LOCK,      /* flock, fcntl. */
-    ERRNO_RENAME,    /* rename, by a process with authority. */
-    ERRNO_LINK,      /* link: likewise. */
-    ERRNO_FILE,      /* Small files, held or not. */
+    ERRNO_RENAME,    /* rename, by an authorized process. */
+    ERRNO_LINK,      /* link, by an authorized process. */
+    ERRNO_FILE,      /* Small files, whether locked or not. */
     ERRNO_CONTEXTS,
 };
 
-/* Of an answer of the lock table (enum wire_code).  Return: positive errno, or 0 for OK. */
+/* Map a result code of the lock table (enum wire_code) to a positive errno; 0 for OK. */
 int errno_of_code(enum errno_context context, uint32_t code);
 
-/* Of a request that was not answered (client_result.status, client_reply.status). */
+/* Map client_result.status or client_reply.status to a positive errno; 0 for success. */
 int errno_of_status(int status);
 
 #endif

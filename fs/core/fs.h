@@ -1,4 +1,5 @@
-/* The daemon's state: one per process, on one loop, one thread. */
+/* The state of a mount's daemon.  Each process has one instance, used only by the event loop
+ * thread. */
 #ifndef HOLDFAST_FS_CORE_FS_H
 #define HOLDFAST_FS_CORE_FS_H
 
@@ -47,65 +48,68 @@ struct loss_hooks {
 struct fs {
     uv_loop_t *loop;
     const struct options *options;
-    const char *cluster;      /* Addresses as the CLI wants them. */
+    const char *cluster;      /* Node addresses, in the format that the CLI accepts. */
     const char *dir;          /* Mount point; NULL before it is known. */
-    struct saved_state saved; /* For another daemon that goes on in our place. */
-    struct mount_life life;   /* What it has in common with us. */
-    struct control *control;  /* `.holdfast` in the root. */
-    const char *socket;       /* For programs of this host (fs/proxy/proxy.h); NULL = none. */
-    char *socket_key;         /* To be shown there; owned by the relay. */
+    struct saved_state saved; /* Records that survive a daemon restart. */
+    struct mount_life life;   /* Mount state shared by successive daemons. */
+    struct control *control;  /* The `.holdfast` directory. */
+    const char *socket; /* Path of the socket for local clients (fs/proxy/proxy.h), or NULL. */
+    char *socket_key;   /* Key that clients of that socket present; owned by the proxy. */
     struct fuse_stats stats;
-    bool root_stale;       /* Old attributes of the root were told: see fs/ops/root_getattr.h. */
-    uint64_t root_look_ms; /* Twice as long as its last answer took. */
+    bool root_stale;       /* The root's cached attributes may be stale (fs/ops/root_getattr.h). */
+    uint64_t root_look_ms; /* Twice the latency of the last query for the root. */
     struct client *client;
-    struct half_done *half_done;  /* uthash: requests that are between two steps. */
-    struct inherited *inherited;  /* While we take the place of another daemon; else NULL. */
-    struct fuse_session *session; /* While it is mounted. */
-    struct channel *channel;      /* Likewise. */
-    uint64_t init_unique; /* Of the kernel's first request, until it is answered; 0: none. */
-    uint64_t unique;      /* The kernel's number of the message at hand. */
-    uint64_t told_lease; /* Token of the lease that the next answer to the kernel gives; 0: none. */
-    uint64_t told_locker; /* Number of the locker that it gives a lock to; 0: none. */
-    uint64_t poll_number; /* Of the last POLL: the kernel's number of who waits. */
-    bool had_session;     /* At the cluster: its level is known since. */
+    struct half_done *half_done;  /* uthash: requests that are between their two steps. */
+    struct inherited *inherited;  /* The previous daemon's commands; NULL except during recovery. */
+    struct fuse_session *session; /* libfuse's session, while mounted. */
+    struct channel *channel;      /* The event loop's connection to /dev/fuse, while mounted. */
+    uint64_t init_unique; /* ID of the FUSE_INIT request until it has a reply; otherwise 0. */
+    uint64_t unique;      /* ID of the FUSE request being processed. */
+    uint64_t told_lease;  /* Token of the lease that the next FUSE reply grants, or 0. */
+    uint64_t told_locker; /* Lock owner that the next FUSE reply grants a lock to, or 0. */
+    uint64_t poll_number; /* The kernel's poll handle in the last POLL request. */
+    bool had_session;     /* A session was opened, so the cluster's feature level is known. */
     struct inode_table inodes;
     struct lease_table leases;
     struct process_table *processes;
-    struct handle_list handles;       /* Open files, to be freed with the mount; */
-    struct handle *handles_by_number; /* uthash: the same. */
+    struct handle_list handles;       /* All open files; freed at unmount. */
+    struct handle *handles_by_number; /* uthash: the open files, by number. */
     struct dir_handle *dir_handles;   /* uthash, by number: open directories. */
-    struct poller_list pollers;       /* Of open files that were polled. */
-    struct lock_file *lock_files; /* uthash: files and names with flock and fcntl locks of ours. */
-    struct locker *lockers_by_text;        /* uthash: by their owner at the cluster. */
-    struct lock_release *releases_by_text; /* uthash: likewise. */
-    uint64_t n_held[2]; /* Lockers that hold something by a hold of their own, by locker_kind. */
-    LIST_HEAD(, lock_request) lock_requests; /* All of them. */
+    struct poller_list pollers;       /* One for each open file that was polled. */
+    struct lock_file *lock_files;     /* uthash: files and names with local flock or fcntl locks. */
+    struct locker *lockers_by_text;   /* uthash: lock owners, by owner string. */
+    struct lock_release *releases_by_text; /* uthash: releases in flight, by owner string. */
+    uint64_t n_held[2]; /* Number of lock owners that have their own hold, by kind. */
+    LIST_HEAD(, lock_request) lock_requests; /* All flock and fcntl requests in progress. */
     uint64_t n_lockers_made;
-    struct lock_rechecks *rechecks; /* Holds that may be gone. */
-    struct path_events path_events; /* Who wants to know of others' locks. */
-    struct watchers *watchers;      /* Who hears of it by inotify, */
-    struct notifier *notifier;      /* and how. */
+    struct lock_rechecks *rechecks; /* Holds that may be lost and need revalidation. */
+    struct path_events path_events; /* Subscriptions to the cluster's events, by path. */
+    struct watchers *watchers;      /* Decides which inotify events to generate. */
+    struct notifier *notifier;      /* Thread that generates the inotify events. */
     struct owner_namer namer;
-    struct user_rate *rate;    /* fs/ops/rate_limit.h; NULL = no limit. */
-    uint64_t quota_log_due_ns; /* quota_log.h */
+    struct user_rate *rate;    /* Per-user rate limit (fs/ops/rate_limit.h), or NULL. */
+    uint64_t quota_log_due_ns; /* Earliest time of the next quota_log() line. */
     struct name_searches name_searches;
     struct loss_hooks loss;
     struct frozen_list frozen;
     struct grace grace;
     struct signal_queue signals;
-    struct process_id signaled; /* Who got the last signal for a lost lock. */
-    bool closed;                /* fs_close(): the client goes, the kernel is told no more. */
-    bool failed;                /* The embedded store can't go on: everything is EIO. */
-    /* Carry out what the kernel has asked for by now; NULL while it is not mounted. */
+    struct process_id signaled; /* The last process signaled for a lost lock. */
+    bool closed;                /* fs_close() was called: send nothing more to the kernel. */
+    bool failed;                /* The embedded store has failed: all requests return EIO. */
+    /* Process the FUSE requests that the kernel has already queued.  NULL while not mounted. */
     void (*take_requests)(void *arg);
     void *take_arg;
-    void (*on_wake)(void *arg); /* Before a request of the kernel is read. */
-    void (*on_init)(void *arg); /* The mount is usable, and another daemon could go on. */
+    void (*on_wake)(void *arg); /* Called before a FUSE request is read. */
+    void (*on_init)(void *arg); /* Called when the mount is usable and can survive a restart. */
     void *arg;
 };
 
-/* @options, @cluster, @dir (the mount point, absolute): live as long.  @host: that the mount speaks
- * for.  @records: for another daemon; NULL: there will be none. */
+/* Initialize the daemon's state.  `options`, `cluster` and `dir` must outlive `fs`.
+ *
+ * @dir: the absolute mount point.
+ * @host: the host name that the mount reports.
+ * @records: storage that survives a daemon restart; NULL if the daemon cannot be restarted. */
 void fs_init(struct fs *fs,
              uv_loop_t *loop,
              const struct options *options,
@@ -114,17 +118,18 @@ void fs_init(struct fs *fs,
              const char *host,
              struct records *records);
 
-/* Before the first operation; the client's callbacks need the rest first. */
+/* Set the cluster client, before the first operation.  This is separate from fs_init() because the
+ * client's callbacks need an initialized `fs`. */
 void fs_set_client(struct fs *fs, struct client *client);
 void fs_deinit(struct fs *fs);
 
-/* The client's events: what happened to holds of our session, and at followed paths. */
+/* Handle a cluster event about a hold of the mount's session or about a subscribed path. */
 void fs_on_event(struct fs *fs, const Hf__Event *event);
 
-/* What became of our session. */
+/* Handle a change in the state of the mount's session. */
 void fs_on_session(struct fs *fs, enum client_session_event event);
 
-/* The mount ends; before the client is closed. */
+/* Begin the shutdown of the mount.  Call before closing the client. */
 void fs_close(struct fs *fs);
 
 #endif

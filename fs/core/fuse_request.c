@@ -32,8 +32,8 @@ static void on_grace_over(uv_timer_t *timer)
         r->on_interrupt(r);
 }
 
-/* Called by libfuse on our thread: from within the processing of the INTERRUPT request, or from
- * fuse_request_init() when that came first. */
+/* libfuse calls this on the event loop thread, while it processes the INTERRUPT request, or from
+ * fuse_request_init() if the interrupt arrived first. */
 static void on_fuse_interrupt(fuse_req_t request, void *arg)
 {
     struct fuse_request *r = arg;

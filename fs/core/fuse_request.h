@@ -1,16 +1,15 @@
-/* A FUSE request that waits for the cluster.
+/* Tracks a FUSE request that waits for the cluster, and handles its timeout and interruption.
  *
- * States: WAITING (the kernel's request is open) -> ANSWERED.  An interrupt (a signal, SIGKILL
- * too) leaves the answer that is on its way a short grace, since a signal that the program merely
- * handles (a shell's SIGCHLD) should not turn an open() into EINTR; then it is EINTR,
- * `on_interrupt` cancels what can be canceled, and the callback that still comes finds fuse_request_waiting()
- * false: what was granted meanwhile it must undo.
+ * A request is WAITING until the kernel has its reply, and REPLIED afterwards.  After an interrupt
+ * (any signal, including SIGKILL), the response in flight gets a short grace period, so that a
+ * handled signal such as a shell's SIGCHLD does not fail open() with EINTR.  When that period ends,
+ * the request fails with EINTR and `on_interrupt` cancels what it can.  The cluster's callback
+ * still runs, finds fuse_request_waiting() false, and must release anything that was granted.
  *
- * | event                    | WAITING                   | ANSWERED           |
- * |--------------------------|---------------------------|--------------------|
- * | cluster's answer         | reply -> ANSWERED, free   | undo a grant, free |
- * | interrupt, grace is over | EINTR, cancel -> ANSWERED | cannot happen      |
- */
+ * | event                   | WAITING                  | REPLIED               |
+ * |-------------------------|--------------------------|-----------------------|
+ * | cluster's response      | reply -> REPLIED, free   | release a grant, free |
+ * | end of the grace period | EINTR, cancel -> REPLIED | cannot happen         | */
 #ifndef HOLDFAST_FS_CORE_FUSE_REQUEST_H
 #define HOLDFAST_FS_CORE_FUSE_REQUEST_H
 
@@ -18,40 +17,41 @@
 
 struct fuse_request {
     struct fs *fs;
-    fuse_req_t req;         /* NULL once it is answered. */
-    uint64_t unique;        /* The kernel's number of it; none ever comes twice. */
-    struct fuse_ctx caller; /* Thread id, uid, gid, umask; valid throughout. */
-    uint64_t until_mono_ns; /* End of timeout=, counted from the request. */
-    uv_timer_t *grace;      /* Runs after an interrupt; NULL else. */
-    void (*on_interrupt)(struct fuse_request *r); /* Cancel; may be NULL. */
+    fuse_req_t req;         /* NULL after the reply. */
+    uint64_t unique;        /* The kernel's request ID, which is never reused. */
+    struct fuse_ctx caller; /* Thread ID, uid, gid and umask; still valid after the reply. */
+    uint64_t until_mono_ns; /* Deadline: arrival time plus timeout=. */
+    uv_timer_t *grace;      /* Runs after an interrupt; otherwise NULL. */
+    void (*on_interrupt)(struct fuse_request *r); /* Cancels the operation; may be NULL. */
 };
 
 #define FUSE_REQUEST_INTERRUPT_GRACE_MS 20u
 
-/* The daemon's state, from a request. */
+/* Return the daemon's state for a libfuse request. */
 struct fs *fuse_request_fs(fuse_req_t request);
 
-/* Begin: take the request over and register for its interrupt. `r` is zeroed memory of the
- * caller's, which frees it after the answer. */
+/* Take ownership of a libfuse request and register for its interrupt.  The caller provides `r`
+ * zeroed, and frees it after the reply. */
 void fuse_request_init(struct fuse_request *r,
                        fuse_req_t request,
                        void (*on_interrupt)(struct fuse_request *r));
 
-/* Is the kernel still waiting? */
+/* Return whether the kernel is still waiting for the reply. */
 bool fuse_request_waiting(const struct fuse_request *r);
 
-/* Hand the request out to be answered: from now on it counts as answered.
+/* Mark the request as replied and return it.  The caller must send the reply.
  *
- * Return: NULL when the interrupt was answered before. */
+ * Return: NULL if the request has already failed with EINTR. */
 fuse_req_t fuse_request_take(struct fuse_request *r);
 
-/* Answer with an errno (0: success), if the kernel is still waiting. */
+/* Reply with an errno, or 0 for success, if the kernel is still waiting. */
 void fuse_request_reply_errno(struct fuse_request *r, int error);
 
-/* How long the cluster may take: what is left of timeout=, at least 1. */
+/* Return the time that remains until the request's deadline, at least 1 ms. */
 uint64_t fuse_request_timeout_ms(const struct fuse_request *r);
 
-/* Who calls: the process, and its lineage (n = 0 when it can't be told). */
+/* Identify the calling process, or that process and its ancestors.  An unknown caller yields pid 0
+ * or an empty lineage. */
 struct process_id fuse_request_process(const struct fuse_request *r);
 void fuse_request_lineage(const struct fuse_request *r, struct lineage *ret_lineage);
 

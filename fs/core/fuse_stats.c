@@ -58,21 +58,24 @@ void fuse_stats_deinit(struct fuse_stats *t)
     *t = (struct fuse_stats){0};
 }
 
-/* What has no name is one kind, one errno: a metric must not come twice. */
+/* Count a completed request.  Unnamed opcodes share one counter, as do unnamed errnos, so that no
+ * two metrics have the same labels. */
 static void
 count(struct fuse_stats *t, const struct fuse_stats_slot *s, uint32_t error, uint64_t now_ns)
 {
     uint32_t opcode = s->opcode < FUSE_STATS_OPCODES && names[s->opcode] != NULL ? s->opcode : 0;
     struct fuse_stats_kind **kind = &t->kinds[opcode];
     bool named =
-        error < FUSE_STATS_ERRNOS - 1 && error != 41 && error != 58; /* Holes in Linux' list. */
+        /* Linux does not assign 41 and 58. */
+        error < FUSE_STATS_ERRNOS - 1 && error != 41 && error != 58;
     if (*kind == NULL)
         *kind = xcalloc(1, sizeof **kind);
     (*kind)->counts[named ? error : FUSE_STATS_ERRNOS - 1]++;
     buckets_add(&(*kind)->took, now_ns - s->begin_ns);
 }
 
-/* Numbers of requests are even and count up: their neighbourhood is the order of their arrival. */
+/* Return the home slot of a request.  Request IDs are consecutive even numbers, so half the ID is a
+ * good hash. */
 static size_t home_of(const struct fuse_stats *t, uint64_t unique)
 {
     return (size_t)(unique / 2) & (t->n_slots - 1);
@@ -98,7 +101,7 @@ static void grow(struct fuse_stats *t)
     free(old);
 }
 
-/* Empty a slot; those behind it that it kept from their places move up. */
+/* Empty a slot, and move later entries of its probe sequence back to close the hole. */
 static void take(struct fuse_stats *t, size_t hole)
 {
     size_t mask = t->n_slots - 1;
@@ -113,7 +116,7 @@ static void take(struct fuse_stats *t, size_t hole)
     t->n_pending--;
 }
 
-/* These are never answered. */
+/* Return whether requests with this opcode never get a reply. */
 static bool is_silent(uint32_t opcode)
 {
     return opcode == FUSE_FORGET || opcode == FUSE_BATCH_FORGET || opcode == FUSE_INTERRUPT ||

@@ -1,9 +1,9 @@
-/* How many requests of the kernel were answered how, and after what time.  Counted where they all
- * pass: at what is read from and written to /dev/fuse.
+/* Counts FUSE requests by opcode and errno, and measures their latency, as they are read from and
+ * written to /dev/fuse.
  *
- * What was not answered while it was processed is remembered in a small table, by its number,
- * until it is.  One thread; notifications, which other threads may write, have no number and are
- * not looked at.  Pure. */
+ * A request that gets no reply while it is processed waits in a small hash table, keyed by its ID.
+ * The module is single-threaded and does no I/O.  Notifications, which other threads may write,
+ * have no ID and are not counted. */
 #ifndef HOLDFAST_FS_CORE_FUSE_STATS_H
 #define HOLDFAST_FS_CORE_FUSE_STATS_H
 
@@ -13,42 +13,43 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define FUSE_STATS_OPCODES 64u  /* Kinds of requests; those without a name count as 0. */
-#define FUSE_STATS_ERRNOS  135u /* Those without a name count as the last. */
+#define FUSE_STATS_OPCODES 64u  /* Unnamed opcodes are counted at index 0. */
+#define FUSE_STATS_ERRNOS  135u /* Unnamed errnos are counted at the last index. */
 
 struct fuse_stats_slot {
-    uint64_t unique; /* 0 = empty. */
+    uint64_t unique; /* Request ID; 0 if the slot is empty. */
     uint32_t opcode;
     uint64_t begin_ns;
 };
 
 struct fuse_stats_kind {
     uint64_t counts[FUSE_STATS_ERRNOS]; /* By errno; 0: success. */
-    struct buckets took;                /* All of them. */
+    struct buckets took;                /* Latency, regardless of the result. */
 };
 
 struct fuse_stats {
-    struct fuse_stats_kind *kinds[FUSE_STATS_OPCODES]; /* NULL: none came. Owned. */
-    struct fuse_stats_slot *slots; /* Unanswered requests: linear probing; owned. */
+    /* By opcode; owned.  NULL until the first reply. */
+    struct fuse_stats_kind *kinds[FUSE_STATS_OPCODES];
+    struct fuse_stats_slot *slots; /* Owned: requests without a reply, with linear probing. */
     size_t n_slots;                /* A power of two, or 0. */
     size_t n_pending;
-    struct fuse_stats_slot now; /* The request at hand. */
+    struct fuse_stats_slot now; /* The request being processed. */
 };
 
-/* Zeroed memory is an empty tally. */
+/* Free the statistics.  No init function is needed: a zeroed struct is valid and empty. */
 void fuse_stats_deinit(struct fuse_stats *t);
 
-/* A request is going to be processed, or was.  now_ns: of a clock that never runs back. */
+/* Call before and after processing a request.  `now_ns` must come from a monotonic clock. */
 void fuse_stats_begin(struct fuse_stats *t, uint32_t opcode, uint64_t unique, uint64_t now_ns);
 void fuse_stats_end(struct fuse_stats *t);
 
-/* A request was answered.
+/* Count the reply to a request.
  *
- * @unique: 0, or one that is not known: ignored.
+ * @unique: the request ID; ignored if it is 0 or unknown.
  * @error: 0 or a positive errno. */
 void fuse_stats_answer(struct fuse_stats *t, uint64_t unique, uint32_t error, uint64_t now_ns);
 
-/* The kind's name; "other" for one without. */
+/* Return the name of a FUSE opcode, or "other" if it has none. */
 const char *fuse_stats_name(uint32_t opcode);
 
 #endif

@@ -67,7 +67,7 @@ static void on_timer(struct boot_timer *timer)
         fs->grace.on_session_end(fs);
 }
 
-/* @place: of the record that the kill is restored from; 0 for a new one. */
+/* Create a pending kill.  `place` is the record that it is restored from, or 0 for a new one. */
 static struct pending_kill *
 kill_new(struct fs *fs, struct process_id process, enum grace_cause cause, uint64_t place)
 {

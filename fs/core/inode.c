@@ -58,7 +58,8 @@ struct inode *inode_directory_at(const struct inode_table *t, const char *path)
     return i;
 }
 
-/* The directory that a path is in. */
+/* Return a reference to the inode of the directory that contains `path`, or NULL if it is unknown.
+ */
 static struct inode *parent_of(struct inode_table *t, const char *path)
 {
     const char *slash = strrchr(path, '/');
@@ -72,7 +73,8 @@ static struct inode *parent_of(struct inode_table *t, const char *path)
     return i;
 }
 
-/* The tables by path have one inode for a path between them: the one that was seen there last. */
+/* Remove `path` from both by-path tables.  Together they hold one inode per path: the one that was
+ * seen there last. */
 static void vacate(struct inode_table *t, const char *path)
 {
     struct inode *directory = inode_directory_at(t, path), *file = inode_free_lock_at(t, path);
@@ -165,13 +167,13 @@ void inode_show_file(struct inode *i, uint64_t file_id)
 
 static void inode_delete(struct inode_table *t, struct inode *i)
 {
-    assert(t->by_number != NULL); /* It is in there, */
+    assert(t->by_number != NULL);
     HASH_DELETE(hh, t->by_number, i);
     if (i->by_path && i->kind == INODE_FREE) {
         assert(t->free_by_path != NULL);
         HASH_DELETE(hh_path, t->free_by_path, i);
     } else if (i->by_path) {
-        assert(t->directory_by_path != NULL); /* and in there. */
+        assert(t->directory_by_path != NULL);
         HASH_DELETE(hh_path, t->directory_by_path, i);
     }
     if (i->by_file) {
@@ -231,7 +233,7 @@ void inode_set_draft(struct inode_table *t, struct inode *i)
 void inode_entered(struct inode_table *t, struct inode *i, uint64_t directory_id)
 {
     const struct inode *known = inode_directory_at(t, i->path);
-    /* From level 4 on, the id tells whether this is the directory that the lease became. */
+    /* From feature level 4 on, the ID shows whether this is the directory that the lease became. */
     bool is_other =
         (directory_id & WIRE_LEASE_DIRECTORY) != 0 && directory_id != inode_directory_id(i);
     if (is_other || i->kind != INODE_HOLD || !i->is_draft || i->ended || i->unlinked ||
@@ -306,7 +308,7 @@ struct inode *inode_name(struct inode_table *t, struct inode *directory, const c
 static void set_path(struct inode_table *t, struct inode *i, const char *path)
 {
     bool is_directory = i->kind == INODE_DIRECTORY || i->is_draft;
-    char *old = i->path; /* `path` may lie in it. */
+    char *old = i->path; /* `path` may point into this string. */
     if (i->by_path && is_directory) {
         assert(t->directory_by_path != NULL);
         HASH_DELETE(hh_path, t->directory_by_path, i);
@@ -355,7 +357,7 @@ void inode_found(struct inode_table *t, struct inode *i, struct inode *directory
     struct inode *old = i->parent;
     inode_moved(t, i, path);
     if (!i->by_path && (i->kind != INODE_HOLD || i->is_draft))
-        set_path(t, i, path); /* Another inode had the path in between. */
+        set_path(t, i, path); /* Another inode had the path in the meantime. */
     else if (!i->by_path)
         vacate(t, path);
     /* Outdated parents must not form a cycle. */

@@ -1,18 +1,18 @@
-/* Inodes: the kernel's handles on directories, leases, files and names.
+/* The inode table: maps the kernel's FUSE node numbers to directories, leases, files and names.
  *
- * There are three kinds, told apart by the FUSE node number:
+ * The node number encodes the kind of inode:
  *
- *   DIRECTORY  the directory's id; the root is 1.  A directory that began as a mkdir lease keeps
- *              the lease's number while the kernel knows it.
+ *   DIRECTORY  the directory's ID; the root is 1.  A directory that began as a mkdir lease keeps
+ *              the lease's number while the kernel references it.
  *   HOLD       a lease: bit 63 and its token.
  *   FREE       a file, or a name without a file: bit 62 and a counter.
  *
- * An inode that is not a directory stands for a name until it is bound to a file (`file_id`), and
- * for that file from then on.  It is never bound to another one.  `path` is only where the inode
- * was seen last: the cluster finds it by `file_id`, or by `parent` and the last component.
+ * A non-directory inode represents a name until it is bound to a file (`file_id`), and that file
+ * from then on.  It is never rebound.  `path` is only the last known location: the cluster finds
+ * the inode by `file_id`, or by `parent` and the last component.
  *
- * An inode lives while the kernel or the daemon refers to it.  It has a saved record (fs/state/record.h),
- * so every change is followed by inode_changed(). */
+ * An inode exists while the kernel or the daemon references it.  Inodes are saved
+ * (fs/state/record.h), so call inode_changed() after every change. */
 #ifndef HOLDFAST_FS_CORE_INODE_H
 #define HOLDFAST_FS_CORE_INODE_H
 
@@ -31,77 +31,82 @@
 enum inode_kind { INODE_DIRECTORY, INODE_HOLD, INODE_FREE };
 
 struct inode {
-    struct saved saved; /* The first: see inode_record.c. */
+    struct saved saved; /* Must be first. */
     struct inode_table *table;
-    uint64_t number; /* Key. */
+    uint64_t number; /* FUSE node number; the hash key. */
     enum inode_kind kind;
-    uint64_t id;         /* DIRECTORY: its directory id; HOLD: token. */
-    char *path;          /* Owned. */
-    uid_t uid;           /* As last told by the cluster; FREE: of who opened it first. */
-    gid_t gid;           /* Likewise. */
-    uint32_t perm;       /* Likewise. */
-    uint64_t time_ns;    /* Wall clock: mtime as last told; FREE: when it was opened first. */
-    uint64_t changed_ns; /* Likewise ctime: the last renewal. */
-    mode_t type;         /* S_IFDIR; HOLD: S_IFREG, or what the habit wants that made it. */
-    uint64_t file;       /* HOLD: number that stat(2) shows; hard links have one in common. */
-    nlink_t n_links;     /* Names; of a directory 1: "count them yourself". */
-    uint64_t file_id;    /* The file that it is bound to; 0: none. */
-    bool is_leased;      /* HOLD, bound: the lease had not ended when it was seen last. */
+    uint64_t id;         /* DIRECTORY: directory ID.  HOLD: fencing token. */
+    char *path;          /* Last known path; owned. */
+    uid_t uid;           /* Owner as last reported by the cluster.  FREE: the first opener. */
+    gid_t gid;           /* Group, from the same source as `uid`. */
+    uint32_t perm;       /* Permission bits, from the same source as `uid`. */
+    uint64_t time_ns;    /* Last reported mtime.  FREE: the time of the first open. */
+    uint64_t changed_ns; /* Last reported ctime, which is the time of the last renewal. */
+    mode_t type;         /* S_IFREG, S_IFDIR or S_IFLNK, depending on the call that created it. */
+    uint64_t file;       /* Source of st_ino; hard links share the value. */
+    nlink_t n_links;     /* Link count.  1 for a directory, which means "unknown". */
+    uint64_t file_id;    /* The file that the inode is bound to, or 0. */
+    bool is_leased;      /* Bound HOLD: the lease was still held when last seen. */
     bool is_wide;        /* Opened under version 0.2.0: keeps its 64-bit st_ino. */
-    /* The next four are not saved. */
+    /* The next four fields are not saved. */
     bool is_name_lock;    /* At the last lookup, its lock belonged to the name and not to a file. */
     bool is_local;        /* HOLD: the lease was taken on this host. */
     bool report_was_read; /* A holder read the report in place of the file's contents. */
     uint64_t granted_index; /* Log index of the last grant of the name. */
-    bool by_file;           /* It is in the table by file. */
+    bool by_file;           /* The inode is in inode_table.free_by_file. */
     UT_hash_handle hh_file;
-    uint64_t state; /* poll_state() of the path when it was looked up last. */
-    off_t size;     /* HOLD: bytes of a symbolic link's text. */
+    uint64_t state; /* poll_state() of the path at the last lookup. */
+    off_t size;     /* HOLD: length of a symlink's target. */
     uint64_t
-        asked_mono_ns; /* DIRECTORY: when the cluster was asked for the above; 0: ask again.  Not saved. */
-    bool ended;        /* HOLD: the cluster says that the hold is over. */
-    bool unlinked;        /* HOLD: a program removed the name, by unlink(2) or rmdir(2) here. */
-    bool is_draft;        /* HOLD: of a directory that will be an ordinary one: inode_entered(). */
-    struct inode *parent; /* The directory it was found in, with a reference; or NULL. */
-    unsigned n_open;      /* Open files of it, as far as the kernel has not closed them. */
+        /* DIRECTORY: when the attributes were queried; 0 if they are stale.  Not saved. */
+        asked_mono_ns;
+    bool ended;           /* HOLD: the cluster reported that the lease has ended. */
+    bool unlinked;        /* HOLD: a local unlink(2) or rmdir(2) removed the name. */
+    bool is_draft;        /* HOLD: a mkdir lease that can become an ordinary directory. */
+    struct inode *parent; /* The directory it was last found in, with a reference; or NULL. */
+    unsigned n_open;      /* Number of open files that the kernel has not released. */
     uint64_t
-        known_ms; /* Loop time at which fs/watch/inotify.c took it for a candidate; 0: not now.  Not saved. */
-    uint64_t n_lookups;     /* What the kernel will forget in the end. */
-    unsigned n_refs;        /* Handles and requests that refer to it. */
+        /* Loop time at which fs/watch/inotify.c made it a candidate for notifications, or 0.  Not
+         * saved. */
+        known_ms;
+    uint64_t n_lookups;     /* The kernel's lookup count, which FORGET decrements. */
+    unsigned n_refs;        /* References from handles, requests and child inodes. */
     UT_hash_handle hh;      /* By number. */
-    bool by_path;           /* It is in the table by path. */
-    UT_hash_handle hh_path; /* FREE, DIRECTORY, drafts: by path. */
+    bool by_path;           /* The inode is in one of the by-path tables. */
+    UT_hash_handle hh_path; /* By path: FREE, DIRECTORY and provisional directories. */
 
     struct snapshot snapshot; /* Saved with the handles that read it. */
 };
 
-/* A directory stays in the table as long as what was found in it, so that the way to it can be
- * told. */
+/* All inodes of a mount.  A directory stays in the table while any inode found in it does, so that
+ * each inode's chain of parents is known. */
 struct inode_table {
     struct saved_state *saved;
     struct inode *by_number;    /* uthash. */
-    struct inode *free_by_path; /* Of several at one path, the one seen last. */
+    struct inode *free_by_path; /* uthash: the FREE inode seen last at each path. */
     struct inode *free_by_file;
-    struct inode *directory_by_path; /* Drafts as well.  Of several at one path, the newest. */
-    uint64_t n_free_made;            /* Numbers used for free locks. */
+    /* uthash: the newest directory at each path, provisional or not. */
+    struct inode *directory_by_path;
+    uint64_t n_free_made; /* Counter for the numbers of FREE inodes. */
 };
 
-/* The root is always there. */
+/* Initialize the table with the root inode, which is never removed. */
 void inode_table_init(struct inode_table *t, struct saved_state *saved);
 void inode_table_deinit(struct inode_table *t);
 
-/* Number of a hold's or a directory's file. */
+/* Return the FUSE node number of a lease or of a directory. */
 uint64_t inode_hold_number(uint64_t token);
 uint64_t inode_directory_number(uint64_t directory_id);
 
-/* The st_ino of an internal number.  It is below 2^53, so that a double holds it exactly. */
+/* Return the st_ino for an internal number.  It is below 2^53, so a double holds it exactly. */
 uint64_t inode_public_number(uint64_t number);
 uint64_t inode_st_ino(const struct inode *i);
 
-/* The id by which the cluster knows a directory or a mkdir lease; 0 for NULL. */
+/* Return the cluster's ID of a directory or a mkdir lease; 0 for NULL. */
 uint64_t inode_directory_id(const struct inode *directory);
 
-/* Is it a lease, as far as this mount knows, and not an ordinary file that the lease left? */
+/* Return whether the inode is a lease, as far as this mount knows, rather than a small file that
+ * remains from one. */
 static inline bool inode_is_lease(const struct inode *i)
 {
     return i->kind == INODE_HOLD && (i->file_id == 0 || i->is_leased);
@@ -110,49 +115,55 @@ static inline bool inode_is_lease(const struct inode *i)
 /* Bind an unbound inode to a file.  Use bind_inode_to_file(), which also updates its locks. */
 void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id);
 
-/* The FREE inode of a file, without a reference; NULL if there is none. */
+/* Return the FREE inode of a file without taking a reference, or NULL. */
 struct inode *inode_of_file(const struct inode_table *t, uint64_t file_id);
 
-/* A new FREE inode, and the unbound one of a name (created if necessary).  With a reference. */
+/* Return a reference to a new FREE inode.  inode_name() reuses the name's unbound inode if there is
+ * one. */
 struct inode *inode_new_free(struct inode_table *t, struct inode *directory, const char *path);
 struct inode *inode_name(struct inode_table *t, struct inode *directory, const char *path);
 
-/* An inode was found in this directory (NULL: not known), at this path. */
+/* Record that an inode was found at `path` in `directory`, which is NULL if unknown. */
 void inode_found(struct inode_table *t, struct inode *i, struct inode *directory, const char *path);
 
-/* A small file stands there: stat(2) shows its number, but not as long as a free lock is open that became it.  Java
- * tells by the number alone whether one of its threads has locked the file already. */
+/* Make stat(2) report the number of the small file `file_id` for this inode.  A FREE inode keeps
+ * its old number while it is open, because Java uses st_ino to detect that one of its threads has
+ * already locked the file. */
 void inode_show_file(struct inode *i, uint64_t file_id);
 
-/* Return: NULL when the kernel names one that we don't know. */
+/* Return the inode with this node number without taking a reference, or NULL if it is unknown. */
 struct inode *inode_get(struct inode_table *t, uint64_t number);
 
-/* Find or make.  With a reference for the caller. */
+/* Find or create the inode of a directory, a lease or an unlocked name, and return a reference to
+ * it. */
 struct inode *inode_directory(struct inode_table *t, uint64_t directory_id, const char *path);
 struct inode *inode_hold(struct inode_table *t, uint64_t token, const char *path);
 struct inode *inode_free_lock(struct inode_table *t, const char *path);
 
-/* The hold is that of a directory which turns into an ordinary one when something is made in it. */
+/* Mark a lease as a provisional directory, which becomes an ordinary directory when an entry is
+ * created in it. */
 void inode_set_draft(struct inode_table *t, struct inode *i);
 
-/* A directory stands where the draft of one was seen: from now on this inode is it, unless the draft was
- * removed, or the directory is known already. */
+/* Convert a provisional directory's inode into the ordinary directory `directory_id` that is now at
+ * its path.  Does nothing if the lease was removed or the directory already has an inode. */
 void inode_entered(struct inode_table *t, struct inode *i, uint64_t directory_id);
 
-/* The same without making one, and without a reference; NULL: the kernel knows none. */
+/* Return the FREE inode seen last at a path without taking a reference, or NULL. */
 struct inode *inode_free_lock_at(const struct inode_table *t, const char *path);
 
-/* The directory, or draft of one, that was seen last at a path.  Return: NULL: the kernel knows none. */
+/* Return the directory or provisional directory seen last at a path, or NULL.  Takes no reference.
+ */
 struct inode *inode_directory_at(const struct inode_table *t, const char *path);
 
-/* An inode was seen at another path.  The inodes below a directory follow it. */
+/* Update the path of an inode and, for a directory, of all inodes below it. */
 void inode_moved(struct inode_table *t, struct inode *i, const char *path);
 
-/* The path of a name in a directory that the kernel knows by number.
+/* Build the path of `name` in the directory with node number `parent`.
  *
- * @ret_directory: may be NULL.  @ret_path: malloc()ed.
- * Return: 0; -ESTALE unknown number; -EPERM nothing can be made in a lock that is shown as a
- *         directory, nor under the reserved name; else as path_join(). */
+ * @ret_directory: receives the directory's inode; may be NULL.
+ * @ret_path: receives a malloc()ed path.
+ * Return: 0; -ESTALE if `parent` is unknown; -EPERM if it is not a directory or the name is
+ * reserved; otherwise as path_join(). */
 int inode_child(struct inode_table *t,
                 uint64_t parent,
                 const char *name,
@@ -162,30 +173,32 @@ int inode_child(struct inode_table *t,
 void inode_ref(struct inode *i);
 void inode_unref(struct inode_table *t, struct inode *i);
 
-/* Something of it was changed, but for what is not saved. */
+/* Mark the inode for saving.  Call after changing any saved field. */
 void inode_changed(struct inode *i);
 
-/* The kernel is told of it, once more. */
+/* Increment the lookup count, when a reply gives the inode to the kernel. */
 void inode_looked_up(struct inode *i);
 
-/* This mount has changed the entries of a directory (unknown numbers are ignored): the time of its
- * last change is now, until the cluster is asked again. */
+/* Set a directory's mtime and ctime to the current time after this mount changed its entries.  The
+ * next query to the cluster overrides them.  Unknown node numbers are ignored. */
 void inode_entries_changed(struct inode_table *t, uint64_t number);
 
-/* The kernel dropped so many lookups. */
+/* Handle FORGET: subtract from the lookup count, and free the inode if it is unused. */
 void inode_forget(struct inode_table *t, uint64_t number, uint64_t n_lookups);
 
-/* ---- In another daemon ---- */
+/* ---- Recovery after a daemon restart ---- */
 
 struct fs;
 
-/* Make those of the records.  Return: 0; -EBADMSG: there is no root. */
+/* Recreate the inodes from their records.  Return: 0, or -EBADMSG if the root's record is missing.
+ */
 int inodes_restore(struct fs *fs);
 
-/* When all that may refer to them is restored: those that nobody knows any more go. */
+/* Free the restored inodes that are unused.  Call after restoring all objects that reference
+ * inodes. */
 void inodes_restored(struct fs *fs);
 
-/* For inode_record.c: put one into the tables. */
+/* Add an inode to the hash tables.  Exported for inode_record.c. */
 void inode_insert(struct inode_table *t, struct inode *i, bool by_path);
 extern const struct saved_type inode_saved_type;
 

@@ -1,4 +1,4 @@
-/* The records of inodes. */
+/* Saves inodes as records, and restores them after a daemon restart. */
 #include "fs/core/fs.h"
 #include "fs/core/inode.h"
 #include "raftstore/wire/pack.h"
@@ -10,7 +10,7 @@
 
 static void pack(const struct saved *s, struct buf *out)
 {
-    const struct inode *i = (const struct inode *)s; /* Its first member. */
+    const struct inode *i = (const struct inode *)s; /* `saved` is the first member. */
     Saved__Inode m = SAVED__INODE__INIT;
     m.number = i->number;
     m.kind = i->kind;
@@ -40,9 +40,10 @@ static void pack(const struct saved *s, struct buf *out)
 
 const struct saved_type inode_saved_type = {.kind = SAVED_INODE, .pack = pack};
 
-/* ---- In another daemon ---- */
+/* ---- Restoring ---- */
 
-/* Inodes may come before the directories that they were found in. */
+/* A parent link that is resolved after all inodes exist, because a record may precede its parent's.
+ */
 struct found {
     struct inode *inode;
     uint64_t parent;
@@ -64,7 +65,7 @@ static void set(struct inode *i, const Saved__Inode *m)
     i->time_ns = m->time_ns;
     i->changed_ns = m->changed_ns;
     i->file = m->file != 0 ? m->file : m->number;
-    i->n_links = (nlink_t)m->links; /* It was one. */
+    i->n_links = (nlink_t)m->links; /* The value was saved from an nlink_t. */
     i->file_id = m->file_id;
     i->state = m->state;
     i->size = (off_t)m->size;
@@ -93,7 +94,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     if (m->kind > INODE_FREE || (m->path.len > 0 && memchr(m->path.data, 0, m->path.len) != NULL) ||
         (i != NULL && (m->number != INODE_ROOT || i->saved.place != 0)))
         return false;
-    if (i != NULL) { /* The root is there from the beginning. */
+    if (i != NULL) { /* inode_table_init() has already created the root. */
         set(i, m);
         i->saved.place = place;
         inode_changed(i);
@@ -138,7 +139,7 @@ void inodes_restored(struct fs *fs)
         }
         next = i->hh.next;
         if (next != NULL)
-            inode_ref(next); /* The directory that goes with this one may be it. */
+            inode_ref(next); /* Freeing `i` could also free its parent, which may be `next`. */
         inode_unref(&fs->inodes, i);
     }
 }

@@ -1,6 +1,6 @@
 #include "fs/core/mkstemp_guard.h"
 
-/* FNV-1a.  Two names with one hash make a search longer, and do no harm. */
+/* FNV-1a.  A collision only prolongs a search. */
 static uint64_t hash_of(const char *path)
 {
     uint64_t hash = UINT64_C(0xcbf29ce484222325);

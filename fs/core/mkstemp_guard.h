@@ -1,29 +1,32 @@
-/* Programs that try one name after another until one is free, as mkstemp(3) does, 238 328 times if need be.
+/* Stops programs that try one name after another until one is free, as mkstemp(3) does up to
+ * 238,328 times.
  *
- * Where somebody else has the whole directory none is free (fs/file/tree_lock.h), and such a search would keep the
- * cluster busy for minutes.  So the program is told something else than EEXIST in the end.  Who comes back to the first
- * name waits for locks, and searches for nothing.  Pure. */
+ * Under another holder's tree lock no name is free (fs/file/tree_lock.h), and such a search would
+ * load the cluster for minutes.  The mount therefore eventually returns an error other than EEXIST.
+ * A thread that retries its first name is polling for a lock, and is not stopped. */
 #ifndef HOLDFAST_FS_CORE_MKSTEMP_GUARD_H
 #define HOLDFAST_FS_CORE_MKSTEMP_GUARD_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#define NAME_SEARCH_MAX 256u /* Names that are tried. */
-#define NAME_SEARCHES   64u  /* Threads that are told apart. */
+#define NAME_SEARCH_MAX 256u /* Refused names after which a search is stopped. */
+#define NAME_SEARCHES   64u  /* Number of threads that can be tracked at a time. */
 
 struct name_search {
-    uint64_t first; /* Hash of the name that it began with. */
+    uint64_t first; /* Hash of the first name that the thread tried. */
     uint32_t thread;
-    unsigned n; /* Names that were refused; 0: it does not search. */
+    unsigned n; /* Number of refused names; 0 if no search is in progress. */
 };
 
-/* Zeroed: nobody searches.  A thread that finds its place taken takes it over. */
+/* The searches in progress, indexed by thread ID.  A colliding thread replaces the slot's entry.  A
+ * zeroed struct is empty. */
 struct name_searches {
     struct name_search places[NAME_SEARCHES];
 };
 
-/* A thread was refused a name.  Return: true: it has tried enough of them, and begins anew. */
+/* Count a name that was refused to a thread.
+ * Return: true if the thread has reached the limit, which also resets its count. */
 bool name_search_is_over(struct name_searches *s, uint32_t thread, const char *path);
 
 #endif

@@ -19,7 +19,7 @@
 
 static void pack(const struct saved *s, struct buf *out)
 {
-    const struct mount_life *life = (const struct mount_life *)s; /* Its first member. */
+    const struct mount_life *life = (const struct mount_life *)s; /* `saved` is the first member. */
     Saved__Mount m = SAVED__MOUNT__INIT;
     m.version = (char *)(uintptr_t)version_text();
     m.began_boot_ns = life->began_boot_ns;
@@ -73,7 +73,8 @@ void mount_life_set_notifier(struct fs *fs, pid_t thread_id)
     saved_changed(&fs->saved, &fs->life.saved);
 }
 
-/* Another process may have its number by now. */
+/* Return whether a thread has SIGKILL pending.  This distinguishes a dead daemon's thread from a
+ * process that has reused its ID. */
 static bool is_killed(pid_t thread_id)
 {
     char path[32], text[4096];

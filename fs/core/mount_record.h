@@ -1,4 +1,4 @@
-/* What all of a mount's daemons have in common, from the first to the one at hand: the record SAVED_MOUNT. */
+/* Mount state shared by successive daemons, saved in the SAVED_MOUNT record. */
 #ifndef HOLDFAST_FS_CORE_MOUNT_RECORD_H
 #define HOLDFAST_FS_CORE_MOUNT_RECORD_H
 
@@ -10,7 +10,8 @@
 
 struct fs;
 
-/* Numbers that must never come twice: their record is ahead of them, so that it is seldom written. */
+/* Counters whose values must never repeat.  The record stores a value ahead of each counter, so
+ * that it rarely needs to be rewritten. */
 enum life_counter { LIFE_LOCKERS, LIFE_FREE_LOCKS, LIFE_COUNTERS };
 
 #define LIFE_NOTIFIERS 8u
@@ -18,36 +19,39 @@ enum life_counter { LIFE_LOCKERS, LIFE_FREE_LOCKS, LIFE_COUNTERS };
 struct mount_life {
     struct saved saved;
     const struct fs *fs;
-    uint64_t began_boot_ns; /* When the mount was made. */
-    uint32_t n_restarts;    /* Daemons before this one. */
-    bool forgotten;         /* There was no memory for more records. */
-    pid_t pid;              /* By which people know the mount: of its keeper. */
-    char socket_key[33];    /* fs.socket_key; "": there is none yet. */
-    struct buf init;        /* The kernel's first message; empty: none came yet. */
+    uint64_t began_boot_ns; /* When the file system was mounted. */
+    uint32_t n_restarts;    /* Number of daemons before this one. */
+    bool forgotten;         /* The records ran out of memory, and this was logged. */
+    pid_t pid;              /* The supervisor's pid, which users see as the mount's pid. */
+    char socket_key[33];    /* Saved copy of fs.socket_key; empty if there is none yet. */
+    struct buf init;        /* The FUSE_INIT request; empty until it arrives. */
     uint32_t notifiers
-        [LIFE_NOTIFIERS]; /* Threads of its daemons (fs/watch/inotify_thread.h), the newest first. */
+        /* IDs of the daemons' inotify threads (fs/watch/inotify_thread.h), newest first. */
+        [LIFE_NOTIFIERS];
     struct {
-        uint64_t *now;  /* The counter. */
-        uint64_t ahead; /* What the record has. */
+        uint64_t *now;  /* The live counter. */
+        uint64_t ahead; /* The value in the record. */
     } counters[LIFE_COUNTERS];
 };
 
-/* The first daemon of a mount. */
+/* Initialize the record with the values for a new mount. */
 void mount_life_begin(struct fs *fs);
 void mount_life_deinit(struct fs *fs);
 
-/* Another one.  Return: 0; -EBADMSG: there is no such record, or more, or it is damaged. */
+/* Load the record in a restarted daemon.
+ * Return: 0, or -EBADMSG if the record is missing, duplicated or corrupt. */
 int mount_life_restore(struct fs *fs);
 
-/* Before saved_write(): are the counters where their record is? */
+/* Advance the saved value of each counter that has reached it.  Call before saved_write(). */
 void mount_life_check(struct fs *fs);
 
-/* Our notifier's thread asks; cheap where that is known.  And is this one of a daemon before us, which a request of its keeps
- * from ending?  Nobody wants that done: it was to tell of something that has happened long ago. */
+/* Record the ID of this daemon's inotify thread, which is cheap if it is unchanged.  The second
+ * function returns whether a thread belongs to a dead daemon and is blocked in a request to the
+ * mount.  Such a request is an obsolete notification and must not be executed. */
 void mount_life_set_notifier(struct fs *fs, pid_t thread_id);
 bool mount_life_had_notifier(const struct fs *fs, pid_t thread_id);
 
-/* The kernel has said hello. */
+/* Save the FUSE_INIT request, which a restarted daemon replays to libfuse. */
 void mount_life_set_init(struct fs *fs, struct bytes message);
 
 #endif

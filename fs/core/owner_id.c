@@ -8,7 +8,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-/* In containers process ids mean something else, though host name and boot may be the same. */
+/* Mix the PID namespace into the boot ID.  Containers may share the host name and boot ID, but
+ * their pids refer to different processes. */
 static void add_pid_namespace(struct owner_namer *n)
 {
     uint64_t name_space = process_name_space();
@@ -25,7 +26,7 @@ static void add_pid_namespace(struct owner_namer *n)
 void owner_namer_init(struct owner_namer *n, const char *host)
 {
     *n = (struct owner_namer){.nonce = (uint32_t)random_system()};
-    (void)snprintf(n->host, sizeof n->host, "%s", host); /* Cut on purpose. */
+    (void)snprintf(n->host, sizeof n->host, "%s", host); /* Truncation is intended. */
     for (char *p = n->host; *p != '\0'; p++)
         if (*p == '/')
             *p = '_';
@@ -49,7 +50,7 @@ void owner_format(const struct owner_namer *n,
                process.pid, process.start, n->nonce, request);
 }
 
-/* Take what stands before `stop` off the front. */
+/* Consume the bytes up to and including `stop`, and return them without it in *ret. */
 static bool take_until(struct bytes *rest, char stop, struct bytes *ret)
 {
     const char *p = rest->data;
@@ -79,7 +80,7 @@ bool owner_parse(const struct owner_namer *n, struct bytes text, struct process_
 
 bool owner_is_of(const struct owner_namer *n, struct bytes text)
 {
-    /* ".../NONCE-REQUEST" of a lease, ".../sNONCE/..." of a lock of the session. */
+    /* A lease's owner has ".../NONCE-REQUEST", and a session lock's owner ".../sNONCE/...". */
     char lease[12], lock[12];
     (void)snprintf(lease, sizeof lease, "/%08" PRIx32 "-", n->nonce);
     (void)snprintf(lock, sizeof lock, "/s%08" PRIx32 "/", n->nonce);

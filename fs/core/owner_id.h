@@ -1,9 +1,9 @@
-/* The owner text of a hold made by a mount: "HOST/BOOT/PID.START/NONCE-REQUEST".  Pure.
+/* Formats and parses the owner string of a mount's leases: "HOST/BOOT/PID.START/NONCE-REQUEST".
  *
- * It is unique in the cluster: the nonce is drawn by each mount, and the kernel never gives one mount the same number
- * of a request twice.  So a request that is asked again, of another daemon, is the same owner's.  It tells people who
- * holds the lock, and lets a mount that was made anew recognise the holds of processes of its own host: host, boot,
- * process id and start time of the process are in it. */
+ * The string is unique in the cluster, because each mount draws a random nonce and the kernel never
+ * reuses a request ID within a mount.  A request that a restarted daemon replays therefore has the
+ * same owner.  The string shows users which process holds a lock, and lets a new mount recognize
+ * the holds of processes on its own host. */
 #ifndef HOLDFAST_FS_CORE_OWNER_ID_H
 #define HOLDFAST_FS_CORE_OWNER_ID_H
 
@@ -14,34 +14,34 @@
 #include <stdint.h>
 
 #define OWNER_HOST_BYTES_MAX 64u
-#define OWNER_BOOT_BYTES     8u /* First digits of the kernel's boot id (in a container: mixed). */
+#define OWNER_BOOT_BYTES     8u /* Prefix of the kernel's boot ID; hashed in a container. */
 
-/* What the texts of one daemon have in common. */
+/* The parts that all owner strings of one mount share. */
 struct owner_namer {
     char host[OWNER_HOST_BYTES_MAX + 1]; /* No slashes. */
-    char boot[OWNER_BOOT_BYTES + 1];     /* Of this boot of the host. */
-    uint32_t nonce;                      /* Drawn when the mount is made. */
+    char boot[OWNER_BOOT_BYTES + 1];     /* Identifies this boot of the host. */
+    uint32_t nonce;                      /* Random; chosen at mount time. */
 };
 
-/* Fill in the machine's boot id and a nonce.
+/* Initialize `n` with the host name, this machine's boot ID and a random nonce.
  *
- * @host: cut to its bound; slashes become underscores. */
+ * @host: truncated to OWNER_HOST_BYTES_MAX; slashes become underscores. */
 void owner_namer_init(struct owner_namer *n, const char *host);
 
-/* Append the text for a new hold of `process` ({0, 0}: unknown).
+/* Append the owner string for a new hold of `process`, which is {0, 0} if unknown.
  *
- * @request: the kernel's number of the request that asks for it. */
+ * @request: ID of the FUSE request that acquires the hold. */
 void owner_format(const struct owner_namer *n,
                   struct process_id process,
                   uint64_t request,
                   struct buf *out);
 
-/* Is this text from this host and boot (by whatever daemon)?
+/* Return whether an owner string comes from any mount of this host and boot.
  *
- * @ret_process: set if so. */
+ * @ret_process: receives the process if the result is true. */
 bool owner_parse(const struct owner_namer *n, struct bytes text, struct process_id *ret_process);
 
-/* Is this text of this very daemon? */
+/* Return whether an owner string comes from this mount. */
 bool owner_is_of(const struct owner_namer *n, struct bytes text);
 
 #endif

@@ -7,7 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* @trees: the lock of a tree has a name, too. */
+/* Validate a lock name.  `trees` also accepts the name of a tree lock.
+ * Return: 0, or a negative errno. */
 static int check(const char *path, bool trees)
 {
     if (trees && lock_name_is_tree(bytes_str(path)))

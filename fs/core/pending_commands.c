@@ -8,7 +8,7 @@
 
 TAILQ_HEAD(inherited_list, inherited_command);
 
-/* Those on one path, or on its first, in the order in which they were given. */
+/* The pending commands whose first path is `path`, in their original order. */
 struct inherited_path {
     struct bytes path; /* Key; in the arena. */
     struct inherited_list commands;
@@ -30,7 +30,7 @@ static struct inherited_path *path_find(const struct inherited *all, struct byte
 
 static void add(struct inherited *all, const struct client_claimable *found)
 {
-    struct buf packed = BUF_INIT; /* What the client shows lives for a moment only. */
+    struct buf packed = BUF_INIT; /* The client's copy is only valid briefly. */
     pack_add(&packed, &found->command->base);
     const Hf__Command *command = (const Hf__Command *)pack_parse(
         &all->arena, &hf__command__descriptor, bytes_of(packed.data, packed.size));
@@ -75,7 +75,7 @@ void inherited_end(struct fs *fs)
     fs->inherited = NULL;
 }
 
-/* ---- Who is asked again ---- */
+/* ---- Matching replayed requests ---- */
 
 bool inherited_is_lock(const Hf__Command *command)
 {
@@ -103,7 +103,8 @@ struct inherited_command *inherited_lock(struct fs *fs, const Hf__Command *comma
     return c;
 }
 
-/* Was it given for a name, and not for a certain hold, as whoever waits for nothing does it? */
+/* Return whether `command` performs `op` on a name, with the destination `to` unless that is NULL.
+ * Background commands address a specific hold (WIRE_F_ANYWHERE) and never match. */
 static bool does(const Hf__Command *command, uint32_t op, const char *to)
 {
     bool by_name = !inherited_is_lock(command) && (command->flags & WIRE_F_ANYWHERE) == 0;

@@ -1,10 +1,11 @@
-/* Commands that the daemon before this one had given to its client, and that have no answer yet
- * (raftstore/client/resume.h).
+/* Indexes the commands that the previous daemon submitted to the cluster and that have no response
+ * yet (raftstore/client/resume.h).
  *
- * The kernel asks for everything again that it waits for, and whoever is asked again goes on with the command that was
- * given for that: with its place in the queue, and with the one result that there is.  So nothing is done twice, and
- * what was done is not taken for a failure.  All of that happens before anybody is asked for anything new; what is left
- * then was for requests that had their answer, or that were given up: inherited_settle(). */
+ * A restarted daemon replays every FUSE request that the kernel still waits for.  Each replayed
+ * request claims its original command, and with it the position in the queue and the result.  No
+ * command is therefore executed twice, and no success is mistaken for a failure.  The replay
+ * finishes before any new request is read.  The remaining commands belong to completed or abandoned
+ * requests, and unclaimed_commands_settle() resolves them. */
 #ifndef HOLDFAST_FS_CORE_PENDING_COMMANDS_H
 #define HOLDFAST_FS_CORE_PENDING_COMMANDS_H
 
@@ -16,31 +17,32 @@ struct inherited;
 struct inherited_command {
     uint64_t handle; /* For client_claim(). */
     const Hf__Command *command;
-    bool claimed; /* Somebody goes on with it. */
+    bool claimed; /* A replayed request has claimed the command. */
     TAILQ_ENTRY(inherited_command) link;
 };
 
-/* Find them, before anybody gives the client a command. */
+/* Build the index.  Call before submitting any new command to the client. */
 void inherited_begin(struct fs *fs);
 
-/* The one that asks for the same lock, or gives the same back, for the same owner: not counting how a new file would
- * look, which may have been learned since.
+/* Find an unclaimed command that acquires or releases the same lock for the same owner.  The
+ * attributes of a new file are not compared, because the daemon may have learned them since.
  *
- * Return: for inherited_claim(); NULL: nobody has to go on with any. */
+ * Return: the command, for pending_commands_claim(); or NULL. */
 struct inherited_command *inherited_lock(struct fs *fs, const Hf__Command *command);
 
-/* Likewise the one that was given for a request that does `op` to a name.  @to: its other name; NULL: it has none. */
+/* Find an unclaimed command that performs `op` on `path`.  `to` is its second path, or NULL.
+ * Return: the command, for pending_commands_claim(); or NULL. */
 struct inherited_command *
 inherited_at(struct fs *fs, uint32_t op, const char *path, const char *to);
 
-/* Go on with it: its outcome comes to `cb`.  Return: as client_claim(). */
+/* Claim a command, so that `cb` receives its result.  Return: as client_claim(). */
 int inherited_claim(struct fs *fs,
                     struct inherited_command *c,
                     uint64_t timeout_ms,
                     client_result_cb cb,
                     void *arg);
 
-/* Forget them; the mount ends. */
+/* Free the index, if there is one. */
 void inherited_end(struct fs *fs);
 
 /* Return true for a command of flock or fcntl. */

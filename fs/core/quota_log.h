@@ -4,7 +4,8 @@
 
 #include "fs/core/fs.h"
 
-/* Does nothing for other results, and writes at most one line per second. */
+/* Log a result that reports an exceeded quota, at most once per second.  Other results are ignored.
+ */
 void quota_log(struct fs *fs, const struct client_result *r);
 
 #endif

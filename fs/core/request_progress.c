@@ -8,10 +8,10 @@
 #include <stdlib.h>
 
 struct half_done {
-    struct saved saved; /* First. */
-    uint64_t unique;    /* Key. */
+    struct saved saved; /* Must be first. */
+    uint64_t unique;    /* FUSE request ID; the hash key. */
     uint64_t what;
-    UT_hash_handle hh; /* Of fs.half_done. */
+    UT_hash_handle hh; /* In fs.request_progress. */
 };
 
 static void pack(const struct saved *s, struct buf *out)

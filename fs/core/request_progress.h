@@ -1,8 +1,9 @@
-/* Requests of the kernel whose first step is done, and the second under way.
+/* Saves the progress of two-step FUSE requests, so that a restarted daemon does not repeat the
+ * first step.
  *
- * Another daemon in our place is asked for the same again.  It must not take the first step once more, as that finds its
- * work done: mkdir(2) would be told EEXIST, and unlink(2) ENOENT.  So what came of it has a record until the request
- * has its answer. */
+ * A repeated first step would find its work already done: mkdir(2) would fail with EEXIST, and
+ * unlink(2) with ENOENT.  The result of the first step is therefore saved until the request has its
+ * reply. */
 #ifndef HOLDFAST_FS_CORE_REQUEST_PROGRESS_H
 #define HOLDFAST_FS_CORE_REQUEST_PROGRESS_H
 
@@ -11,21 +12,23 @@
 struct fs;
 struct half_done;
 
-/* Before the second step is begun.
+/* Save the result of a request's first step.  Call before starting the second step.
  *
- * @unique: the kernel's number of the request.  @what: not 0; whatever its operation makes of it. */
+ * @unique: the FUSE request ID.
+ * @what: a non-zero value whose meaning the operation defines. */
 void half_done_set(struct fs *fs, uint64_t unique, uint64_t what);
 
-/* Of the request at hand, while the kernel's old ones are carried out again (pending_commands.h).  Return: 0: it begins. */
+/* Return the saved result for the request being replayed after a restart (pending_commands.h), or 0
+ * if the request must start from the beginning. */
 uint64_t half_done(const struct fs *fs);
 
-/* A request has its answer; one that has no such record is ignored. */
+/* Discard the saved progress of a request, if any, when it gets its reply. */
 void half_done_end(struct fs *fs, uint64_t unique);
 
-/* Forget them; the mount ends. */
+/* Discard the progress of all requests at unmount. */
 void half_done_free(struct fs *fs);
 
-/* Those of another daemon, from its records.  Return: 0. */
+/* Restore the progress that the previous daemon saved.  Return: 0. */
 int half_done_restore(struct fs *fs);
 
 #endif

@@ -9,8 +9,8 @@
 struct path_events_path {
     char *path; /* Key; owned. */
     struct follower_list followers;
-    uint64_t version; /* Of the first set that covers it; 0 = not sent yet. */
-    uint64_t left_ms; /* Loop time at which its last follower went. */
+    uint64_t version; /* First version of the watch set that covers the path; 0 if unsent. */
+    uint64_t left_ms; /* Loop time at which a subscriber last left. */
     UT_hash_handle hh;
 };
 
@@ -21,7 +21,7 @@ static uint64_t now_ms(const struct path_events *t)
     return uv_now(t->timer.loop);
 }
 
-/* Look at the set within `in_ms`. */
+/* Make the timer fire within `in_ms`. */
 static void schedule(struct path_events *t, uint64_t in_ms)
 {
     if (t->closed)
@@ -30,7 +30,8 @@ static void schedule(struct path_events *t, uint64_t in_ms)
         (void)uv_timer_start(&t->timer, on_timer, in_ms, 0); /* Never fails. */
 }
 
-/* The set is to be sent: at once, unless another one was just now. */
+/* Schedule an update of the watch set: immediately, unless one was sent within the batch interval.
+ */
 static void schedule_send(struct path_events *t)
 {
     uint64_t since = now_ms(t) - t->sent_ms;
@@ -72,7 +73,7 @@ void path_events_deinit(struct path_events *t)
     }
 }
 
-/* ---- Followers ---- */
+/* ---- Subscribers ---- */
 
 static struct path_events_path *path_find(const struct path_events *t, struct bytes path)
 {
@@ -97,7 +98,7 @@ void path_events_start(struct path_events *t, struct follower *f, const char *pa
             schedule_send(t);
     }
     if (p->version != 0 && p->version <= t->begun_version)
-        schedule(t, 0); /* In force: to be told. */
+        schedule(t, 0); /* The path is already active: notify the subscriber. */
     f->at = p;
     f->begun = false;
     LIST_INSERT_HEAD(&p->followers, f, link);
@@ -139,9 +140,9 @@ const char *follower_path(const struct follower *f)
     return f->at != NULL ? f->at->path : NULL;
 }
 
-/* ---- The set ---- */
+/* ---- The watch set ---- */
 
-/* Forget paths whose followers went `age_ms` ago. */
+/* Drop the paths that have had no subscriber for `age_ms`. */
 static void drop_left(struct path_events *t, uint64_t age_ms)
 {
     struct path_events_path *p, *next;
@@ -166,8 +167,7 @@ static void drop_left(struct path_events *t, uint64_t age_ms)
 static void send_set(struct path_events *t)
 {
     const char *prefixes[PATH_EVENTS_PATHS_MAX];
-    unsigned room =
-        t->all ? PATH_EVENTS_PATHS_MAX / 2 : PATH_EVENTS_PATHS_MAX; /* Not to and fro. */
+    unsigned room = t->all ? PATH_EVENTS_PATHS_MAX / 2 : PATH_EVENTS_PATHS_MAX; /* Hysteresis. */
     struct path_events_path *p, *next;
     size_t n = 0;
     t->changed = false;
@@ -183,7 +183,7 @@ static void send_set(struct path_events *t)
         if (!all)
             prefixes[n++] = p->path;
     }
-    t->changed = false; /* What was dropped here is not in it. */
+    t->changed = false; /* The new set already omits the paths dropped above. */
     t->all = all;
     t->sent_ms = now_ms(t);
     t->version = client_watch(t->client, prefixes, n);
@@ -195,7 +195,7 @@ static void send_set(struct path_events *t)
     }
 }
 
-/* Tell those whose path is in force. */
+/* Send SUBSCRIPTIONS_BEGUN to the waiting subscribers whose path is now active. */
 static void tell_begun(struct path_events *t)
 {
     struct follower_list ready;
@@ -229,9 +229,10 @@ static void on_timer(uv_timer_t *timer)
     tell_begun(t);
 }
 
-/* ---- News ---- */
+/* ---- Delivery ---- */
 
-/* Callbacks may stop any follower: each is put back before it is called. */
+/* Deliver an event or a status to the subscribers of one path.  A callback may stop any subscriber,
+ * so each one is put back on the list before it is called. */
 static void tell_path(struct path_events_path *p,
                       const Hf__Event *event,
                       enum path_events_news news,
@@ -258,7 +259,8 @@ static bool covers(struct bytes prefix, struct bytes path)
             (path.size == prefix.size || ((const char *)path.data)[prefix.size] == '/'));
 }
 
-/* Tell those who follow `path` or a directory above it, but none above `but` (they know). */
+/* Deliver an event to the subscribers of `path` and its ancestors.  Those that also cover `but`
+ * have already received it and are skipped. */
 static void tell_above(struct path_events *t,
                        const Hf__Event *event,
                        struct bytes path,

@@ -1,19 +1,19 @@
-/* Who wants to know what happens at a path of the cluster, whoever does it.
+/* Delivers the cluster's events for a path to the parts of the mount that subscribe to it.
  *
- * Followers register a path; the mount subscribes to those paths and to no others, so that a mount
- * that follows nothing costs the cluster no events but those of its own session.
+ * The mount watches only the subscribed paths, so a mount without subscribers receives only the
+ * events of its own session.
  *
- * - Several followers of one path cost one prefix of the subscription.
- * - Changes of the set are sent at most every PATH_EVENTS_BATCH_MS; a path without followers stays for
- *   PATH_EVENTS_LINGER_MS, since most come back.  Beyond PATH_EVENTS_PATHS_MAX paths everything is followed
- *   ("").
- * - A follower is told when its path is in force (PATH_EVENTS_BEGUN) and when events may be missing
- *   (PATH_EVENTS_GAP).  What it knows of the state from before may be outdated then: it has to look once
- *   more, and misses nothing from there on.
+ * - All subscribers of one path share one prefix in the watch set.
+ * - Changes to the set are sent at most every SUBSCRIPTIONS_BATCH_MS.  A path without subscribers
+ *   stays for SUBSCRIPTIONS_LINGER_MS, because it is often needed again.  With more than
+ *   SUBSCRIPTIONS_PATHS_MAX paths, the mount watches everything ("").
+ * - A subscriber is notified when its path becomes active (SUBSCRIPTIONS_BEGUN) and when events may
+ *   have been missed (SUBSCRIPTIONS_GAP).  It must then reread the state, and misses no later
+ *   event.
  *
- * Events come in log order, each once; those of this mount's own session come for every path that
- * has a follower, also before PATH_EVENTS_BEGUN.  Everything on the loop's thread.  Callbacks may start
- * and stop followers, also themselves, and free the one that they are given. */
+ * Events arrive once each, in log order.  Events of the mount's own session are delivered even
+ * before SUBSCRIPTIONS_BEGUN.  All callbacks run on the event loop thread.  They may start and stop
+ * any subscriber, and may free the one that they are called for. */
 #ifndef HOLDFAST_FS_CORE_SUBSCRIPTIONS_H
 #define HOLDFAST_FS_CORE_SUBSCRIPTIONS_H
 
@@ -29,20 +29,22 @@
 #define PATH_EVENTS_PATHS_MAX CLIENT_PREFIXES_MAX
 
 enum path_events_news {
-    PATH_EVENTS_BEGUN, /* Events of the path come from now on, behind log index `index`.  Once, and after
-                     each path_events_again(). */
-    PATH_EVENTS_GAP, /* Events may be missing; those that come now are whole again. `index` is 0. */
+    /* The path's events after log index `index` will be delivered.  Sent once, and again after each
+     * subscriptions_again(). */
+    PATH_EVENTS_BEGUN,
+    PATH_EVENTS_GAP, /* Events may have been missed, but delivery has resumed.  `index` is 0. */
 };
 
 struct path_events_path;
 
-/* Zeroed before its first use; the owner's memory, which stays where it is while it follows. */
+/* A subscriber to one path.  The caller zeroes it before first use and must not move it while it is
+ * subscribed. */
 struct follower {
-    struct path_events_path *at; /* NULL: it follows nothing. */
-    bool begun;                  /* PATH_EVENTS_BEGUN was told. */
-    LIST_ENTRY(follower) link;   /* Of the path's. */
-    LIST_ENTRY(follower) silent; /* Of follow.silent, until it is told PATH_EVENTS_BEGUN. */
-    /* An event of the path or below it; `event` lives for the call. */
+    struct path_events_path *at; /* NULL if not subscribed. */
+    bool begun;                  /* SUBSCRIPTIONS_BEGUN was delivered. */
+    LIST_ENTRY(follower) link;   /* In the path's list of subscribers. */
+    LIST_ENTRY(follower) silent; /* In subscriptions.silent until `begun` is set. */
+    /* Called for an event at or below the path.  `event` is valid only during the call. */
     void (*on_event)(struct follower *f, const Hf__Event *event);
     void (*on_news)(struct follower *f, enum path_events_news news, uint64_t index);
 };
@@ -50,47 +52,49 @@ LIST_HEAD(follower_list, follower);
 
 struct path_events {
     struct client *client;
-    uv_timer_t timer;               /* The next look at the set. */
-    bool closed;                    /* path_events_close(). */
-    bool all;                       /* The set that was sent last is "". */
-    bool changed;                   /* It does not cover what is followed, or too much. */
+    uv_timer_t timer;               /* Schedules the next update of the watch set. */
+    bool closed;                    /* subscriptions_close() was called. */
+    bool all;                       /* The last set sent was "", which covers all paths. */
+    bool changed;                   /* The last set sent differs from the subscribed paths. */
     struct path_events_path *paths; /* uthash. */
-    struct follower_list silent;    /* Not yet told PATH_EVENTS_BEGUN. */
-    uint64_t sent_ms;               /* Loop time: when the set was sent last; 0 = never. */
-    uint64_t version;               /* Of the newest set sent; 0 = none was. */
-    uint64_t begun_version;         /* Of the newest that is in force. */
-    uint64_t begun_index;           /* Its log index. */
-    uint64_t drop_ms;               /* Loop time: paths may be left by then; 0 = none is. */
+    struct follower_list silent;    /* Subscribers that await SUBSCRIPTIONS_BEGUN. */
+    uint64_t sent_ms;               /* Loop time at which the set was last sent; 0: never. */
+    uint64_t version;               /* Version of the last set sent; 0: none. */
+    uint64_t begun_version;         /* Version of the newest active set. */
+    uint64_t begun_index;           /* Log index at which that set became active. */
+    uint64_t drop_ms;               /* Loop time at which unused paths are next dropped; 0: none. */
 };
 
-/* `t->client` is set before the loop runs again. */
+/* Initialize an empty table.  The caller must set `t->client` before the loop runs again. */
 void path_events_init(struct path_events *t, uv_loop_t *loop);
 
-/* The mount ends: nobody is told of anything any more.  Before the client is closed. */
+/* Stop all notifications at unmount.  Call before closing the client. */
 void path_events_close(struct path_events *t);
 
-/* After everything; followers that are left follow nothing then. */
+/* Free the table and detach any remaining subscribers. */
 void path_events_deinit(struct path_events *t);
 
-/* Follow a path and what is below it; "" is everything.  `on_event` and `on_news` are set by the
- * owner.  PATH_EVENTS_BEGUN comes from the loop, never from inside this.
+/* Subscribe to a path and everything below it; "" covers the whole mount.  The caller sets
+ * `on_event` and `on_news` first.  SUBSCRIPTIONS_BEGUN is delivered from the event loop, never from
+ * within this call.
  *
  * @path: copied. */
 void path_events_start(struct path_events *t, struct follower *f, const char *path);
 
-/* In another daemon: the cluster still tells what the other one followed.  Tell it what we do. */
+/* After a daemon restart, replace the previous daemon's watch set, which the cluster still uses. */
 void path_events_restored(struct path_events *t);
 
-/* Stop; does nothing when it follows nothing. */
+/* Unsubscribe.  Does nothing if `f` is not subscribed. */
 void path_events_stop(struct path_events *t, struct follower *f);
 
-/* Its look had no answer: it is told PATH_EVENTS_BEGUN once more, within PATH_EVENTS_AGAIN_MS. */
+/* Deliver SUBSCRIPTIONS_BEGUN again within SUBSCRIPTIONS_AGAIN_MS, so that a subscriber can retry a
+ * failed read of the state. */
 void path_events_again(struct path_events *t, struct follower *f);
 
-/* What it follows; NULL: nothing. */
+/* Return the subscribed path, or NULL. */
 const char *follower_path(const struct follower *f);
 
-/* What the client says. */
+/* Handlers for the client library's callbacks. */
 void path_events_on_event(struct path_events *t, const Hf__Event *event);
 void path_events_on_watch(struct path_events *t, uint64_t version, uint64_t index);
 void path_events_on_gap(struct path_events *t);

@@ -9,7 +9,7 @@
 /* No directory has this id.  It lets a command name a file whose directory is unknown. */
 #define NO_DIRECTORY WIRE_LEASE_DIRECTORY
 
-#define LEVEL_FILES 2u /* raftstore/wire/level.h: the first that has the commands. */
+#define LEVEL_FILES 2u /* First feature level with small files (raftstore/wire/level.h). */
 
 bool fs_has_identity(const struct fs *fs)
 {
@@ -46,7 +46,7 @@ void target_free(struct target *copy)
     copy->path = NULL;
 }
 
-/* The target as this cluster understands it. */
+/* Convert a target to the form that the cluster's feature level supports. */
 static struct target on_wire(const struct fs *fs, const struct target *target)
 {
     struct target t = *target;
@@ -90,8 +90,9 @@ struct lease *target_lease(struct fs *fs, const struct target *target)
     return h->file_id == target->file_id || is_on_file ? h : NULL;
 }
 
-/* Before the first session that is not known: a new cluster is at its level when it opens one.  What an old
- * one is asked for then is refused; later that must not be, as a lock would never be given back. */
+/* The feature level is unknown before the first session, and a new cluster reaches its level only
+ * when it opens one.  Until then, assume support: an old cluster refuses the command.  Later
+ * commands must not be refused, because a lock would then never be released. */
 bool fs_has_files(const struct fs *fs)
 {
     return client_level(fs->client) >= LEVEL_FILES || !fs->had_session;

@@ -1,7 +1,8 @@
-/* What a request to the cluster is about.
+/* Identifies the file, directory or name that a request to the cluster refers to.
  *
- * From feature level 4 on, the cluster finds a name by the id of its directory and an open file by
- * the file's id; the path is only what the mount saw last.  An older cluster gets the path alone. */
+ * From feature level 4 on, the cluster finds a name by its directory's ID and an open file by the
+ * file's ID; the path is only the last known location.  An older cluster receives the path alone.
+ */
 #ifndef HOLDFAST_FS_CORE_TARGET_H
 #define HOLDFAST_FS_CORE_TARGET_H
 
@@ -10,21 +11,22 @@
 struct target {
     const char *path;   /* Borrowed. */
     uint64_t parent_id; /* 0 if the directory is unknown. */
-    uint64_t file_id;   /* 0: whatever has the name. */
+    uint64_t file_id;   /* 0: the file that currently has the name. */
     bool is_directory;  /* The target is the directory `parent_id` itself. */
 };
 
-/* Does the cluster accept ids? */
+/* Return whether the cluster's feature level supports file and directory IDs. */
 bool fs_has_identity(const struct fs *fs);
 
-/* The same, but true until the cluster's level is known.  An older cluster then refuses the
- * command itself. */
+/* Like fs_has_identity(), but also true while the feature level is unknown.  An older cluster then
+ * refuses the command. */
 bool fs_may_have_identity(const struct fs *fs);
 
-/* The name `path` in a directory. */
+/* Return the target for the name `path` in a directory. */
 struct target target_of_name(const struct inode *directory, const char *path);
 
-/* The file or directory of an inode; its name, if the inode has no file. */
+/* Return the target for an inode's file or directory, or for its name if it is not bound to a file.
+ */
 struct target target_of_inode(const struct inode *inode);
 
 /* Copy a target together with its path, and free such a copy. */
@@ -39,10 +41,11 @@ void target_command(const struct fs *fs,
 
 void target_query(const struct fs *fs, const struct target *target, Hf__Query *query);
 
-/* The live lease of this mount on a name, unless the target is another file; or NULL. */
+/* Return this mount's live lease at the target's path; NULL if there is none or the target is a
+ * different file. */
 struct lease *target_lease(struct fs *fs, const struct target *target);
 
-/* Can the cluster keep files that nobody holds? */
+/* Return whether the cluster supports small files.  True while its feature level is unknown. */
 bool fs_has_files(const struct fs *fs);
 
 #endif

@@ -10,17 +10,19 @@
 struct relay_user {
     uid_t uid;
     gid_t gid;
-    uint32_t pid;  /* 0 = outside our name space. */
-    gid_t *groups; /* Owned: supplementary ones. */
+    uint32_t pid;  /* 0 if outside the daemon's PID namespace. */
+    gid_t *groups; /* Supplementary groups; owned. */
     size_t n_groups;
-    bool is_owner; /* May do what the mount may: root, who mounted, or, without TLS, everybody. */
+    /* Has all the mount's rights: root, the mounting user, or any user without TLS. */
+    bool is_owner;
 };
 
 #define RELAY_READ    4u
 #define RELAY_WRITE   2u
 #define RELAY_EXECUTE 1u
 
-/* As the kernel decides it (default_permissions): all of `mask`? */
+/* Return whether a file's owner, group and mode grant the user all access in `mask`, by the
+ * kernel's rules for default_permissions. */
 bool relay_user_may(
     const struct relay_user *u, uint32_t uid, uint32_t gid, uint32_t perm, unsigned mask);
 

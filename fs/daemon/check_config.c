@@ -11,7 +11,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-/* Name the line of a value that is the file's. */
+/* Attribute the following errors to the configuration file line that sets `name` to `value`, if
+ * any. */
 static void go_to(const struct config_file *config, const char *name, const char *value)
 {
     option_set_place(NULL, 0);
@@ -72,7 +73,8 @@ void check_mount(const struct options *o, const char *sentences, const struct co
     if (o->tls != NULL)
         check_tls(o);
     go_to(config, "log", o->log);
-    if (o->log != NULL && stat(o->log, &st) == 0) /* Else it is made, with its directory. */
+    /* A missing log file and its directory are created. */
+    if (o->log != NULL && stat(o->log, &st) == 0)
         option_check_append("log", o->log);
     option_set_place(NULL, 0);
     if (o->dir != NULL && !o->make_dir)

@@ -1,15 +1,15 @@
-/* mount.holdfast --check. */
+/* Implements `mount.holdfast --check`, which validates a configuration without mounting. */
 #ifndef HOLDFAST_FS_DAEMON_CHECK_CONFIG_H
 #define HOLDFAST_FS_DAEMON_CHECK_CONFIG_H
 
 #include "fs/config/options.h"
 
-/* Judge the files and addresses that the options name, and say what is wrong with them.  Blocks for files and
- * names.
+/* Validate the files and addresses that the options name, and print all errors.  Blocks on file
+ * access and DNS.
  *
- * @o:         as far as they could be read.
- * @sentences: what options_parse() found, a line for each; NULL = nothing.
- * @config:    what was read from a file; all zero = nothing. */
+ * @o: the options, as far as they could be parsed.
+ * @messages: the errors from options_parse(), one per line; or NULL.
+ * @config: the configuration file; zeroed if there is none. */
 void check_mount(const struct options *o, const char *sentences, const struct config_file *config);
 
 #endif

@@ -37,40 +37,40 @@
 #include <unistd.h>
 
 #define BUSY_RETRY_MS   100
-#define BUSY_RETRIES    50    /* A killed daemon may take a moment to let go of its data. */
-#define AWAY_MS         2000u /* With `bg` the mount waits no longer for the cluster. */
+#define BUSY_RETRIES    50    /* A killed daemon may hold the data directory's lock briefly. */
+#define AWAY_MS         2000u /* With `bg`: how long to wait for the cluster before mounting. */
 #define WAITING_MS      100
 #define CRASHES_CAREFUL 2u
-#define CLOSE_GRACE_MS  1000 /* To end the session at the cluster. */
-#define CLOSE_LATE_MS   5000 /* An end that takes longer is a mistake of ours: say what is open. */
+#define CLOSE_GRACE_MS  1000 /* Time allowed for closing the session. */
+#define CLOSE_LATE_MS   5000 /* A longer shutdown is a bug: log the open handles. */
 
 struct daemon {
     const struct daemon_config *config;
     uv_loop_t loop;
-    char cluster[400]; /* Addresses for the client and the CLI. */
+    char cluster[400]; /* Node addresses for the client and the CLI. */
     char host[256];
-    struct node *node; /* SOURCE local. */
+    struct node *node; /* The embedded store for SOURCE local, or NULL. */
     struct client *client;
-    struct tls_context *tls; /* NULL: in the clear. */
+    struct tls_context *tls; /* NULL: plaintext. */
     struct fs fs;
-    struct relay *relay; /* NULL: not mounted yet, or no socket. */
+    struct relay *relay; /* NULL before mounting, or if there is no socket. */
     struct channel channel;
-    struct endpoint *endpoint; /* NULL: none. */
-    struct otlp *otlp;         /* NULL: none. */
-    struct spans *spans;       /* Likewise. */
+    struct endpoint *endpoint; /* Metrics and health endpoint, or NULL. */
+    struct otlp *otlp;         /* Trace exporter, or NULL. */
+    struct spans *spans;       /* Span buffer, or NULL. */
     struct signals signals;
     struct heartbeat heartbeat;
     struct client_outage outage;
-    struct buf warnings; /* For who waits for the mount: sentences, with "; " between. */
-    uv_timer_t retry;    /* To start the store again. */
-    uv_timer_t look;     /* Whether the certificate was renewed.  Does not keep the loop going. */
+    struct buf warnings; /* Startup warnings for the user, separated by "; ". */
+    uv_timer_t retry;    /* Retries the store's start, or polls for a refusal by the cluster. */
+    uv_timer_t look;     /* Polls for a renewed certificate.  Does not keep the loop alive. */
     struct renewal renewal;
-    uv_timer_t late; /* Runs while we end; does not keep the loop going. */
+    uv_timer_t late; /* Detects a slow shutdown.  Does not keep the loop alive. */
     unsigned n_retries;
-    char unready[CLIENT_REASON_BYTES + 32]; /* What on_unready() returned last. */
-    bool ready;                             /* The keeper was told. */
+    char unready[CLIENT_REASON_BYTES + 32]; /* The last text that on_unready() returned. */
+    bool ready; /* The supervisor has received the result of mounting. */
     bool had_session;
-    bool stopping; /* stop() was called. */
+    bool stopping; /* daemon_stop() was called. */
     int status;
 };
 
@@ -84,7 +84,7 @@ static void tell(struct daemon *d, bool mounted, const char *sentence)
     keeper_link_ready(d->config->inherited->link, mounted, sentence);
 }
 
-/* Did another daemon make the mount? */
+/* Return whether this daemon resumes a mount that a previous daemon created. */
 static bool is_heir(const struct daemon *d)
 {
     return d->config->inherited->fuse_fd >= 0;
@@ -92,7 +92,7 @@ static bool is_heir(const struct daemon *d)
 
 static void warn(struct daemon *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* The mount works, but who makes it should know. */
+/* Log a startup warning, and queue it for the user who runs the mount command. */
 static void warn(struct daemon *d, const char *format, ...)
 {
     va_list args;
@@ -113,7 +113,7 @@ static void fail(struct daemon *d, const char *format, ...)
     char *sentence = xvasprintf(format, args);
     va_end(args);
     LOG_ERROR("mount failed", "reason=%s", log_quote(bytes_str(sentence)));
-    if (is_heir(d) && !d->channel.mounted) /* The keeper tries again, as long as it may. */
+    if (is_heir(d) && !d->channel.mounted) /* The supervisor retries until its deadline. */
         exit(DAEMON_EXIT_MOUNT);
     tell(d, false, sentence);
     free(sentence);
@@ -121,7 +121,7 @@ static void fail(struct daemon *d, const char *format, ...)
     daemon_stop(d);
 }
 
-/* ---- The end ---- */
+/* ---- Shutdown ---- */
 
 static void on_node_stopped(void *arg)
 {
@@ -162,7 +162,7 @@ static void daemon_stop(struct daemon *d)
     (void)uv_timer_start(&d->late, on_late, CLOSE_LATE_MS, 0); /* Never fails. */
     keeper_link_over(d->config->inherited->link);
     heartbeat_close(&d->heartbeat);
-    if (is_heir(d) && !d->channel.mounted) /* It had not come to the mount yet. */
+    if (is_heir(d) && !d->channel.mounted) /* The inherited mount has not been resumed yet. */
         channel_unmount(d->config->inherited->fuse_fd, d->config->dir);
     channel_close(&d->channel);
     signals_close(&d->signals);
@@ -195,7 +195,8 @@ int daemon_check_host(const char *tls,
     return -EINVAL;
 }
 
-/* The cluster would refuse a mount that is not the one which its certificate names. */
+/* Check that a certificate is currently valid and matches the mount's identity and `host=`.  The
+ * cluster would refuse the mount otherwise. */
 static int check_tls(const struct daemon *d, const struct tls_context *tls, char **ret_message)
 {
     const struct identity *own = tls_context_identity(tls);
@@ -213,7 +214,7 @@ static int check_tls(const struct daemon *d, const struct tls_context *tls, char
                                   ret_message);
 }
 
-/* Load the certificates.  Return: 0, or negative errno with a sentence. */
+/* Load or reload the certificates.  Return: 0, or a negative errno with an error message. */
 static int load_tls(struct daemon *d, char **ret_message)
 {
     struct tls_context *tls = NULL;
@@ -267,7 +268,7 @@ static void on_look(uv_timer_t *timer)
 static void on_signal(void *arg, int number)
 {
     struct daemon *d = arg;
-    /* Of a terminal it is the end, and of a service a reload. */
+    /* SIGHUP means reload for a service or with TLS, and otherwise a terminal hangup. */
     if (number == SIGHUP && (d->config->tls != NULL || notify_is_wanted())) {
         reload(d);
         return;
@@ -282,7 +283,7 @@ static void on_unmounted(void *arg)
     daemon_stop(arg);
 }
 
-/* Something is about to be dealt with: but not if the keeper was stopped. */
+/* Before handling an event, block while the supervisor is stopped. */
 static void on_wake(void *arg)
 {
     struct daemon *d = arg;
@@ -290,7 +291,7 @@ static void on_wake(void *arg)
         uv_update_time(&d->loop);
 }
 
-/* ---- The beginning: store, client, root, mount, INIT ---- */
+/* ---- Startup: store, client, root directory, mount, FUSE_INIT ---- */
 
 static void on_relay_session(void *arg)
 {
@@ -343,7 +344,8 @@ static uint64_t patience_ms(const struct options *o)
     return o->background && o->timeout_ms > AWAY_MS ? AWAY_MS : o->timeout_ms;
 }
 
-/* A node that can't be reached may come back.  One that refuses us will go on doing so. */
+/* Handle a failed first query.  With `bg`, mount anyway if the nodes are unreachable, since they
+ * may recover.  A refusal is permanent and fails the mount. */
 static void on_no_answer(struct daemon *d, int status)
 {
     const struct options *o = d->config->options;
@@ -363,7 +365,7 @@ static void on_no_answer(struct daemon *d, int status)
     daemon_mount(d);
 }
 
-/* Who waits for the mount need not wait for what can't come. */
+/* Fail the mount without waiting for the timeout if every node has refused it. */
 static void on_waiting(uv_timer_t *timer)
 {
     struct daemon *d = timer->data;
@@ -403,7 +405,7 @@ static void on_session(void *arg, enum client_session_event event)
     if (d->client != NULL)
         info = client_info(d->client);
     if (event == CLIENT_SESSION_OPENED && d->had_session && !d->stopping)
-        fs_on_gap(&d->fs); /* News of the old session's leases went to that one. */
+        fs_on_gap(&d->fs); /* Events about existing leases went to the old session. */
     d->had_session = true;
     if (event == CLIENT_SESSION_OPENED || event == CLIENT_SESSION_RESUMED)
         heartbeat_send(&d->heartbeat);
@@ -441,7 +443,7 @@ static char *no_addresses(const char *source)
                      source[0] == '/' ? "; for a store on this machine say local, or local:" : "");
 }
 
-/* What can't surely be gone on with ends: the keeper lets go of the mount. */
+/* End the mount because its saved state cannot be restored safely. */
 static void refuse(struct daemon *d, int error)
 {
     LOG_ERROR("the mount's state can't be gone on with", "error=\"%s\"", strerror(-error));
@@ -449,7 +451,8 @@ static void refuse(struct daemon *d, int error)
     exit(DAEMON_EXIT_MOUNT);
 }
 
-/* Go on where the other daemon was (client/resume.h has the order). */
+/* Restore the previous daemon's state and resume its mount, in the order that
+ * raftstore/client/resume.h requires. */
 static void adopt(struct daemon *d)
 {
     d->fs.dir = d->config->dir;
@@ -470,7 +473,7 @@ static void adopt(struct daemon *d)
         refuse(d, r);
 }
 
-/* Something is about to be written to a node. */
+/* Commit the saved state before the client writes to a node. */
 static void on_write(void *arg)
 {
     struct daemon *d = arg;
@@ -516,7 +519,7 @@ static void start_client(struct daemon *d)
         return;
     }
     fs_set_client(&d->fs, d->client);
-    if (d->node == NULL) /* One within this process fails in other ways. */
+    if (d->node == NULL) /* An embedded store has no network outages. */
         client_outage_open(&d->outage, &d->loop, d->client);
     if (is_heir(d)) {
         adopt(d);
@@ -550,7 +553,7 @@ static void on_retry(uv_timer_t *timer)
     start_node(timer->data);
 }
 
-/* The store in this process: one voter, reached through a socket in its data directory. */
+/* Start the embedded store: a single voter that listens on a socket in its data directory. */
 static void start_node(struct daemon *d)
 {
     struct node_config config = {
@@ -558,7 +561,7 @@ static void start_node(struct daemon *d)
         .id = 1,
         .data = d->config->data,
         .n_members = 1,
-        .level_wait_ms = NODE_LEVEL_WAIT_MS, /* Who upgrades one machine may go back, too. */
+        .level_wait_ms = NODE_LEVEL_WAIT_MS, /* Allows a rollback after an upgrade. */
         .spans = d->spans,
         .on_failed = on_node_failed,
         .arg = d,
@@ -566,7 +569,7 @@ static void start_node(struct daemon *d)
     struct node_member *self = &config.members[0];
     char *sentence = NULL;
     self->id = 1;
-    self->raft.is_unix = true; /* Without a path: there are no other nodes. */
+    self->raft.is_unix = true; /* No path is needed, because there are no other nodes. */
     if (address_parse(d->cluster, &self->client) < 0 || strchr(d->cluster, ',') != NULL) {
         fail(d, "the data directory's path is too long or has a comma: %s", d->config->data);
         return;
@@ -640,7 +643,7 @@ static int open_endpoint(struct daemon *d, char **ret_message)
     return r;
 }
 
-/* What the mount says that it is called, in locks too. */
+/* Choose the host name that the mount reports to the cluster and in owner strings. */
 static void choose_host(struct daemon *d)
 {
     const char *asked = d->config->options->host;
@@ -707,7 +710,7 @@ static void begin(struct daemon *d)
 {
     char *sentence = NULL;
     if (open_spans(d, &sentence) < 0 || open_endpoint(d, &sentence) < 0) {
-        if (is_heir(d)) /* Its locks are worth more. */
+        if (is_heir(d)) /* Keeping the locks matters more than telemetry. */
             LOG_ERROR("the mount goes on without", "why=%s", log_quote(bytes_str(sentence)));
         else
             fail(d, "%s", sentence);
@@ -797,7 +800,7 @@ int daemon_run(const struct daemon_config *config)
         return DAEMON_EXIT_MOUNT;
     }
     begin(&d);
-    (void)uv_run(&d.loop, UV_RUN_DEFAULT); /* Ends when daemon_stop() has closed everything. */
+    (void)uv_run(&d.loop, UV_RUN_DEFAULT); /* Returns when daemon_stop() has closed all handles. */
     uv_close((uv_handle_t *)&d.late, NULL);
     (void)uv_run(&d.loop, UV_RUN_DEFAULT);
     channel_deinit(&d.channel);

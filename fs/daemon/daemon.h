@@ -1,4 +1,5 @@
-/* The running daemon: store (SOURCE local), client, mount; from start to a clean end. */
+/* Starts and stops a mount's daemon: the embedded store (SOURCE local), the cluster client and the
+ * FUSE session. */
 #ifndef HOLDFAST_FS_DAEMON_DAEMON_H
 #define HOLDFAST_FS_DAEMON_DAEMON_H
 
@@ -7,40 +8,41 @@
 #include "raftstore/tls/identity.h"
 
 #define DAEMON_EXIT_MOUNT  32 /* mount(8): mount failure. */
-#define DAEMON_EXIT_FAILED 4  /* The embedded store can't go on. */
+#define DAEMON_EXIT_FAILED 4  /* The embedded store has failed. */
 
 struct daemon_config {
     const struct options *options;
-    const char *dir;  /* Absolute. */
-    const char *data; /* Absolute; NULL unless SOURCE is local. */
-    const char
-        *tls; /* Absolute: directory of certificates; NULL = the cluster speaks in the clear. */
-    /* From the keeper, which hears whether the mount is there, or won't be. */
+    const char *dir;  /* Absolute mount point. */
+    const char *data; /* Absolute data directory; NULL unless SOURCE is local. */
+    const char *tls;  /* Absolute certificate directory; NULL for plaintext. */
+    /* State from the supervisor, including the link on which the daemon reports the result of
+     * mounting. */
     const struct inheritance *inherited;
 };
 
-/* Mount, or go on with a mount whose daemon has died; run until it is gone, or a signal (SIGTERM, SIGINT; without certificates SIGHUP too) ends
- * it. With certificates SIGHUP reads them anew.
+/* Mount, or resume a mount whose daemon has died, and serve until it is unmounted or SIGTERM or
+ * SIGINT arrives.  SIGHUP reloads the certificates; without TLS and outside systemd, it also
+ * unmounts.
  *
- * Return: the exit status: 0, DAEMON_EXIT_MOUNT.  When the embedded store fails under a mount that
- * is in use, the process ends here with DAEMON_EXIT_FAILED and the mount stays, dead: its paths
- * fail with ENOTCONN, and nobody takes a plain local file for a lock. */
+ * Return: the exit status, 0 or DAEMON_EXIT_MOUNT.  If the embedded store fails while mounted, the
+ * process exits with DAEMON_EXIT_FAILED and leaves a dead mount.  Its paths fail with ENOTCONN, so
+ * that no program mistakes a local file for a lock. */
 int daemon_run(const struct daemon_config *config);
 
-/* May a mount with this certificate speak for the host that `host=` names?
+/* Check that the certificate identity `own` permits the host name in the option `host=`.
  *
- * @tls:   its directory.
- * @asked: NULL = there is no such option.
- * Return: 0; -EINVAL, and *ret_message (the caller's). */
+ * @tls: the certificate directory, for the error message.
+ * @requested: the value of `host=`, or NULL.
+ * Return: 0, or -EINVAL with an error message that the caller frees. */
 int daemon_check_host(const char *tls,
                       const struct identity *own,
                       const char *asked,
                       char **ret_message);
 
-/* Judge addresses and certificates only; the cluster is not asked.
+/* Validate the addresses and certificates without contacting the cluster.
  *
- * @ret_message: on failure, malloc()ed.
- * Return: 0; negative errno. */
+ * @ret_message: receives a malloc()ed error message on failure.
+ * Return: 0, or a negative errno. */
 int daemon_check(const struct daemon_config *config, char **ret_message);
 
 #endif

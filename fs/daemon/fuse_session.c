@@ -21,13 +21,13 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define MESSAGES_MAX 64u   /* In a row, before the loop gets to see anything else. */
-#define TAKEN_MAX    4096u /* The same, where somebody has to know what is there already. */
+#define MESSAGES_MAX 64u   /* Requests to read before yielding to the event loop. */
+#define TAKEN_MAX    4096u /* Requests to read when a caller drains the kernel's queue. */
 
 #define TRIAL_TICK_MS 10u
 #define TRIAL_TICKS   10u
 
-/* What libfuse or fusermount3 said last, for the sentence of a failed mount. */
+/* The last message from libfuse or fusermount3, for the error message of a failed mount. */
 static char last_message[256];
 
 static void on_fuse_log(enum fuse_log_level level, const char *format, va_list args)
@@ -52,9 +52,9 @@ static uint64_t now(void)
     return clock_mono_ns(clock_system());
 }
 
-/* Unless it is told otherwise, the kernel looks up one name at a time in each directory: then time-outs add up,
- * and who waits behind another can't be killed.  libfuse has an option for it, which some versions forget to send,
- * and others don't. */
+/* Set FUSE_PARALLEL_DIROPS in the reply to FUSE_INIT.  Without it, the kernel serializes the
+ * lookups in each directory, so timeouts accumulate and a queued process cannot be killed.  Some
+ * versions of libfuse fail to send the flag. */
 static void allow_parallel_lookups(struct fs *fs, struct iovec *parts, int n)
 {
     const struct fuse_out_header *head = parts[0].iov_base;
@@ -66,15 +66,15 @@ static void allow_parallel_lookups(struct fs *fs, struct iovec *parts, int n)
         ((struct fuse_init_out *)parts[1].iov_base)->flags |= FUSE_PARALLEL_DIROPS;
 }
 
-/* libfuse writes through here: what is answered is counted. */
+/* libfuse's write hook: counts each reply and passes it to the in-flight table. */
 static ssize_t io_writev(int fd, struct iovec *parts, int n, void *userdata)
 {
     struct channel *c = ((struct fs *)userdata)->channel;
     const struct fuse_out_header *head = parts[0].iov_base;
-    if (head->unique == 0) /* A notification, perhaps of another thread. */
+    if (head->unique == 0) /* A notification, possibly from another thread. */
         return writev(fd, parts, n);
     if (c->greeting)
-        return head->len; /* The kernel has had this answer. */
+        return head->len; /* The kernel already has the reply to FUSE_INIT. */
     if (c->heartbeat != NULL)
         heartbeat_check_leases(c->heartbeat);
     allow_parallel_lookups(c->fs, parts, n);
@@ -82,7 +82,7 @@ static ssize_t io_writev(int fd, struct iovec *parts, int n, void *userdata)
     return inflight_answer(c->inflight, parts, n);
 }
 
-/* libfuse insists on one, but what it processes was read by fs/recovery/inflight.c. */
+/* libfuse requires a read hook, although fs/recovery/inflight.c reads all requests. */
 static ssize_t io_read(int fd, void *data, size_t size, void *userdata)
 {
     (void)userdata;
@@ -121,7 +121,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 {
     struct channel *c = poll->data;
     struct bytes message;
-    (void)status; /* An error shows at the read. */
+    (void)status; /* An error also makes the read fail. */
     (void)events;
     c->fs->on_wake(c->fs->arg);
     bool crowded = c->n_turns - c->read_turn <= 1;
@@ -133,7 +133,8 @@ static void on_readable(uv_poll_t *poll, int status, int events)
         if (r == 0)
             process(c, message);
         if (r == 0 && !fuse_session_exited(c->session)) {
-            /* To look for another one would hold up what is to be sent for this one, which is mostly alone. */
+            /* Under low load, another read would probably find nothing and would delay this
+             * request's command to the cluster. */
             if (!crowded && inflight_waits(c->inflight))
                 return;
             continue;
@@ -150,7 +151,7 @@ static void take_requests(void *arg)
 {
     struct channel *c = arg;
     struct bytes message;
-    /* If it is an error, on_readable() meets it, too. */
+    /* on_readable() encounters and handles any read error later. */
     for (unsigned i = 0; i < TAKEN_MAX && !fuse_session_exited(c->session) &&
                          inflight_read(c->inflight, &message) == 0;
          i++)
@@ -170,7 +171,7 @@ static void before_wait(uv_prepare_t *handle)
     channel_settle(c);
 }
 
-/* libfuse's own option syntax: commas and backslashes inside a value are escaped. */
+/* Append a value in libfuse's option syntax, which escapes commas and backslashes. */
 static void add_escaped(struct buf *out, const char *value)
 {
     for (; *value != '\0'; value++) {
@@ -214,13 +215,13 @@ static int channel_watch(struct channel *c)
     if (r < 0)
         return r;
     c->poll.data = c->before_wait.data = c->trial.data = c;
-    (void)uv_prepare_init(c->loop, &c->before_wait); /* Neither fails. */
+    (void)uv_prepare_init(c->loop, &c->before_wait); /* These calls never fail. */
     (void)uv_prepare_start(&c->before_wait, before_wait);
     (void)uv_timer_init(c->loop, &c->trial);
     return 0;
 }
 
-/* From now on there is nothing but what the kernel asks. */
+/* Start reading new requests from the kernel. */
 static int channel_listen(struct channel *c)
 {
     c->fs->take_requests = take_requests;
@@ -228,7 +229,7 @@ static int channel_listen(struct channel *c)
     return uv_poll_start(&c->poll, UV_READABLE, on_readable);
 }
 
-/* Return: false: libfuse refuses the options. */
+/* Create the libfuse session.  Return: false if libfuse rejects the options. */
 static bool open_session(struct channel *c, struct fs *fs, void (*on_gone)(void *arg), void *arg)
 {
     *c = (struct channel){
@@ -289,7 +290,8 @@ int channel_open(struct channel *c,
 
 static void on_trial(uv_timer_t *timer);
 
-/* What another daemon has left unanswered. */
+/* Replay the requests that the previous daemon left without a reply, then start reading new ones.
+ */
 static void serve_old(struct channel *c)
 {
     struct bytes message;
@@ -302,7 +304,7 @@ static void serve_old(struct channel *c)
         }
     }
     fs_restored(c->fs);
-    (void)channel_listen(c); /* Fails only for a handle that is closed. */
+    (void)channel_listen(c); /* Fails only for a closed handle. */
 }
 
 static void on_trial(uv_timer_t *timer)
@@ -355,7 +357,7 @@ void channel_close(struct channel *c)
     c->mounted = false;
     c->fs->take_requests = NULL;
     inflight_close(c->inflight);
-    fuse_session_exit(c->session); /* Answers that come too late are no errors. */
+    fuse_session_exit(c->session); /* Makes libfuse ignore errors from late replies. */
     uv_close((uv_handle_t *)&c->poll, NULL);
     uv_close((uv_handle_t *)&c->before_wait, NULL);
     uv_close((uv_handle_t *)&c->trial, NULL);

@@ -1,7 +1,7 @@
-/* The FUSE session on the loop: /dev/fuse is read when it is readable, until it would block.
+/* Runs the FUSE session on the event loop: mounts, reads requests from /dev/fuse, and unmounts.
  *
- * What the kernel asks, and what it is answered, goes through fs/recovery/inflight.h: answers leave when the event that led to them
- * has been dealt with, at the latest before the loop waits again. */
+ * All requests and replies pass through fs/recovery/inflight.h.  A reply is written after the event
+ * that caused it has been handled, at the latest before the loop blocks again. */
 #ifndef HOLDFAST_FS_DAEMON_FUSE_SESSION_H
 #define HOLDFAST_FS_DAEMON_FUSE_SESSION_H
 
@@ -14,28 +14,27 @@ struct channel {
     struct fs *fs;
     uv_loop_t *loop;
     struct fuse_session *session;
-    struct inflight *inflight; /* Owned; NULL: not mounted yet. */
-    int fd;                    /* Of /dev/fuse: the session's, or adopted. */
-    struct fuse_stats *stats;  /* Counts requests and their answers. */
+    struct inflight *inflight; /* Owned; NULL before mounting. */
+    int fd;                    /* /dev/fuse, opened by libfuse or inherited. */
+    struct fuse_stats *stats;  /* Counts requests and replies. */
     uv_poll_t poll;
-    uv_prepare_t before_wait; /* Settles what the loop's other events have led to. */
-    uint64_t n_turns;         /* Of the loop, */
-    uint64_t read_turn;       /* and the last one with a request. */
+    uv_prepare_t before_wait; /* Commits state and writes replies before the loop blocks. */
+    uint64_t n_turns;         /* Number of loop iterations. */
+    uint64_t read_turn;       /* The last iteration in which /dev/fuse was readable. */
     bool mounted;
-    bool adopted;     /* Another daemon has mounted it. */
-    bool greeting;    /* libfuse is told the kernel's first message once more. */
-    bool careful;     /* Daemons before us have died in a row. */
-    unsigned n_ticks; /* So long the request has been tried that is tried alone. */
+    bool adopted;     /* A previous daemon created the mount. */
+    bool greeting;    /* The saved FUSE_INIT request is being replayed to libfuse. */
+    bool careful;     /* Daemons crashed repeatedly: replay requests in isolation. */
+    unsigned n_ticks; /* Timer ticks since the isolated replay of a request began. */
     uv_timer_t trial;
-    void (*on_gone)(void *arg); /* The file system was unmounted by somebody else, or failed. */
+    void (*on_gone)(void *arg); /* Called after an external unmount or a read error. */
     void *arg;
 };
 
-/* Mount and begin to answer.
+/* Mount the file system at the absolute path `dir` and start serving requests.
  *
- * @dir: absolute.  @source, @allow_other, @extra: see mount_arguments() in fuse_session.c.
- * @ret_message: on failure, malloc()ed.
- * Return: 0; -EIO. */
+ * @ret_message: receives a malloc()ed error message on failure.
+ * Return: 0, or -EIO. */
 int channel_open(struct channel *c,
                  struct fs *fs,
                  const char *dir,
@@ -43,13 +42,12 @@ int channel_open(struct channel *c,
                  void *arg,
                  char **ret_message);
 
-/* Go on with a mount that another daemon had, whose state fs_restore() has brought back: its requests are dealt with
- * before this returns.
+/* Resume a previous daemon's mount after fs_restore(), and replay its pending requests.
  *
- * @fd: of /dev/fuse; taken over.
- * @careful: others have died before it in a row.
- * @killed: the last one of them by SIGKILL.
- * Return: 0; -EBADMSG: it can't be gone on with; other negative errno. */
+ * @fd: /dev/fuse; ownership is transferred.
+ * @careful: several daemons have crashed in a row, so replay requests one at a time.
+ * @killed: the previous daemon died of SIGKILL.
+ * Return: 0; -EBADMSG if the saved requests are corrupt; another negative errno. */
 int channel_adopt(struct channel *c,
                   struct fs *fs,
                   int fd,
@@ -58,19 +56,20 @@ int channel_adopt(struct channel *c,
                   void (*on_gone)(void *arg),
                   void *arg);
 
-/* Commit what was changed, and write the answers that it led to. */
+/* Commit the changed state, then write the queued replies. */
 void channel_settle(struct channel *c);
 
-/* Unmount (lazily, so that open files don't stop it) and free; what is unanswered gets an error
- * from the kernel, but the requests themselves stay valid until channel_deinit(). */
+/* Unmount lazily, so that open files do not prevent it, and close the loop handles.  The kernel
+ * fails all pending requests, but their objects stay valid until fuse_channel_deinit(). */
 void channel_close(struct channel *c);
 
-/* Unmount what another daemon has mounted; nothing where somebody else has done so, perhaps to mount there anew.
+/* Unmount a file system that a previous daemon mounted.  If it is already unmounted, `dir` is left
+ * alone, because a new mount may be there.
  *
- * @fd: of /dev/fuse; closed. */
+ * @fd: /dev/fuse; closed by this call. */
 void channel_unmount(int fd, const char *dir);
 
-/* Free the session: only when no request is held any more. */
+/* Free the session.  Call only when no libfuse request is referenced any more. */
 void channel_deinit(struct channel *c);
 
 #endif

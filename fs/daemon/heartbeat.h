@@ -17,8 +17,8 @@ struct heartbeat {
     uv_timer_t timer;
     struct keeper_link *link; /* NULL: not started, or closed. */
     const struct fs *fs;
-    const struct relay *relay; /* NULL: none. */
-    uint64_t deadline_boot_ns; /* In the last heartbeat. */
+    const struct relay *relay; /* The proxy for local clients, or NULL. */
+    uint64_t deadline_boot_ns; /* The deadline sent in the last heartbeat. */
 };
 
 /* Send the first heartbeat.  `h` must stay in place until it is closed and the loop has run. */

@@ -1,3 +1,5 @@
+/* Creates and destroys the modules of a mount's daemon (fs/core/fs.h), and routes the cluster's
+ * events to them. */
 #include "fs/core/fs.h"
 
 #include "fs/control/control.h"
@@ -26,7 +28,7 @@
 
 #define EXIT_AT_ONCE_NS (2 * NS_PER_S)
 
-/* The process that a hold was kept for has ended. */
+/* Release an auto-renewed lease whose holder process has exited. */
 static void on_keeper_gone(void *arg, struct lease *h)
 {
     struct fs *fs = arg;
@@ -49,7 +51,7 @@ static void on_lease_lost(void *arg, struct lease *h)
     lease_lost(arg, h);
     poll_wake_lease(arg, h);
     struct inode *inode = inode_get(&((struct fs *)arg)->inodes, inode_hold_number(h->token));
-    if (inode != NULL) /* When the cluster says so too, its watchers are told. */
+    if (inode != NULL) /* Notify inotify watchers when the cluster confirms the loss. */
         watchers_known(arg, inode);
 }
 
@@ -95,12 +97,12 @@ static void handle_free_all(struct fs *fs)
     LIST_FOREACH_SAFE(h, &fs->handles, link, next)
     {
         handle_ref(h);
-        lockers_forget(h); /* These refer to other handles. */
+        lockers_forget(h); /* Lock owners hold references to other handles. */
         next = LIST_NEXT(h, link);
         handle_unref(fs, h);
     }
     while ((h = LIST_FIRST(&fs->handles)) != NULL)
-        handle_unref(fs, h); /* Requests are all answered: the last reference is the kernel's. */
+        handle_unref(fs, h); /* No request is pending, so the last reference is the kernel's. */
 }
 
 void fs_deinit(struct fs *fs)
@@ -128,30 +130,34 @@ void fs_deinit(struct fs *fs)
 static void on_own_event(struct fs *fs, const Hf__Event *event)
 {
     if (fs->inherited != NULL)
-        return; /* Perhaps it tells what an old request has done that is not dealt with yet: fs_restored(). */
+        /* The event may stem from a request that has not been replayed yet.  fs_restored()
+         * revalidates all leases afterwards. */
+        return;
     struct lease *h = leases_find(&fs->leases, event->token);
     if (h == NULL) {
         lock_lost_on_event(fs, event);
         return;
     }
-    /* A request of the kernel wants that, and its answer says it as well.  Until then another daemon in our place would
-     * be asked for the same, and must find what it is asked about. */
+    /* A pending FUSE request caused this event, and its response applies the same change.  Until
+     * then the lease must stay as it is, because a restarted daemon would replay the request. */
     if ((event->type == WIRE_EFFECT_ENDED && event->code == WIRE_CODE_RELEASED && h->for_request) ||
         (event->type == WIRE_EFFECT_RENAMED && h->moves_to != NULL &&
          bytes_equal(pack_bytes(event->path2), bytes_str(h->moves_to))))
         return;
     if (event->type == WIRE_EFFECT_ENDED) {
-        /* Something was made in the directory that it stood for: that is no loss. */
+        /* A provisional directory's lease ends when an entry is created in it.  That is not a loss.
+         */
         bool entered = h->is_draft && event->code == WIRE_CODE_RELEASED;
         h->left = h->left || event->left;
         bool lost = h->state == LEASE_LIVE && !entered &&
-                    !event->left; /* Also by a release: it was not ours. */
+                    !event->left; /* A release by another client also counts as a loss. */
         if (lost)
             LOG_INFO("hold lost", "path=%s token=%" PRIu64 " reason=%s",
                      log_quote(bytes_str(h->at->path)), h->token, wire_code_name(event->code));
         leases_ended(h, lost);
     } else if (event->type == WIRE_EFFECT_RENEWED) {
-        /* By somebody who knows the token; our own renewals tell nothing new. */
+        /* Another client renewed the lease by token.  The mount's own renewals are already known.
+         */
         leases_renewed(h, event->stamp_ns, event->ttl_ms,
                        client_deadline_boot_ns(fs->client, event->deadline_ns));
     } else if (event->type == WIRE_EFFECT_RENAMED) {
@@ -179,8 +185,8 @@ void fs_on_session(struct fs *fs, enum client_session_event event)
     control_session(fs, event);
     lock_lost_session(fs, event);
     poll_wake_session(fs);
-    /* Leases outlive their session; but perhaps that was not there any more because the cluster was
-     * restored from a backup, or founded anew. */
+    /* Leases outlive their session, but the old session may have vanished because the cluster was
+     * restored from a backup or bootstrapped again. */
     if (event == CLIENT_SESSION_OPENED)
         fs_on_gap(fs);
 }

@@ -8,18 +8,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Who gets a lease of the option `keep` when the process ends that it hangs on. */
+/* With the mount option `keep`: the processes that may inherit a lease when its holder exits. */
 struct succession {
-    struct process_job job; /* Of the process that it hangs on, or hung on last; or of the daemon
-                               that had its file after that. */
-    enum process_end end;   /* How the last process ended. */
-    unsigned n;             /* Size of `heirs`. */
-    unsigned next;          /* The next in line. */
+    /* Job of the current or last holder, or of a daemonized process that kept the file open after
+     * the holder exited. */
+    struct process_job job;
+    enum process_end end; /* How the last holder ended. */
+    unsigned n;           /* Length of `successors`. */
+    unsigned next;        /* Index of the next candidate in `successors`. */
     struct heir {
         struct process_id id;
-        struct process_watch *watch; /* With a reference; NULL: exited before the restore. */
-        struct process_job job;      /* As it was when the lease was made. */
-    } heirs[];                       /* Who acquired, then its ancestors, nearest first. */
+        struct process_watch *watch; /* Holds a reference; NULL if it exited before a restore. */
+        struct process_job job;      /* Recorded when the lease was acquired. */
+    } heirs[];                       /* The acquiring process, then its ancestors, nearest first. */
 };
 
 static void succession_free(struct succession *s)
@@ -31,13 +32,13 @@ static void succession_free(struct succession *s)
 
 /* ---- Processes ---- */
 
-/* Return: with a reference; NULL if the process has exited. */
+/* Return a reference to the watch of a process, or NULL if the process has exited. */
 static struct process_watch *watch(const struct lease *h, struct process_id id)
 {
     return process_watch_get(&h->table->watches, id, h->uid);
 }
 
-/* Detach the lease from the process that it is kept for. */
+/* Detach the lease from the process that it is renewed for. */
 static void leave(struct lease *h)
 {
     struct process_watch *w = h->keeper;
@@ -49,7 +50,8 @@ static void leave(struct lease *h)
     process_watch_unref(w);
 }
 
-/* Keep the lease for a process.  Return: false if `w` is NULL or the process has exited. */
+/* Renew the lease for the watched process.  Return: false if `w` is NULL or the process has exited.
+ */
 static bool hang_on(struct lease *h, struct process_watch *w)
 {
     if (w == NULL || process_watch_has_exited(w))
@@ -70,9 +72,9 @@ static bool hang_on_id(struct lease *h, struct process_id id)
     return is_running;
 }
 
-/* ---- What becomes of a lease ---- */
+/* ---- Inheritance ---- */
 
-/* There is nobody to keep it for. */
+/* Stop renewing a lease that no running process holds, and have the mount release it. */
 static void give_up(struct lease *h)
 {
     h->holder_killed = h->succession != NULL && h->succession->end == PROCESS_KILLED;
@@ -81,8 +83,8 @@ static void give_up(struct lease *h)
     h->table->on_keeper_gone(h->table->arg, h);
 }
 
-/* The process that it hung on has ended, and its file is closed.  The next in line may have ended as
- * well, perhaps at the same moment: then it is as if that one had inherited before. */
+/* Pass the lease to the next successor after its holder has exited and its file is closed.  A
+ * successor that has also exited is treated as if it had inherited the lease first. */
 static void pass_on(struct lease *h)
 {
     struct succession *s = h->succession;
@@ -113,7 +115,7 @@ void lease_keeper_exited(struct process_watch *w)
     }
 }
 
-/* ---- For others ---- */
+/* ---- Interface ---- */
 
 static int refuse(uid_t uid, uint32_t pid, int error)
 {
@@ -163,8 +165,8 @@ void lease_keep_made(struct lease *h)
         if (w != NULL)
             s->heirs[s->n++] = (struct heir){h->heirs[i], w, process_job_of(h->heirs[i])};
     }
-    /* Who acquired waits for the answer, so it lives.  But of a link to a lease it is who acquired
-     * that one, and may have ended. */
+    /* The acquiring process is waiting for the reply, so it normally runs.  A hard link, however,
+     * copies the successors of the original lease, which may have exited. */
     while (s->next < s->n) {
         const struct heir *heir = &s->heirs[s->next++];
         s->job = heir->job;
@@ -211,7 +213,7 @@ void lease_file_closed(struct lease *h)
         pass_on(h);
 }
 
-/* ---- For another daemon ---- */
+/* ---- Saving and restoring ---- */
 
 void lease_keeper_fill(const struct lease *h, struct lease_keeper_record *r, Saved__Lease *out)
 {

@@ -1,31 +1,32 @@
-/* Leases that the mount renews: for whom, and what becomes of them when that process ends.
+/* Renews leases automatically while their holder process runs, and passes them on or releases them
+ * when it exits.
  *
- * After `echo keep` a lease is kept for one process, and released when it ends.
+ * After `echo keep`, a lease is renewed for one process and released when that process exits.
  *
- * With the mount option `keep` every lease is kept from the beginning, without anybody asking.  It
- * hangs on the process that made it.  That is often a helper which ends at once (mkdir,
- * lockfile-create, the subshell of `( set -C; echo $$ >/locks/x )`), so others may inherit:
+ * With the mount option `keep`, every lease is renewed from the start for the process that created
+ * it.  That process is often a short-lived helper (mkdir, lockfile-create, the subshell in `( set
+ * -C; echo $$ >/locks/x )`), so an ancestor may inherit the lease:
  *
- * | the process that it hangs on    | the lease                                                     |
- * |---------------------------------|---------------------------------------------------------------|
- * | lives                           | is renewed                                                    |
- * | was killed by a signal          | is released at once                                           |
- * | ended by itself                 | hangs on the nearest living ancestor of who acquired, if that |
- * |                                 | is in the same process group; after status 0, also if it is   |
- * |                                 | in the same session; else it is released at once              |
- * | ended, but the file that        | is renewed until that is closed everywhere; then as above, by |
- * | acquired is open still          | how the process had ended                                     |
+ * | the holder                   | the lease                                                    |
+ * |------------------------------|--------------------------------------------------------------|
+ * | runs                         | is renewed                                                   |
+ * | was killed by a signal       | is released immediately                                      |
+ * | exited                       | passes to the nearest running ancestor if that is in the     |
+ * |                              | same process group or, after status 0, in the same session;  |
+ * |                              | otherwise it is released immediately                         |
+ * | is gone, but the descriptor  | is renewed until every copy of the descriptor is closed;     |
+ * | that acquired is still open  | then the rows above apply                                    |
  *
- * An ancestor that has ended as well counts as if it had inherited before: `sh -c 'mkdir x.lock; kill
- * -9 $$'` leaves nothing, whichever of the two ends is seen first.
+ * An ancestor that has also exited is treated as if it had inherited first.  Therefore `sh -c
+ * 'mkdir x.lock; kill -9 $$'` releases the lease, whichever exit is detected first.
  *
- * Where nobody can tell how a process ended, it counts as "by itself, with status 0": rather a lock
- * for too long than two holders.
+ * An unknown exit status counts as 0, because holding a lock too long is safer than having two
+ * holders.
  *
- * A daemon has inherited the open file from who started it.  So from a process that closes it in
- * another session than the maker's nobody inherits.
+ * A daemonized process inherits the open descriptor from its parent.  If a process outside the
+ * creator's session closes that descriptor, no ancestor inherits the lease.
  *
- * A lease whose maker can't be seen (another pid name space) is not kept: its ttl counts. */
+ * A lease whose creator is in another PID namespace is not renewed, and expires after its TTL. */
 #ifndef HOLDFAST_FS_LEASE_AUTO_RENEW_H
 #define HOLDFAST_FS_LEASE_AUTO_RENEW_H
 
@@ -33,32 +34,33 @@
 
 #include "saved_locks.pb-c.h"
 
-/* Identify the caller of a request for a lease, and check that the mount can keep the lease if it
- * has the option `keep`.  Once a lease is granted, a shortage of resources never stops its renewal.
+/* Identify the caller of a lease request and, with the mount option `keep`, check that the mount
+ * can watch the caller.  Once a lease is granted, a shortage of resources never stops its renewal.
  *
  * @tid: the calling thread, as in a FUSE request.
  * Return: 0; -ENOSPC if the request must be refused.  The reason is logged. */
 int leases_admit(struct lease_table *t, uid_t uid, uint32_t tid, struct lineage *ret_lineage);
 
-/* `keep` was written: renew it for as long as `process` lives; then lease_table.on_keeper_gone() is
- * told.
+/* Handle the written command `keep`: renew the lease until `process` exits, and then call
+ * lease_table.on_holder_gone().
  *
- * Return: 0; -ESRCH if the process has exited; -ENOSPC as for leases_admit(). */
+ * Return: 0; -ESRCH if the process has exited; -ENOSPC as for auto_renew_admit(). */
 int leases_keep(struct lease *h, struct process_id process);
 
-/* It was made on a mount with the option `keep`: see above.  lease_table.on_keeper_gone() is told
- * when nobody is left.  The caller sees to it that it is renewed if lease_is_kept() then. */
+/* Attach a new lease to its creator on a mount with the option `keep`.
+ * lease_table.on_holder_gone() is called when no successor process remains.  The caller must start
+ * the renewals if auto_renew_is_active() returns true afterwards. */
 void lease_keep_made(struct lease *h);
 
 bool lease_is_kept(const struct lease *h);
 
-/* No longer; it has ended. */
+/* Detach a lease from its holder and its successor processes. */
 void lease_unkeep(struct lease *h);
 
-/* Of the file that acquired it: it was opened; a process is about to close a descriptor of it; it is
- * closed everywhere.
+/* Report the state of the descriptor that acquired the lease: it was opened, a process is closing a
+ * copy of it, or its last copy was closed.
  *
- * @tid: thread that closes, as in a FUSE request. */
+ * @tid: the closing thread, as in a FUSE request. */
 void lease_file_opened(struct lease *h);
 void lease_file_closing(struct lease *h, uint32_t tid);
 void lease_file_closed(struct lease *h);
@@ -66,9 +68,9 @@ void lease_file_closed(struct lease *h);
 /* The callback of lease_table.watches: pass on or release the leases of a process that exited. */
 void lease_keeper_exited(struct process_watch *w);
 
-/* ---- For lease_record.c ---- */
+/* ---- Saving and restoring ---- */
 
-/* Memory for what lease_keeper_fill() puts into a record. */
+/* Storage for the submessages that auto_renew_fill() adds to a lease's record. */
 struct lease_keeper_record {
     Saved__Process keeper;
     Saved__Process processes[LINEAGE_MAX];
@@ -78,11 +80,11 @@ struct lease_keeper_record {
 
 void lease_keeper_fill(const struct lease *h, struct lease_keeper_record *r, Saved__Lease *out);
 
-/* Into one that has not ended. */
+/* Restore the holder and the successor processes of a lease that has not ended. */
 void lease_keeper_restore(struct lease *h, const Saved__Lease *record);
 
-/* The open files are there as well: if the process that it hung on has ended meanwhile, it is the next
- * one's, or released. */
+/* Call after the open files have been restored.  If the holder exited while no daemon was running,
+ * pass the lease to a successor or release it. */
 void lease_keeper_restored(struct lease *h);
 
 #endif

@@ -1,4 +1,4 @@
-/* The records of leases (fs/state/record.h), and leases from the records of another daemon. */
+/* Serializes leases into the records that survive a daemon restart (fs/state/record.h). */
 #ifndef HOLDFAST_FS_LEASE_LEASE_RECORD_H
 #define HOLDFAST_FS_LEASE_LEASE_RECORD_H
 

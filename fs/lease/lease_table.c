@@ -45,7 +45,7 @@ static struct lease_path *path_get(struct lease_table *t, const char *path)
     return at;
 }
 
-/* Out of its path's list, which goes with the last one. */
+/* Remove a lease from its path's list, and free the path entry if the list becomes empty. */
 static void path_leave(struct lease *h)
 {
     struct lease_path *at = h->at;
@@ -94,14 +94,14 @@ void leases_deinit(struct lease_table *t)
     }
 }
 
-/* Forget the oldest ended leases beyond the bound. */
+/* Free the oldest remembered leases until at most LEASES_ENDED_MAX remain. */
 static void forget_ended(struct lease_table *t)
 {
     while (t->n_ended > LEASES_ENDED_MAX)
         hold_free(TAILQ_FIRST(&t->ended));
 }
 
-/* An ended hold that nobody refers to: remembered if it was lost, else gone. */
+/* Dispose of an ended lease without references: remember it if it was lost, otherwise free it. */
 static void hold_retire(struct lease *h)
 {
     struct lease_table *t = h->table;
@@ -129,7 +129,7 @@ static void on_change(void *arg)
     lease_changed(arg);
 }
 
-/* With a reference for the caller. */
+/* Create a lease and add it to the table.  The caller receives one reference. */
 static struct lease *lease_new(struct lease_table *t, const char *path, uint64_t token)
 {
     struct lease *h = xcalloc(1, sizeof *h);
@@ -152,7 +152,7 @@ struct lease *leases_add(struct lease_table *t,
                          uint64_t deadline_boot_ns)
 {
     struct lease *h = leases_find(t, token);
-    if (h != NULL) { /* The daemon before this one got so far with the same request. */
+    if (h != NULL) { /* The previous daemon already added it for the same request. */
         lease_ref(h);
         return h;
     }
@@ -195,7 +195,7 @@ struct lease *leases_add_again(struct lease_table *t,
     return h;
 }
 
-/* One that is not known to have ended, and was granted before `newest`. */
+/* Return a lease at the same path that is older than `newest` and has not ended, or NULL. */
 static struct lease *earlier(const struct lease *newest)
 {
     struct lease *h;
@@ -255,7 +255,7 @@ struct lease *leases_find_live(const struct lease_table *t, const char *path)
 {
     struct lease *h;
     while ((h = newest_live(t, path)) != NULL && !lease_is_live(h))
-        ; /* It has ended by that; its path may be gone with it. */
+        ; /* lease_is_live() has ended the expired lease and may have freed the path entry. */
     return h;
 }
 
@@ -284,7 +284,7 @@ bool leases_remembered(struct lease_table *t,
 {
     struct lease_path *at;
     struct lease *h;
-    unsigned n_looked_at = 0; /* Each may cost a look into /proc. */
+    unsigned n_looked_at = 0; /* Limits the search: each lease may cost a read of /proc. */
     HASH_FIND_STR(t->by_path, path, at);
     if (at == NULL)
         return false;
@@ -341,7 +341,7 @@ void leases_not_released(struct lease *h)
     lease_changed(h);
     if (h->state != LEASE_RELEASING)
         return;
-    h->state = LEASE_LIVE; /* Its lease tells when it is over. */
+    h->state = LEASE_LIVE; /* The deadline timer still ends the lease on expiry. */
     h->table->n_live++;
 }
 
@@ -353,7 +353,7 @@ bool leases_moved(struct lease *h, const char *path, uint64_t index, bool event)
     lease_changed(h);
     if (strcmp(h->at->path, path) == 0)
         return false;
-    char *copy = xstrdup(path); /* It may lie in what goes now. */
+    char *copy = xstrdup(path); /* path_leave() may free the memory of `path`. */
     path_leave(h);
     h->at = path_get(h->table, copy);
     TAILQ_INSERT_TAIL(&h->at->leases, h, in_path);
@@ -373,7 +373,7 @@ bool leases_shorten(struct lease *h, uint64_t ttl_ms)
 
 void leases_shortened(struct lease *h, enum client_lease_outcome outcome)
 {
-    if (h->deadline != NULL) /* Else it has ended. */
+    if (h->deadline != NULL) /* NULL if the lease has ended. */
         client_lease_shortened(h->deadline, outcome);
 }
 

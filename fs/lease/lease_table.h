@@ -1,13 +1,13 @@
-/* The leases that this mount acquired (or keeps alive), and what it remembers of those that ended.
+/* Tracks the leases that this mount acquired or renews, and remembers those that it lost recently.
  *
- * A lease lives by the daemon's own deadline (client_lease): at it the lease has ended for everybody
- * here, whatever the cluster still thinks.  Ended leases are remembered for a while, so that a
- * script whose lease ran out is told ESTALE and not that there never was one.
+ * A lease ends locally at the daemon's own deadline (client_lease), even if the cluster still
+ * considers it held.  Lost leases are remembered for a while, so that a script whose lease expired
+ * gets ESTALE instead of an error that suggests the lease never existed.
  *
- * Authority: the process that acquired and its descendants; once it is gone, its nearest living
- * ancestor and that one's descendants (never one that adopts orphans); always with the same uid.
- * Who can't be seen has no ancestors: then the uid alone decides, or with the option `unseen=token`
- * nobody has authority. */
+ * The acquiring process and its descendants may act on a lease.  After that process exits, its
+ * nearest running ancestor (never an adoptive parent) and that ancestor's descendants may.  The uid
+ * must always match.  If the acquiring process was invisible to the daemon, the uid alone decides;
+ * with the option `unseen=token`, no process is authorized. */
 #ifndef HOLDFAST_FS_LEASE_LEASE_TABLE_H
 #define HOLDFAST_FS_LEASE_LEASE_TABLE_H
 
@@ -20,50 +20,50 @@
 #include <sys/types.h>
 #include <uthash.h>
 
-#define LEASES_ENDED_MAX 4096u /* Ended ones that are remembered. */
+#define LEASES_ENDED_MAX 4096u /* Maximum number of lost leases to remember. */
 
 enum lease_state {
     LEASE_LIVE,      /* Held. */
-    LEASE_RELEASING, /* Our release is on its way; perhaps still held as the cluster sees it. */
-    LEASE_ENDED,     /* Released, expired, broken. */
+    LEASE_RELEASING, /* A release is in flight; the cluster may still consider it held. */
+    LEASE_ENDED,     /* Released, expired or broken. */
 };
 
 struct lease_path;
 struct succession;
 
 struct lease {
-    struct saved saved; /* First. */
-    uint64_t token;     /* Key. */
+    struct saved saved; /* Must be first. */
+    uint64_t token;     /* Fencing token; the hash key. */
     struct lease_table *table;
-    struct lease_path *at; /* Its path. */
+    struct lease_path *at; /* Entry of the lease's current path. */
     enum lease_state state;
-    bool for_request;   /* RELEASING: leases_for_request(). */
-    bool lost;          /* ENDED: not by a release of ours. */
-    bool is_draft;      /* Of a directory: it ends when something is made in it. */
-    bool left;          /* It gave way to a lock, or its file was made an ordinary one: no loss. */
-    bool is_private;    /* Created without access for others, as temporary files are. */
-    bool is_published;  /* Renamed into place: its file stays unless the holder is killed. */
-    bool holder_killed; /* Set for on_keeper_gone(). */
-    uint64_t file_id;   /* The file that it is, or becomes. */
-    uint64_t made_boot_ns; /* Not saved: 0 after a restart of the daemon. */
+    bool for_request; /* RELEASING: a pending FUSE request caused the release. */
+    bool lost;        /* ENDED: expired, broken, or released by another client. */
+    bool is_draft;    /* A mkdir lease that ends when an entry is created in the directory. */
+    bool left;        /* Ended deliberately: replaced by a lock, or its file became a small file. */
+    bool is_private;  /* Created without access for others, as temporary files are. */
+    bool is_published;     /* Renamed into place: its file stays unless the holder is killed. */
+    bool holder_killed;    /* A signal killed the holder.  Set for on_holder_gone(). */
+    uint64_t file_id;      /* ID of the file that the lease is on, or that it will become. */
+    uint64_t made_boot_ns; /* Acquisition time.  Not saved: 0 after a daemon restart. */
     uint64_t grace_ms;     /* Its lock-delay; 0 if it has none or another mount acquired it. */
     unsigned n_adopters;   /* Lock owners that rely on it; it must not end while there are any. */
     bool remembered;       /* ENDED, lost and without references: in lease_table.ended. */
-    uid_t uid;             /* Of the process that acquired. */
-    char *moves_to;        /* A request of the kernel renames it to this; owned, or NULL. */
-    uint64_t moved_index;  /* Log index of the last news of another path. */
-    struct client_lease *deadline; /* LIVE: follows the deadline. */
-    struct process_watch *keeper;  /* `keep`: the process that it hangs on; NULL: none. */
-    struct succession *succession; /* Option `keep`: and who inherits from it; NULL: nobody. */
-    bool keeper_ended;             /* The process that it hung on did, while there was no daemon. */
-    bool is_open;                  /* The file that acquired it is. */
-    unsigned n_refs;               /* Handles and requests; an ended one without any may go. */
-    unsigned n_heirs;              /* Size of `heirs`. */
-    struct process_id *heirs;      /* Owned: who acquired, then ancestors, nearest first. */
-    UT_hash_handle hh;             /* By token. */
-    TAILQ_ENTRY(lease) in_path;    /* Of lease_path.leases; the newest last. */
-    TAILQ_ENTRY(lease) in_ended;   /* Of lease_table.ended, the oldest first. */
-    TAILQ_ENTRY(lease) in_keeper;  /* Of process_watch.leases. */
+    uid_t uid;             /* Of the acquiring process. */
+    char *moves_to;        /* Destination of a rename in flight; owned, or NULL. */
+    uint64_t moved_index;  /* Log index of the latest known rename. */
+    struct client_lease *deadline; /* Tracks the expiry; NULL once ENDED. */
+    struct process_watch *keeper;  /* The process that the lease is auto-renewed for, or NULL. */
+    struct succession *succession; /* Option `keep`: processes that may inherit it, or NULL. */
+    bool keeper_ended;             /* The holder exited while no daemon was running. */
+    bool is_open;                  /* The descriptor that acquired the lease is open. */
+    unsigned n_refs;            /* From handles and requests.  At 0, an ended lease may be freed. */
+    unsigned n_heirs;           /* Length of `successors`. */
+    struct process_id *heirs;   /* Owned: the acquiring process, then its ancestors. */
+    UT_hash_handle hh;          /* By token. */
+    TAILQ_ENTRY(lease) in_path; /* In lease_path.leases, oldest first. */
+    TAILQ_ENTRY(lease) in_ended;  /* In lease_table.ended, oldest first. */
+    TAILQ_ENTRY(lease) in_keeper; /* In process_watch.leases. */
 };
 TAILQ_HEAD(lease_list, lease);
 
@@ -75,19 +75,20 @@ struct lease_path {
 
 struct lease_table {
     struct lease *by_token;     /* uthash. */
-    uint64_t n_live;            /* Of them, in the state LIVE. */
+    uint64_t n_live;            /* Number of leases in state LEASE_LIVE. */
     struct lease_path *by_path; /* uthash. */
-    struct lease_list ended;    /* Remembered. */
+    struct lease_list ended;    /* Lost leases without references. */
     unsigned n_ended;
-    struct process_watches watches; /* Holders of kept leases, and their heirs. */
+    struct process_watches watches; /* Holders of auto-renewed leases, and their successors. */
     struct client *client;
     struct saved_state *saved;
-    bool closed;        /* leases_close(): nothing is followed any more. */
-    bool keep_all;      /* Option `keep`: each new one is kept from the beginning. */
-    bool unseen_by_uid; /* Option `unseen`: see above. */
+    bool closed;        /* leases_close() was called. */
+    bool keep_all;      /* Option `keep`: auto-renew every new lease. */
+    bool unseen_by_uid; /* Option `unseen=uid`: the uid alone authorizes for invisible processes. */
     struct process_table *processes;
-    void (*on_keeper_gone)(void *arg, struct lease *h); /* The process of a kept lease has ended. */
-    void (*on_lost)(void *arg, struct lease *h); /* One was lost; NULL: nobody wants to know. */
+    /* Called when an auto-renewed lease has no running holder left. */
+    void (*on_keeper_gone)(void *arg, struct lease *h);
+    void (*on_lost)(void *arg, struct lease *h); /* Called when a lease is lost; may be NULL. */
     void *arg;
 };
 
@@ -99,11 +100,10 @@ void leases_init(struct lease_table *t,
                  void *arg);
 void leases_deinit(struct lease_table *t);
 
-/* Take in a lease that was granted, or that is to be kept from now on.  Behind leases_close() it
- * counts as ended itself.  With lease_table.keep_all the mount renews it from now on, as
- * auto_renew.h has it.
+/* Add a lease that was granted, or that the mount is to renew from now on.  After leases_close(),
+ * the lease starts in state ENDED.  With lease_table.keep_all, it is auto-renewed (auto_renew.h).
  *
- * @lineage: of the process that acquired; its heirs are copied.
+ * @lineage: of the acquiring process; its successor processes are copied.
  * Return: the lease, with a reference for the caller. */
 struct lease *leases_add(struct lease_table *t,
                          const char *path,
@@ -113,99 +113,98 @@ struct lease *leases_add(struct lease_table *t,
                          uint64_t ttl_ms,
                          uint64_t deadline_boot_ns);
 
-/* It was granted just now, and exclusively: all earlier ones at its path are over, told or not. */
+/* End all older leases at the path of `newest`, which was just granted exclusively.  The grant
+ * proves that they have ended, even if no event has reported it. */
 void leases_end_earlier(const struct lease *newest);
 
-/* Stop following all of them, before the client goes; nothing is released. */
+/* Stop tracking all leases without releasing them.  Call before closing the client. */
 void leases_close(struct lease_table *t);
 
-/* Is it held still, at this very moment?  (The timer of its deadline may be late.) */
+/* Return whether the lease is held at this instant.  The deadline timer may be late, so this reads
+ * the clock and ends an expired lease, which frees it if it has no references. */
 bool lease_is_live(struct lease *h);
 
-/* Return: NULL when it is not known here. */
+/* Return the lease with this token, or NULL if the mount does not know it. */
 struct lease *leases_find(const struct lease_table *t, uint64_t token);
 
-/* The newest live one at a path (there are several only where shared ones are kept by their
- * tokens); NULL: none of ours. */
+/* Return this mount's newest live lease at a path, or NULL.  A path has several only if shared
+ * leases are renewed by token. */
 struct lease *leases_find_live(const struct lease_table *t, const char *path);
 
-/* May a process with this uid and lineage act on the lease? */
+/* Return whether a process with this uid and lineage may act on the lease. */
 bool leases_authorised(struct lease_table *t,
                        const struct lease *h,
                        uid_t uid,
                        const struct lineage *caller);
 
-/* Is anything known here of leases at this path? */
+/* Return whether the table has any lease at this path, live or ended. */
 bool leases_know(const struct lease_table *t, const char *path);
 
-/* Did such a process hold this path here, and lost it? */
+/* Return whether a lease at this path that the caller could act on was lost recently. */
 bool leases_remembered(struct lease_table *t,
                        const char *path,
                        uid_t uid,
                        const struct lineage *caller);
 
-/* It was renewed: the new ttl and own deadline.  Ignored when it has ended, or when something newer
- * is known already.
+/* Record the TTL and local deadline of a renewal.  Ignored if the lease has ended or a newer
+ * renewal is known.
  *
- * @stamp_ns: cluster time of the renewal; 0: it is the present state. */
+ * @stamp_ns: cluster time of the renewal; 0 if the values are current. */
 void leases_renewed(struct lease *h, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t deadline_boot_ns);
 
-/* A release of it is going to be sent.  From now on nobody here may rely on it: whether it was
- * done is not known before the answer, which may never come.
+/* Mark a lease before its release is sent.  Local processes must no longer rely on the lease,
+ * because the outcome is unknown until the response, which may never arrive.
  *
- * @for_request: as of leases_for_request(). */
+ * @for_request: see leases_for_request(). */
 void leases_releasing(struct lease *h, bool for_request);
 
-/* It ends by the caller's own wish, and its file stays: as leases_releasing() for a request, but whoever has
- * the file open has lost nothing.  leases_not_released() takes it back. */
+/* Like leases_releasing() for a FUSE request, when the holder gives up the lease but its file
+ * remains.  Processes that have the file open are not notified of a loss.  leases_not_released()
+ * undoes this. */
 void leases_leaving(struct lease *h);
 
-/* Does a request of the kernel that waits for its answer want that?  Then another daemon in our place is
- * asked for the same again, and must find the lease as it was before. */
+/* Record whether a pending FUSE request caused the lease's release.  If so, the lease is saved as
+ * live, because a restarted daemon replays the request and must find the earlier state. */
 void leases_for_request(struct lease *h, bool waits);
 
-/* A request of the kernel is renaming it to `to`; NULL: it is over.  What the cluster tells of that rename
- * comes with its answer as well, and counts then. */
+/* Record that a FUSE request is renaming the lease to `to`, or pass NULL when it is done.  The
+ * cluster's event for that rename is ignored, and the response applies it instead. */
 void leases_moving(struct lease *h, const char *to);
 
-/* The release surely was not done: back to how it was, if its time is not over. */
+/* Make a lease live again after a release that certainly had no effect, unless it has ended. */
 void leases_not_released(struct lease *h);
 
-/* It stands at another path now.
+/* Record a rename of the lease.  Reports older than the latest one are ignored.
  *
- * @index: log index of the news.  @event: it comes in the order of the log.  Older news than the
- * newest are ignored.
- * Return: does that change its path here? */
+ * @index: log index of the report.
+ * @event: the report is an event, and therefore arrives in log order.
+ * Return: true if the lease's path changed. */
 bool leases_moved(struct lease *h, const char *path, uint64_t index, bool event);
 
-/* A renewal with this ttl is going to be sent: the lease may end as early as that.
+/* Call before sending a renewal with this TTL, which may make the lease expire earlier.
  *
- * Return: leases_shortened() is to follow, also when it is not known whether it was done. */
+ * Return: true if the caller must call leases_shortened() later, even if the outcome is unknown. */
 bool leases_shorten(struct lease *h, uint64_t ttl_ms);
 void leases_shortened(struct lease *h, enum client_lease_outcome outcome);
 
-/* It has ended.  A lost one (expired, broken) is remembered for a while; the object of a released
- * one goes with its last reference: at once, if there is none. */
+/* End a lease.  A lost lease (expired or broken) is remembered for a while.  A released lease is
+ * freed with its last reference, or immediately if it has none. */
 void leases_ended(struct lease *h, bool lost);
 
-/* The process that has authority now: who acquired, or its nearest living heir.
- *
- * Return: {0, 0}: none is left. */
+/* Return the acquiring process if it still runs, else its nearest running successor, else {0, 0}.
+ */
 struct process_id leases_heir(struct lease_table *t, const struct lease *h);
 
 void lease_ref(struct lease *h);
 void lease_unref(struct lease *h);
 
-/* What its record holds was changed. */
+/* Mark the lease for saving.  Call after changing a field of its record (fs/state/record.h). */
 void lease_changed(struct lease *h);
 
-/* What its record holds was changed (fs/state/record.h). */
-void lease_changed(struct lease *h);
-
-/* Take in one that another daemon had.  The caller fills in the rest.
+/* Add a lease from the previous daemon's records.  The caller fills in the remaining fields.
  *
- * @deadline: where it is followed to; NULL: it has ended.
- * Return: the lease, with a reference for the caller; NULL: there is such a one. */
+ * @deadline: the saved deadline; NULL if the lease has ended.
+ * Return: the lease, with a reference for the caller; NULL if the token is already in the table. */
 struct lease *leases_add_again(struct lease_table *t,
                                const char *path,
                                uint64_t token,

@@ -18,57 +18,57 @@
 
 #define PAGE_BYTES 4096u
 #define MESSAGE_BYTES                                                                              \
-    (RECORDS_LANDING_BYTES - ASIDE_BYTES) /* More than libfuse lets the kernel send. */
-#define INNOCENT_NS   (5 * NS_PER_S)      /* Who has waited for so long has not killed anybody. */
+    (RECORDS_LANDING_BYTES - ASIDE_BYTES) /* Exceeds libfuse's maximum request size. */
+#define INNOCENT_NS   (5 * NS_PER_S)      /* A request this old did not cause a crash. */
 #define INTERRUPT_BIT UINT64_C(1)         /* FUSE_INT_REQ_BIT, which the kernel does not export. */
 
-/* Before the message in a record SAVED_REQUEST; never changes. */
+/* Precedes the message in a SAVED_REQUEST record.  The layout must never change. */
 struct request_head {
-    uint32_t n_tries;       /* So often a daemon died of a fault while it was at hand, */
-    uint32_t n_kills;       /* and so often of SIGKILL, in a row. */
-    uint64_t since_boot_ns; /* When it was read. */
+    uint32_t n_tries;       /* Daemon crashes while this request was being processed. */
+    uint32_t n_kills;       /* Consecutive SIGKILLs while this request was being processed. */
+    uint64_t since_boot_ns; /* When the request was read. */
 };
 
-/* Has a record, and no answer yet. */
+/* A request that has a record and no reply yet. */
 struct waiting {
     uint64_t unique;
     uint64_t place;
     struct request_head head;
-    uint8_t *message; /* Of another daemon's, until it is at hand: a copy, owned. */
+    uint8_t *message; /* Owned copy of a restored request, until it is replayed. */
     size_t size;
-    bool suspect; /* It was at hand when that daemon died. */
+    bool suspect; /* The previous daemon died while processing it. */
     UT_hash_handle hh;
 };
 
 struct answer {
     uint64_t unique;
-    size_t offset; /* In `out`. */
+    size_t offset; /* In inflight.out. */
     size_t size;
-    uint64_t place; /* Of its record; 0: none yet. */
+    uint64_t place; /* Position of its record; 0: none yet. */
     struct answer_gives gives;
 };
 
 struct inflight {
     struct fs *fs;
-    struct records *records; /* NULL: nothing outlives us, and answers are written at once. */
+    struct records *records; /* NULL: nothing is saved, and replies are written immediately. */
     int fd;
-    uint8_t *landing;   /* Where messages are read: of `records`, or `own`. */
-    uint8_t *own;       /* Owned; NULL: none. */
-    struct aside aside; /* Behind them. */
-    bool answered;      /* The message at hand. */
-    uint64_t forgotten; /* Place of SAVED_FORGOTTEN, */
-    uint64_t trial;     /* and of SAVED_TRIAL; 0: none. */
-    uint64_t tried;     /* Number of the request in there. */
+    uint8_t *landing;   /* Read buffer: part of `records`, or `own`. */
+    uint8_t *own;       /* Private read buffer, used without `records`. */
+    struct aside aside; /* Located after the read buffer. */
+    bool answered;      /* The current request has a reply. */
+    uint64_t forgotten; /* Position of the SAVED_FORGOTTEN record, or 0. */
+    uint64_t trial;     /* Position of the SAVED_TRIAL record, or 0. */
+    uint64_t tried;     /* The request ID in the SAVED_TRIAL record. */
     struct waiting *waiting;
-    struct buf packed; /* Memory for one record. */
-    struct buf out;    /* Answers that are not written yet, */
+    struct buf packed; /* Scratch buffer for one record. */
+    struct buf out;    /* The bytes of the replies that are not written yet. */
     struct answer *answers;
     size_t n_answers;
     size_t n_answers_alloc;
-    struct waiting **old; /* Of another daemon, by `unique`; owned, but not what it points to. */
+    struct waiting **old; /* Restored requests, sorted by ID.  Only the array is owned. */
     size_t n_old;
     size_t next_old;
-    bool forget_first; /* The landing has a FORGET that did not count. */
+    bool forget_first; /* The read buffer holds a FORGET that was not applied. */
 };
 
 static struct fuse_in_header *at_hand(const struct inflight *in)
@@ -76,7 +76,8 @@ static struct fuse_in_header *at_hand(const struct inflight *in)
     return (struct fuse_in_header *)in->landing;
 }
 
-/* The kernel writes there while we are killed: then it must not need us to have a page. */
+/* Fault in the read buffer's pages.  The kernel may be writing a request there when the daemon is
+ * killed, and a page fault would then lose the request. */
 static void touch(uint8_t *memory)
 {
     for (size_t i = 0; i < RECORDS_LANDING_BYTES; i += PAGE_BYTES) {
@@ -123,10 +124,11 @@ void inflight_free(struct inflight *in)
 int inflight_read(struct inflight *in, struct bytes *ret)
 {
     ssize_t n;
-    at_hand(in)->len = 0; /* What stood there has been dealt with. */
+    at_hand(in)->len = 0; /* The previous request has been processed. */
     do
         n = read(in->fd, in->landing, MESSAGE_BYTES);
-    while (n < 0 && (errno == EINTR || errno == ENOENT)); /* ENOENT: it was interrupted in time. */
+    /* ENOENT: the request was interrupted before it was read. */
+    while (n < 0 && (errno == EINTR || errno == ENOENT));
     if (n <= 0)
         return n < 0 ? -errno : -ENODEV;
     in->answered = false;
@@ -164,7 +166,7 @@ static struct waiting *add(struct inflight *in, uint64_t unique)
 
 static void forget(struct inflight *in, struct waiting *w)
 {
-    assert(in->waiting != NULL); /* It is in there. */
+    assert(in->waiting != NULL);
     HASH_DEL(in->waiting, w);
     free(w->message);
     free(w);
@@ -198,7 +200,7 @@ bool inflight_waits(const struct inflight *in)
     return !in->answered && wants_answer(at_hand(in));
 }
 
-/* ---- Answers ---- */
+/* ---- Replies ---- */
 
 ssize_t inflight_answer(struct inflight *in, struct iovec *parts, int n)
 {
@@ -221,7 +223,7 @@ ssize_t inflight_answer(struct inflight *in, struct iovec *parts, int n)
     return (ssize_t)a->size;
 }
 
-/* It replaces the record of its request. */
+/* Save a reply, in place of its request's record if there is one. */
 static void put_answer(struct inflight *in, struct answer *a)
 {
     struct waiting *w = find(in, a->unique);
@@ -251,9 +253,10 @@ static void write_answer(struct inflight *in, struct answer *a)
     do
         n = write(in->fd, in->out.data + a->offset, a->size);
     while (n < 0 && errno == EINTR);
-    if (n < 0 && errno != ENOENT && errno != ENODEV) /* These two: nobody waits any more. */
+    /* ENOENT, ENODEV: the caller no longer waits. */
+    if (n < 0 && errno != ENOENT && errno != ENODEV)
         LOG_ERROR("the kernel refuses an answer", "error=%d size=%zu", errno, a->size);
-    /* Counts with the next commit, which is early enough. */
+    /* The removal takes effect with the next commit, which is early enough. */
     records_remove(in->records, &a->place);
     end_request(in, a->unique);
 }
@@ -262,7 +265,7 @@ void inflight_settle(struct inflight *in)
 {
     if (in->records == NULL)
         return;
-    /* Where nothing was changed for them, another daemon can find the same answers by itself. */
+    /* If no state has changed, a restarted daemon can recompute the same replies. */
     bool needed = !saved_is_written(&in->fs->saved);
     for (size_t i = 0; i < in->n_answers && needed; i++)
         put_answer(in, &in->answers[i]);
@@ -277,13 +280,14 @@ void inflight_close(struct inflight *in)
 {
     inflight_settle(in);
     in->records = NULL;
-    in->fd = -1; /* libfuse closes it, and another file may get its number. */
+    in->fd = -1; /* libfuse closes the descriptor, and its number may be reused. */
 }
 
-/* ---- In the place of another daemon ---- */
+/* ---- Recovery after a daemon restart ---- */
 
-/* Does the kernel still wait for an answer?  An answer to an INTERRUPT of the request tells, whether there was one
- * or not; with -EAGAIN it sends that INTERRUPT again. */
+/* Return whether the kernel still waits for a reply to a request.  The probe is a reply to the
+ * request's INTERRUPT, which works even if none was sent.  With `error` -EAGAIN, the kernel resends
+ * a pending INTERRUPT. */
 static bool is_awaited(const struct inflight *in, uint64_t unique, int error)
 {
     struct fuse_out_header head = {
@@ -296,8 +300,8 @@ static bool is_message(const struct fuse_in_header *head, size_t size)
     return size >= sizeof *head && size <= MESSAGE_BYTES && head->len == size;
 }
 
-/* What the answer gives is taken back, and the refusal takes the answer's place, both in one batch: a daemon that comes
- * after this one can't tell from the kernel whether that was done. */
+/* Undo what a saved reply grants, and replace the reply with an error.  Both changes are committed
+ * together, because a later daemon cannot learn from the kernel which reply was sent. */
 static void refuse(struct inflight *in,
                    uint64_t *place,
                    const struct answer_gives *gives,
@@ -313,7 +317,7 @@ static void refuse(struct inflight *in,
     records_put(in->records, place, SAVED_ANSWER, bytes_of(in->packed.data, in->packed.size));
     fs_save(in->fs);
     ssize_t n = write(in->fd, &head, sizeof head);
-    (void)n; /* Fails only if nobody waits any more. */
+    (void)n; /* Fails only if the caller no longer waits. */
 }
 
 static int write_again(struct inflight *in, struct record r)
@@ -327,11 +331,11 @@ static int write_again(struct inflight *in, struct record r)
     memcpy(&head, p + sizeof gives, sizeof head);
     int error = late_answer_error(in->fs, &gives);
     if (error != 0) {
-        if (is_awaited(in, head.unique, 0)) /* Else the answer had arrived. */
+        if (is_awaited(in, head.unique, 0)) /* Otherwise the kernel already has the reply. */
             refuse(in, &r.place, &gives, head.unique, error);
     } else {
         ssize_t n = write(in->fd, p + sizeof gives, r.content.size - sizeof gives);
-        (void)n; /* Fails if it had arrived. */
+        (void)n; /* Fails if the kernel already has the reply. */
     }
     records_remove(in->records, &r.place);
     return 0;
@@ -409,7 +413,8 @@ static void suspect(struct inflight *in, struct waiting *w, bool killed)
     put_request(in, w, bytes_of(w->message, w->size));
 }
 
-/* Those that a daemon has died without. */
+/* Reset the SIGKILL count of the requests that were not being processed when the last daemon died.
+ */
 static void acquit(struct inflight *in)
 {
     struct waiting *w, *next;
@@ -422,7 +427,7 @@ static void acquit(struct inflight *in)
     }
 }
 
-/* What was at hand when the other daemon ended. */
+/* Recover the request that was in the read buffer when the previous daemon died. */
 static void find_at_hand(struct inflight *in, uint64_t forgotten, bool killed)
 {
     const struct fuse_in_header *head = at_hand(in);
@@ -441,13 +446,13 @@ static void find_at_hand(struct inflight *in, uint64_t forgotten, bool killed)
     suspect(in, w, killed);
 }
 
-/* The other daemon died while it tried this one. */
+/* Blame the request that the previous daemon was replaying in isolation when it died. */
 static void find_tried(struct inflight *in, bool killed)
 {
     struct waiting *w = in->trial != 0 ? find(in, in->tried) : NULL;
     records_remove(in->records, &in->trial);
     if (w == NULL || (at_hand(in)->len != 0 && at_hand(in)->unique == in->tried))
-        return; /* The second: find_at_hand() counts it. */
+        return; /* In the second case, find_current() counts the death. */
     suspect(in, w, killed);
 }
 
@@ -470,7 +475,7 @@ int inflight_restore(struct inflight *in, bool killed)
     find_at_hand(in, forgotten, killed);
     acquit(in);
     fs_save(in->fs);
-    aside_clear(&in->aside); /* They have records. */
+    aside_clear(&in->aside); /* The requests in the slots now have records. */
     if (!in->forget_first)
         at_hand(in)->len = 0;
     in->old = xcalloc(HASH_COUNT(in->waiting) + 1, sizeof(struct waiting *));
@@ -482,7 +487,8 @@ int inflight_restore(struct inflight *in, bool killed)
     return 0;
 }
 
-/* Return: it is over: nobody waits, or the daemon is not to try it again. */
+/* Drop a restored request if its caller no longer waits, or fail it with EIO if it has crashed the
+ * daemon too often.  Return: false if the request must be replayed. */
 static bool is_settled(struct inflight *in, struct waiting *w)
 {
     struct fuse_out_header head = {.len = sizeof head, .error = -EIO, .unique = w->unique};
@@ -494,14 +500,14 @@ static bool is_settled(struct inflight *in, struct waiting *w)
                   "times=%" PRIu32 " opcode=%" PRIu32 " pid=%" PRIu32 " uid=%" PRIu32,
                   w->head.n_tries + w->head.n_kills, message->opcode, message->pid, message->uid);
         ssize_t n = write(in->fd, &head, sizeof head);
-        (void)n; /* Fails only if nobody waits any more. */
+        (void)n; /* Fails only if the caller no longer waits. */
     }
     records_remove(in->records, &w->place);
     forget(in, w);
     return true;
 }
 
-/* Interrupts that the other daemon had seen are to come again. */
+/* Make the kernel resend the interrupts that the previous daemon had received. */
 static void ask_for_interrupts(const struct inflight *in)
 {
     for (const struct waiting *w = in->waiting; w != NULL; w = w->hh.next)
@@ -523,7 +529,7 @@ bool inflight_is_tried(const struct inflight *in)
 bool inflight_next(struct inflight *in, bool careful, struct bytes *ret)
 {
     uint64_t now = clock_boot_ns(clock_system());
-    records_remove(in->records, &in->trial); /* It did no harm. */
+    records_remove(in->records, &in->trial); /* The last isolated request caused no crash. */
     if (in->forget_first) {
         in->forget_first = false;
         *ret = bytes_of(in->landing, at_hand(in)->len);

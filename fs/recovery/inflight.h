@@ -1,25 +1,27 @@
-/* The kernel's requests that have no answer yet, so that another daemon finds them (fs/state/record.h).
+/* Saves the FUSE requests that have no reply yet, so that a restarted daemon can replay them.
  *
- * The kernel tells each request once.  So read(2) puts it into memory that outlives us; what is not answered when it was
- * dealt with gets a record (or a place aside, which is cheaper: inflight_slots.h), and the answer takes the place of that record:
+ * The kernel delivers each request only once, so read(2) places it in shared memory that outlives
+ * the daemon.  A request that has no reply after processing gets a record (fs/state/record.h) or a
+ * cheaper slot (inflight_slots.h).  The reply later replaces that record:
  *
- *     read -> [landing] -> dealt with, no answer yet -> [SAVED_REQUEST] -> answer -> [SAVED_ANSWER] -> written -> nothing
+ *     read buffer -> SAVED_REQUEST -> SAVED_REPLY -> written to the kernel -> removed
  *
- * An answer is not written at once, but by inflight_settle(), when everything that led to it is done: together with
- * all that was changed meanwhile it is committed first.  So another daemon finds the request as if nobody had seen it,
- * or the answer, which it writes once more; the kernel refuses what it has already.  An answer for which nothing was changed
- * needs no record: another daemon finds the same one by itself.
+ * inflight_settle() writes a reply only after committing it together with all state changes that
+ * led to it.  A restarted daemon therefore finds either the untouched request or the reply, which
+ * it writes again; the kernel rejects duplicates.  A reply that changed no state needs no record,
+ * because it can be recomputed.
  *
- * A FORGET wants no answer, but must count once: SAVED_FORGOTTEN is the number of the last one that did.  An INTERRUPT
- * needs no record, since the kernel repeats it when it is asked to.
+ * A FORGET has no reply but must be applied exactly once, so SAVED_FORGOTTEN holds the ID of the
+ * last one applied.  An INTERRUPT needs no record, because the kernel resends it on request.
  *
- * Whoever kills its daemon again and again gets EIO: a request that was at hand when a daemon died, INFLIGHT_TRIES_MAX
- * times.  But many are not at hand when they do harm, but wait for the cluster.  So when daemons die in a row, the next
- * one is careful: requests that are not old are tried one at a time, and which one it is stands in SAVED_TRIAL.
+ * A request fails with EIO if the daemon has crashed INFLIGHT_TRIES_MAX times while processing it.
+ * A request can also cause a crash later, when the cluster responds.  After consecutive crashes,
+ * the next daemon therefore replays recent requests one at a time and records the current one in
+ * SAVED_TRIAL.
  *
- * SIGKILL comes from outside, and what is at hand then is there by chance: a lock that is waited for all day may have seen
- * that often.  But a daemon that runs out of memory ends like this, too.  So it counts only for a request that is at hand
- * each time, INFLIGHT_KILLS_MAX times in a row. */
+ * SIGKILL usually comes from outside and is unrelated to the current request, and a long wait for a
+ * lock may span many kills.  But the OOM killer also sends SIGKILL, so a request fails if it was
+ * being processed during INFLIGHT_KILLS_MAX consecutive kills. */
 #ifndef HOLDFAST_FS_RECOVERY_INFLIGHT_H
 #define HOLDFAST_FS_RECOVERY_INFLIGHT_H
 
@@ -33,45 +35,49 @@
 
 struct inflight;
 
-/* @fd: of /dev/fuse, which does not block; stays the caller's. */
+/* Create the table of in-flight requests.  `fd` is the non-blocking /dev/fuse descriptor, which the
+ * caller still owns. */
 struct inflight *inflight_new(struct fs *fs, int fd);
 void inflight_free(struct inflight *in);
 
-/* Take the kernel's next message.
+/* Read the next request from the kernel.
  *
- * @ret: until inflight_done().
- * Return: 0; -EAGAIN: there is none; -ENODEV: the mount is gone; other negative errno. */
+ * @ret: valid until inflight_done().
+ * Return: 0; -EAGAIN if there is none; -ENODEV if the mount is gone; another negative errno. */
 int inflight_read(struct inflight *in, struct bytes *ret);
 
-/* What was read has been dealt with; the answer may come later.  Settles, too. */
+/* Finish processing the current request: save it if it has no reply yet, and call
+ * inflight_settle(). */
 void inflight_done(struct inflight *in);
 
-/* Has the last one no answer yet? */
+/* Return whether the last request read still needs a reply. */
 bool inflight_waits(const struct inflight *in);
 
-/* libfuse answers.  Return: as writev(2), though it is written later. */
+/* Queue a reply from libfuse for inflight_settle().  Return: as writev(2). */
 ssize_t inflight_answer(struct inflight *in, struct iovec *parts, int n);
 
-/* Commit what was changed, and write the answers.  Costs next to nothing where there is nothing. */
+/* Commit the changed state, then write the queued replies.  Cheap if there is nothing to do. */
 void inflight_settle(struct inflight *in);
 
-/* The mount goes: from now on there is nobody to answer, and libfuse hears so at once. */
+/* Flush the queued replies at unmount.  Later replies fail immediately. */
 void inflight_close(struct inflight *in);
 
-/* In the place of another daemon, before the first inflight_read(): write the answers that it may have left, and find its
- * requests.
+/* In a restarted daemon, write the previous daemon's saved replies and load its requests.  Call
+ * before the first inflight_read().
  *
- * @killed: that one was ended by SIGKILL.
- * Return: 0; -EBADMSG: that can't be. */
+ * @killed: the previous daemon died of SIGKILL.
+ * Return: 0, or -EBADMSG if a record is corrupt. */
 int inflight_restore(struct inflight *in, bool killed);
 
-/* The next one that the kernel still waits for, in the order in which it asked; to be dealt with as if it had been read.
+/* Get the next restored request that the kernel still waits for, in the original order.  The caller
+ * processes it like the result of inflight_read().
  *
- * @careful: perhaps it is tried alone: inflight_is_tried().
- * Return: false: that was all. */
+ * @careful: replay recent requests in isolation; see inflight_is_tried().
+ * Return: false if no request remains. */
 bool inflight_next(struct inflight *in, bool careful, struct bytes *ret);
 
-/* Is the last one tried alone, and not answered yet?  Then let some time pass before the next one. */
+/* Return whether the last request is being replayed in isolation and has no reply yet.  If so, the
+ * caller should wait briefly before replaying the next one. */
 bool inflight_is_tried(const struct inflight *in);
 
 #endif

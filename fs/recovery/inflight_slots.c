@@ -6,7 +6,9 @@
 
 struct aside_place {
     _Atomic uint64_t
-        unique; /* 0: free.  Written last, as the daemon may be killed at any instruction. */
+        /* Request ID; 0 if the slot is free.  Written last, because the daemon may be killed at any
+         * instruction. */
+        unique;
     uint64_t since_boot_ns;
     uint8_t message[ASIDE_BYTES / ASIDE_PLACES - 2 * sizeof(uint64_t)];
 };

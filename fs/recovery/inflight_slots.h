@@ -1,7 +1,8 @@
-/* Short requests of the kernel that have been dealt with and wait for their answer.
+/* Fixed slots that preserve short FUSE requests across a daemon crash while they wait for a reply.
  *
- * Nearly all that the mount is asked is one of these for a moment.  They lie in plain memory that outlives the daemon, behind
- * the landing of messages: as good as a record (fs/recovery/inflight.h), and much cheaper.  What finds no place gets a record. */
+ * Almost every request waits briefly.  The slots are in shared memory after the read buffer, and
+ * are much cheaper than a record (fs/recovery/inflight.h).  A request that fits in no slot gets a
+ * record instead. */
 #ifndef HOLDFAST_FS_RECOVERY_INFLIGHT_SLOTS_H
 #define HOLDFAST_FS_RECOVERY_INFLIGHT_SLOTS_H
 
@@ -11,36 +12,36 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define ASIDE_BYTES  16384u /* Of memory, */
-#define ASIDE_PLACES 16u    /* for so many. */
+#define ASIDE_BYTES  16384u /* Total size of the slots. */
+#define ASIDE_PLACES 16u    /* Number of slots. */
 
 struct aside_place;
 
 struct aside {
     struct aside_place *places;
-    unsigned n; /* In use, once aside_clear() was called. */
+    unsigned n; /* Number of slots in use; valid after inflight_slots_clear(). */
 };
 
-/* @memory: ASIDE_BYTES, zero at first, aligned to 8. */
+/* Use `memory` for the slots.  It must have INFLIGHT_SLOTS_BYTES, be 8-byte aligned, and be zeroed
+ * for a new mount. */
 void aside_init(struct aside *a, void *memory);
 
-/* Return: false: it is too long, or there are too many. */
+/* Copy a request into a free slot.  Return: false if it is too long or all slots are in use. */
 bool aside_put(struct aside *a, const struct fuse_in_header *message, uint64_t since_boot_ns);
 
-/* It is over; nothing happens where it is not there. */
+/* Free the slot of a request.  Does nothing if the request has none. */
 void aside_remove(struct aside *a, uint64_t unique);
 
-/* In another daemon: what lies in one place.
+/* In a restarted daemon, get the request in slot `i`, which must be below INFLIGHT_SLOTS_COUNT.
  *
- * @i: below ASIDE_PLACES.
- * @ret_message: until aside_clear(); NULL: nothing.
- * Return: 0; -EBADMSG: it is damaged. */
+ * @ret_message: NULL if the slot is free; otherwise valid until inflight_slots_clear().
+ * Return: 0, or -EBADMSG if the slot is corrupt. */
 int aside_at(const struct aside *a,
              unsigned i,
              const struct fuse_in_header **ret_message,
              uint64_t *ret_since_boot_ns);
 
-/* Forget all of them. */
+/* Free all slots. */
 void aside_clear(struct aside *a);
 
 #endif

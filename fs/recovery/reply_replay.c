@@ -28,7 +28,7 @@ int late_answer_error(struct fs *fs, const struct answer_gives *gives)
     struct lease *h = gives->lease != 0 ? leases_find(&fs->leases, gives->lease) : NULL;
     if (gives->lease == 0 || (h != NULL && (h->left || lease_is_live(h))))
         return 0;
-    return ETIMEDOUT; /* As if the cluster had answered too late. */
+    return ETIMEDOUT; /* As if the cluster had responded too late. */
 }
 
 void late_answer_undo(struct fs *fs, const struct answer_gives *gives, uint64_t unique)
@@ -36,7 +36,9 @@ void late_answer_undo(struct fs *fs, const struct answer_gives *gives, uint64_t 
     struct locker *l = gives->locker != 0 ? find_locker(fs, gives->locker) : NULL;
     if (l != NULL)
         (void)locker_check(
-            l); /* It counts as told of its loss, so the cluster will not keep that lock for nobody. */
+            /* Mark the loss as reported, so that the cluster does not keep a lock that no process
+             * holds. */
+            l);
     if (gives->lease == 0)
         return;
     struct handle *h = handle_find(fs, unique);

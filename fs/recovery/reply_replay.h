@@ -1,22 +1,24 @@
-/* An answer that a dead daemon had decided, and perhaps could not tell any more.
+/* Validates a FUSE reply that a dead daemon saved but may not have sent.
  *
- * The next one tells it.  But a lock that it gives somebody may have ended meanwhile, and be another's: then its program
- * is told so instead of being let in. */
+ * The next daemon sends the reply.  If it grants a lock that has ended in the meantime and may have
+ * another holder, the caller receives an error instead. */
 #ifndef HOLDFAST_FS_RECOVERY_REPLY_REPLAY_H
 #define HOLDFAST_FS_RECOVERY_REPLY_REPLAY_H
 
 #include "fs/core/fs.h"
 
-/* What an answer gives; stands in its record, and never changes. */
+/* The lock that a reply grants.  Stored in the reply's record, so the layout must never change. */
 struct answer_gives {
-    uint64_t lease;  /* Token; 0: none. */
-    uint64_t locker; /* By flock or fcntl: number; 0: none. */
+    uint64_t lease;  /* Token of a lease, or 0. */
+    uint64_t locker; /* Number of a flock or fcntl lock owner, or 0. */
 };
 
-/* When all locks are restored.  Return: the errno to be told instead; 0: the answer is good. */
+/* Check that the granted lock is still held.  Call after all locks have been restored.
+ * Return: 0 if the reply is still valid, or the errno to send instead. */
 int late_answer_error(struct fs *fs, const struct answer_gives *gives);
 
-/* That was told: the kernel does not know of the file that the request `unique` has made. */
+/* Undo a reply that was replaced by an error.  The kernel never learns of the handle and inode that
+ * request `unique` created, so they are released here. */
 void late_answer_undo(struct fs *fs, const struct answer_gives *gives, uint64_t unique);
 
 #endif

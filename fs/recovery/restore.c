@@ -29,7 +29,8 @@ void fs_save(struct fs *fs)
 
 int fs_restore(struct fs *fs)
 {
-    /* Each of these may refer to what those before it have made, and what is lost is told in `.holdfast/events`. */
+    /* Order matters: each part may reference objects of earlier parts, and losses are reported in
+     * `.holdfast/events`. */
     static int (*const parts[])(struct fs * fs) = {
         mount_life_restore, half_done_restore, grace_restore,   control_restore,
         inodes_restore,     leases_restore,    handles_restore, dir_handles_restore,
@@ -50,6 +51,6 @@ void fs_restored(struct fs *fs)
     watchers_restored(fs);
     path_events_restored(&fs->path_events);
     inherited_settle(fs);
-    fs_on_gap(fs); /* Whoever believes in something is right, or is told. */
+    fs_on_gap(fs); /* Revalidate all locks, and notify the holders of lost ones. */
     session_recheck(fs);
 }

@@ -1,20 +1,20 @@
-/* Another daemon goes on in the place of one that has ended: what the mount knew comes back out of its records. */
+/* Saves a mount's state, and restores it when a new daemon replaces one that has died. */
 #ifndef HOLDFAST_FS_RECOVERY_RESTORE_H
 #define HOLDFAST_FS_RECOVERY_RESTORE_H
 
 #include "fs/core/fs.h"
 
-/* Write everything that was changed into the records (saved_write()): before anybody else can hear of it, that is before an
- * answer to the kernel and before a frame to a node, and at the end of each turn of the loop. */
+/* Commit all changed state to the records.  Call before a change becomes visible, that is, before a
+ * reply to the kernel or a frame to a node, and at the end of each loop iteration. */
 void fs_save(struct fs *fs);
 
-/* Behind fs_set_client(), before the first request.
+/* Restore the previous daemon's state.  Call after fs_set_client() and before the first request.
  *
- * Return: 0; -EBADMSG: this state can't be gone on with. */
+ * Return: 0, or -EBADMSG if the saved state is unusable. */
 int fs_restore(struct fs *fs);
 
-/* The requests that the other daemon had not answered have been carried out again: nobody takes up anything more of
- * what it was about. */
+/* Finish recovery after the previous daemon's requests have been replayed: resolve the unclaimed
+ * commands and revalidate the locks. */
 void fs_restored(struct fs *fs);
 
 #endif

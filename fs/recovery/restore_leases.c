@@ -100,6 +100,6 @@ void leases_restored(struct fs *fs)
             cluster_release(fs, h->at->path, h->token);
         else if (lease_is_live(h))
             lease_keeper_restored(h);
-        lease_unref(h); /* As of leases_add_again(). */
+        lease_unref(h); /* Drop the reference from leases_add_again(). */
     }
 }

@@ -4,14 +4,14 @@
 
 #include "fs/core/fs.h"
 
-/* In the place of another daemon: take in what it had.  The client is there; whoever refers to leases
- * comes behind, and then leases_restored().
+/* Recreate the leases from their records.  Call after the client is set.  Then restore the objects
+ * that reference leases, and call leases_restored().
  *
- * Return: 0.  What can't be read is no lease of ours any more: whoever asks for it finds none. */
+ * Return: 0.  A lease with a corrupt record is logged and dropped. */
 int leases_restore(struct fs *fs);
 
-/* All that refers to leases is there: what ended meanwhile is told now, and what was being released for
- * nobody that waits is released again. */
+/* Finish restoring the leases: report those that ended in the meantime, and resend the background
+ * releases. */
 void leases_restored(struct fs *fs);
 
 #endif

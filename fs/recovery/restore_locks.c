@@ -11,16 +11,16 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* On its way from a record to a locker. */
+/* A lock owner that is being restored from its record. */
 struct found_locker {
     struct locker *locker;
     uint64_t number;
-    uint64_t leans;  /* Number of another one; 0: none. */
-    bool is_unclear; /* Something that it refers to is not there. */
+    uint64_t leans;  /* Number of the lock owner whose hold covers this one, or 0. */
+    bool is_unclear; /* The record references an object that is missing. */
 };
 
 struct found_lockers {
-    struct found_locker *list; /* By number. */
+    struct found_locker *list; /* Sorted by number. */
     size_t n;
     size_t n_alloc;
     struct range_records ranges;
@@ -47,13 +47,13 @@ static char *text_of(ProtobufCBinaryData d)
     return text;
 }
 
-/* What it refers to, but for other lockers. */
+/* Resolve a lock owner's references to handles and to its adopted lease. */
 static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
 {
     struct locker *l = f->locker;
     struct handle *latest = m->latest != 0 ? handle_find(fs, m->latest) : NULL;
     l->handle = m->handle != 0 ? handle_find(fs, m->handle) : NULL;
-    if (latest != NULL) /* Else it is closed. */
+    if (latest != NULL) /* NULL if that file has been closed. */
         locker_through(l, latest);
     struct lease *adopted = m->adopted != 0 ? leases_find(&fs->leases, m->adopted) : NULL;
     if (adopted != NULL)
@@ -62,7 +62,7 @@ static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
         (m->handle != 0 && l->handle == NULL) || (m->adopted != 0 && l->adopted == NULL);
 }
 
-/* Return: false if the saved ranges are corrupt. */
+/* Recreate a lock owner from its record.  Return: false if the saved ranges are corrupt. */
 static bool
 take_in(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lockers *all)
 {
@@ -94,7 +94,7 @@ take_in(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lock
     }
     if (l->handle != NULL) {
         locker_attach(l);
-        locker_ref(l); /* Until finish(). */
+        locker_ref(l); /* Released in finish(). */
     }
     for (size_t i = 0; l->handle != NULL && i < m->n_orphans; i++)
         locking_orphan_restore(l, m->orphans[i]);
@@ -106,7 +106,7 @@ take_in(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lock
     return true;
 }
 
-/* Those that lean on another one. */
+/* Relink each lock owner that relies on another owner's hold. */
 static void lean_again(struct found_lockers *all)
 {
     for (size_t i = 0; i < all->n; i++) {
@@ -121,7 +121,7 @@ static void lean_again(struct found_lockers *all)
     }
 }
 
-/* Who believes in what can't be found out to be so is told. */
+/* Report as lost the locks whose references could not be resolved, and free the list. */
 static void finish(struct fs *fs, struct found_lockers *all)
 {
     for (size_t i = 0; i < all->n; i++) {

@@ -4,10 +4,10 @@
 
 #include "fs/core/fs.h"
 
-/* In the place of another daemon: take in what it had.  The client, leases and open files are there.
+/* Recreate the lock owners from their records.  The client, the leases and the open files must
+ * exist.  A lock whose state cannot be reconstructed counts as lost, and its holder is notified.
  *
- * What the programs believe in and can't be found out to be so is lost, and they are told.
- * Return: 0. */
+ * Return: 0, or -EBADMSG if a record is corrupt. */
 int lockers_restore(struct fs *fs);
 
 #endif

@@ -10,8 +10,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-/* It was for a request that the kernel does not repeat, though it has had no answer that we know of.  So nobody can
- * tell what its locker has. */
+/* Resolve a flock or fcntl command whose request was not replayed and has no known result.  The
+ * state of its lock owner is unknown, so any lock that the owner holds counts as lost. */
 static void settle_lock(struct fs *fs, const char *path, const Hf__Command *command)
 {
     struct locker *l = locker_with_text(fs, pack_bytes(command->owner));
@@ -30,7 +30,7 @@ static void settle_lease(struct fs *fs, const char *path, const Hf__Command *com
                 (command->flags & WIRE_F_LEAVE) != 0;
     if (h == NULL || !ends || h->state == LEASE_ENDED ||
         (h->state == LEASE_RELEASING && !h->for_request && !h->left))
-        return; /* Or it is being released already. */
+        return; /* Nothing to release, or a release is already in flight. */
     LOG_WARN("a lease is given up: nobody knows what its last request has done",
              "path=%s token=%" PRIu64, log_quote(bytes_str(path)), h->token);
     cluster_release(fs, path, h->token);
@@ -52,7 +52,7 @@ void inherited_settle(struct fs *fs)
 {
     if (fs->inherited == NULL)
         return;
-    inherited_end(fs); /* The client knows best what is left. */
+    inherited_end(fs); /* Rebuild the index from the commands that the client still has. */
     inherited_begin(fs);
     inherited_each_unclaimed(fs, settle);
     inherited_end(fs);

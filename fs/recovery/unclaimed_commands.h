@@ -4,7 +4,8 @@
 
 #include "fs/core/fs.h"
 
-/* Everybody has been asked again: nobody relies any more on what the others may do yet. */
+/* Give up the locks and leases that unclaimed commands may still change.  Call after all FUSE
+ * requests have been replayed. */
 void inherited_settle(struct fs *fs);
 
 #endif

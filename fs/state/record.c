@@ -69,7 +69,7 @@ void saved_write(struct saved_state *all)
         s->changed = false;
         all->packed.size = 0;
         s->type->pack(s, &all->packed);
-        if (IS_CHECKED) { /* The next time. */
+        if (IS_CHECKED) { /* Make saved_check() examine this object first. */
             TAILQ_REMOVE(&all->all, s, in_all);
             TAILQ_INSERT_HEAD(&all->all, s, in_all);
         }

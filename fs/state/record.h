@@ -1,8 +1,9 @@
-/* What the mount must know when another daemon goes on in the place of this one.
+/* Saves the mount's state in records, so that a restarted daemon can continue where the previous
+ * one stopped.
  *
- * Each object of that kind has a record (base/records.h), which is written anew when it was changed:
- * whoever changes what its pack() writes says so by saved_changed().  Nothing is written at once, but
- * all of it together, before anybody else hears of it: before an answer to the kernel, and before
+ * Each saved object has one record (raftstore/base/records.h).  Code that changes a field which the
+ * object's pack() function writes must call saved_changed().  The changed records are committed
+ * together before their effects become visible, that is, before a reply to the kernel and before
  * anything is sent to the cluster. */
 #ifndef HOLDFAST_FS_STATE_RECORD_H
 #define HOLDFAST_FS_STATE_RECORD_H
@@ -16,12 +17,12 @@
 
 struct saved_type;
 
-/* To be embedded in an object. */
+/* Embedded in each object that has a record. */
 struct saved {
     const struct saved_type *type;
-    uint64_t place; /* Of its record; 0: none yet. */
+    uint64_t place; /* Position of the record; 0 if it has not been written yet. */
     bool changed;
-    LIST_ENTRY(saved) link; /* Of saved_state.changed. */
+    LIST_ENTRY(saved) link; /* In saved_state.changed. */
     TAILQ_ENTRY(saved) in_all;
 };
 LIST_HEAD(saved_list, saved);
@@ -33,69 +34,73 @@ struct saved_type {
 };
 
 struct saved_state {
-    struct records *records; /* NULL: there will be no other daemon. */
+    struct records *records; /* NULL if the daemon cannot be restarted. */
     struct saved_list changed;
-    struct buf packed;      /* Memory for one. */
-    struct saved_queue all; /* Only where they are checked: saved_check(). */
+    struct buf packed;      /* Scratch buffer for packing one record. */
+    struct saved_queue all; /* All objects; maintained only in builds that run saved_check(). */
 };
 
-/* The numbers of records, for ever.  Those of the client library are below 16. */
+/* Record kinds.  The values are stored and must never change.  The client library uses those below
+ * 16. */
 enum saved_kind {
-    SAVED_MOUNT = 16, /* One: what all of it has in common. */
-    SAVED_REQUEST,    /* Of the kernel, without an answer yet. */
-    SAVED_ANSWER,     /* To one, perhaps not given yet. */
+    SAVED_MOUNT = 16, /* Singleton: mount state shared by successive daemons. */
+    SAVED_REQUEST,    /* A FUSE request that has no reply yet. */
+    SAVED_ANSWER,     /* A FUSE reply that may not have been written yet. */
     SAVED_INODE,
     SAVED_HANDLE,
-    SAVED_DIRECTORY, /* An open one. */
+    SAVED_DIRECTORY, /* An open directory. */
     SAVED_LOCKER,
     SAVED_LEASE,
-    SAVED_FROZEN,    /* A process that was stopped. */
-    SAVED_FORGOTTEN, /* Number of the kernel's last message that wanted no answer and counted. */
-    SAVED_TRIAL,     /* Number of a request that is being tried alone (fs/recovery/inflight.h). */
-    SAVED_SESSION,   /* Of a program that speaks through the mount's socket. */
-    SAVED_CONTROL_VIEW, /* What the kernel knows below `.holdfast/locks`. */
-    SAVED_CONTROL_FILE, /* An open file of `.holdfast`. */
+    SAVED_FROZEN,       /* A process stopped by `lost=freeze`. */
+    SAVED_FORGOTTEN,    /* ID of the last FUSE FORGET that was applied. */
+    SAVED_TRIAL,        /* ID of a request being replayed in isolation (fs/recovery/inflight.h). */
+    SAVED_SESSION,      /* The session of a client of the mount's socket. */
+    SAVED_CONTROL_VIEW, /* An inode below `.holdfast/locks` that the kernel references. */
+    SAVED_CONTROL_FILE, /* An open file in `.holdfast`. */
     SAVED_CONTROL_EVENTS,
-    SAVED_WATCHERS,     /* One: what watchers were told. */
-    SAVED_TOLD_PATH,    /* Likewise, of one path. */
-    SAVED_HALF_DONE,    /* A request whose first step is done. */
+    SAVED_WATCHERS,     /* Singleton: the removals already reported through inotify. */
+    SAVED_TOLD_PATH,    /* A path already reported to inotify watchers of its directory. */
+    SAVED_HALF_DONE,    /* A two-step request whose first step is complete. */
     SAVED_PENDING_KILL, /* A process to kill when its grace period ends. */
-    SAVED_RANGE,        /* One byte range of a locker that holds many. */
-    SAVED_KINDS_END,    /* No kind: one more than the last one. */
+    SAVED_RANGE,        /* One byte range of a lock owner that holds many. */
+    SAVED_KINDS_END,    /* Not a kind: one more than the last value. */
 };
 
-/* @records: may be NULL; lives as long. */
+/* Initialize an empty state.  `records` may be NULL, and must otherwise outlive `all`. */
 void saved_init(struct saved_state *all, struct records *records);
 void saved_deinit(struct saved_state *all);
 
-/* A new object, whose memory is zeroed: it is to be written.
+/* Register a new object and mark it as changed.  `s` must be zeroed.
  *
- * @place: of the record that it was restored from; 0: none. */
+ * @place: the record that the object was restored from, or 0. */
 void saved_begin(struct saved_state *all,
                  struct saved *s,
                  const struct saved_type *type,
                  uint64_t place);
 void saved_changed(struct saved_state *all, struct saved *s);
 
-/* The object goes, with its record.  What is said of it behind that counts no more. */
+/* Unregister an object and remove its record.  Later calls to saved_changed() for it are ignored.
+ */
 void saved_end(struct saved_state *all, struct saved *s);
 
-/* Write what was changed: from now on another daemon would find it so. */
+/* Write and commit the records of all changed objects, which makes them visible to the next daemon.
+ */
 void saved_write(struct saved_state *all);
 
-/* Has nothing been changed since saved_write()?  Neither an object, nor a record of anybody else. */
+/* Return whether no object and no other record has changed since the last saved_write(). */
 bool saved_is_written(const struct saved_state *all);
 
-/* Are the records what the objects are?  Who changed one and did not say so ends the process, with a line that
- * names the field.  saved_write() asks in builds with sanitizers and where SAVED_CHECKED is defined, as in the
- * simulator: of SAVED_CHECKS objects each time, those first that were written last. */
+/* Verify that objects match their records.  If an object was changed without saved_changed(), log
+ * the field number and abort.  saved_write() calls this in sanitizer builds and where SAVED_CHECKED
+ * is defined, as in the simulator.  Each call checks SAVED_CHECKS objects, starting with the most
+ * recently written. */
 void saved_check(struct saved_state *all);
 #define SAVED_CHECKS 8u
 
-/* In another daemon: what one kind of records holds, in no order that means anything.
+/* In a restarted daemon: call `take` for each record of one kind, in unspecified order.
  *
- * @take: makes an object of one; all that @message has is gone behind it.  Return: false: that can't be
- *        done.  Then the record goes, as one that can't be read does, and a line is logged. */
+ * @take: creates an object from `message`, which is valid only during the call.  If it returns
+ * false or the record cannot be parsed, the record is removed and a warning is logged. */
 void saved_restore(struct saved_state *all,
                    enum saved_kind kind,
                    const ProtobufCMessageDescriptor *descriptor,

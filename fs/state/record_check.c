@@ -1,11 +1,11 @@
-/* Did everybody who changed an object say so? */
+/* Debug check that detects saved objects that were modified without a call to saved_changed(). */
 #include "fs/state/record.h"
 
 #include "raftstore/base/log.h"
 
 #include <stdlib.h>
 
-/* Take a varint off the beginning of something packed. */
+/* Consume a protobuf varint from the front of `b`. */
 static uint64_t take_varint(struct bytes *b)
 {
     const uint8_t *p = b->data;
@@ -18,7 +18,7 @@ static uint64_t take_varint(struct bytes *b)
     return value;
 }
 
-/* Take a field off the beginning, as protobuf's encoding has it.  Return: its number. */
+/* Consume a protobuf field from the front of `b`.  Return: its field number. */
 static uint32_t take_field(struct bytes *b, struct bytes *ret_value)
 {
     enum { VARINT, FIXED64, SIZED, FIXED32 = 5 };
@@ -36,7 +36,7 @@ static uint32_t take_field(struct bytes *b, struct bytes *ret_value)
     return (uint32_t)(key >> 3);
 }
 
-/* The first field in which two messages differ. */
+/* Return the number of the first field in which two encoded messages differ. */
 static uint32_t difference(struct bytes a, struct bytes b)
 {
     struct bytes x, y;

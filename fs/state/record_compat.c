@@ -9,7 +9,7 @@
 
 #include <errno.h>
 
-/* By kind; NULL: no message. */
+/* Indexed by record kind.  NULL for records that are not protobuf messages. */
 static const ProtobufCMessageDescriptor *const descriptors[] = {
     [SAVED_MOUNT] = &saved__mount__descriptor,
     [SAVED_REQUEST] = NULL,

@@ -1,12 +1,14 @@
-/* Can this version of the daemon go on with these records?  Pure: nothing of what they tell is done. */
+/* Checks whether this version of the daemon can read a mount's saved state, without restoring it.
+ */
 #ifndef HOLDFAST_FS_STATE_RECORD_COMPAT_H
 #define HOLDFAST_FS_STATE_RECORD_COMPAT_H
 
 #include "raftstore/base/records.h"
 
-/* Those of the client library are left out.
+/* Check that every record has a known kind and can be parsed.  The client library's records are
+ * skipped.
  *
- * Return: 0; -EBADMSG: there is something of a newer version, or damaged; what it is stands in the log. */
+ * Return: 0, or -EBADMSG if a record is corrupt or from a newer version.  The record is logged. */
 int saved_judge(const struct records *r);
 
 #endif

@@ -1,4 +1,4 @@
-/* What several records have in common: fs/state/saved_locks.proto. */
+/* Converts process IDs to and from the fields of saved records (fs/state/saved_locks.proto). */
 #ifndef HOLDFAST_FS_STATE_RECORD_FIELDS_H
 #define HOLDFAST_FS_STATE_RECORD_FIELDS_H
 
@@ -7,7 +7,7 @@
 
 #include "saved_locks.pb-c.h"
 
-/* As heir_pids and heir_starts of a message have them. */
+/* Storage for the `heir_pids` and `heir_starts` fields of a record. */
 struct saved_heirs {
     uint32_t pids[LINEAGE_MAX];
     uint64_t starts[LINEAGE_MAX];
@@ -22,7 +22,8 @@ saved_heirs_fill(struct saved_heirs *out, const struct process_id *heirs, unsign
     }
 }
 
-/* Return: n of them, to be freed; NULL: there are none. */
+/* Convert saved pids and start times to an array of *ret_n process IDs.
+ * Return: the array, which the caller frees; NULL if it is empty. */
 static inline struct process_id *
 saved_heirs_take(const uint32_t *pids, size_t n_pids, const uint64_t *starts, unsigned *ret_n)
 {
@@ -43,7 +44,7 @@ static inline Saved__Process saved_process(struct process_id id)
     return out;
 }
 
-/* @p: may be NULL. */
+/* Convert a saved process to a process ID.  NULL yields {0, 0}. */
 static inline struct process_id saved_process_id(const Saved__Process *p)
 {
     return p != NULL ? (struct process_id){p->pid, p->start} : (struct process_id){0, 0};

@@ -40,7 +40,7 @@ static void send_message(struct keeper_link *l, struct keeper_message *m, int fd
         memcpy(CMSG_DATA(c), &fd, sizeof fd);
     }
     while (sendmsg(l->fd, &head, MSG_NOSIGNAL) < 0)
-        if (errno != EINTR) { /* Then we are about to be killed. */
+        if (errno != EINTR) { /* The supervisor has exited, so this daemon is about to be killed. */
             LOG_WARN("the keeper can't be told", "type=%u error=%d", m->type, errno);
             return;
         }
@@ -57,7 +57,7 @@ void keeper_link_ready(struct keeper_link *l, bool mounted, const char *sentence
     struct keeper_message m = {
         .type = KEEPER_READY, .number = mounted, .has_text = sentence != NULL};
     (void)snprintf(m.text, sizeof m.text, "%s",
-                   sentence != NULL ? sentence : ""); /* Cut on purpose. */
+                   sentence != NULL ? sentence : ""); /* Truncation is intended. */
     send_message(l, &m, -1);
 }
 

@@ -1,4 +1,4 @@
-/* Between a mount's daemon and its keeper (supervisor.h): what the one tells the other. */
+/* The messages that a mount's daemon sends to its supervisor (supervisor.h) over a socket pair. */
 #ifndef HOLDFAST_FS_SUPERVISOR_DAEMON_LINK_H
 #define HOLDFAST_FS_SUPERVISOR_DAEMON_LINK_H
 
@@ -8,9 +8,11 @@
 #define KEEPER_TEXT_BYTES 2048u
 
 enum keeper_message_type {
-    KEEPER_MOUNTED = 1, /* With the descriptor of /dev/fuse. */
-    KEEPER_READY, /* `number`: 1: the mount is usable, and `text` may be a warning; 0: there is none, since `text`. */
-    KEEPER_OVER,      /* The mount ends: start no further daemon. */
+    KEEPER_MOUNTED = 1, /* Carries the /dev/fuse descriptor. */
+    /* `number` is 1 if the mount is usable, with an optional warning in `text`; or 0 if mounting
+     * failed, with the error in `text`. */
+    KEEPER_READY,
+    KEEPER_OVER,      /* The mount is shutting down: do not restart the daemon. */
     KEEPER_HEARTBEAT, /* `number`: the timeout in milliseconds (watchdog.h). */
 };
 
@@ -18,42 +20,49 @@ struct keeper_message {
     uint32_t type;
     uint32_t has_text;
     uint64_t number;
-    uint64_t deadline_boot_ns;    /* Of a heartbeat. */
-    char text[KEEPER_TEXT_BYTES]; /* Terminated; sent as far as it is used. */
+    uint64_t deadline_boot_ns;    /* Heartbeats only: the daemon's earliest deadline. */
+    char text[KEEPER_TEXT_BYTES]; /* NUL-terminated; only the used part is sent. */
 };
 
-/* The daemon's end. */
+/* The daemon's end of the link. */
 struct keeper_link {
-    int fd;             /* A socket; its end of file tells the keeper that we have died. */
-    int stat_fd;        /* keeper_link_stat() */
-    uint64_t event_ms;  /* keeper_link_follow(): when it was called last, */
-    uint64_t looked_ms; /* and when it looked. */
+    int fd;             /* The socket.  The supervisor detects the daemon's death by its EOF. */
+    int stat_fd;        /* From daemon_link_stat(). */
+    uint64_t event_ms;  /* Time of the last call to daemon_link_follow(). */
+    uint64_t looked_ms; /* Time at which the supervisor's state was last read. */
 };
 
-/* Both stay open as long as the process lives.  @stat_fd: from keeper_link_stat(), in the keeper. */
+/* Initialize the daemon's end.  Both descriptors stay open until the process exits.
+ * @stat_fd: the result of daemon_link_stat() in the supervisor. */
 void keeper_link_open(struct keeper_link *l, int fd, int stat_fd);
 
 void keeper_link_mounted(struct keeper_link *l, int fuse_fd);
 void keeper_link_ready(struct keeper_link *l, bool mounted, const char *sentence);
 void keeper_link_over(struct keeper_link *l);
 
-/* Never blocks: the heartbeat is dropped if a stopped supervisor has let the socket fill up. */
+/* Send a heartbeat without blocking.  It is dropped if a stopped supervisor has let the socket
+ * fill. */
 void keeper_link_heartbeat(struct keeper_link *l, uint64_t timeout_ms, uint64_t deadline_boot_ns);
 
-/* Whoever stops the keeper (SIGSTOP) means the mount: before an event is dealt with, wait until the keeper goes on.  It is
- * looked at when nothing has happened for a moment, and now and then.
+/* Block while the supervisor is stopped, so that SIGSTOP to the mount's pid also pauses the daemon.
+ * Call before handling an event.  The supervisor's state is read after an idle period, and
+ * periodically under load.
  *
- * @now_ms: of the loop; it is another time when this returns true. */
+ * @now_ms: the loop time.
+ * Return: true if the call blocked, in which case the loop time is stale. */
 bool keeper_link_follow(struct keeper_link *l, uint64_t now_ms);
 
-/* The keeper's side. */
+/* ---- The supervisor's end ---- */
 
-/* Return: a descriptor that tells a daemon how we are; -1: there is none.  It is not found by our number, which may be
- * somebody else's in the /proc that a container has. */
+/* Open the supervisor's /proc/self/stat for its daemons to read.  They cannot open it by pid,
+ * because a container's /proc may belong to another PID namespace.
+ * Return: a descriptor, or -1. */
 int keeper_link_stat(void);
 
-/* @ret_fd: of KEEPER_MOUNTED, the caller's; else -1.
- * Return: 1; 0: end of file; -EAGAIN; other negative errno. */
+/* Receive one message from the daemon without blocking.
+ *
+ * @ret_fd: the descriptor of DAEMON_LINK_MOUNTED, which the caller must close; otherwise -1.
+ * Return: 1; 0 at end of file; -EAGAIN; another negative errno. */
 int keeper_link_receive(int fd, struct keeper_message *ret, int *ret_fd);
 
 #endif

@@ -20,14 +20,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define FIRST_FD 3 /* Of those that systemd passes on. */
+#define FIRST_FD 3 /* First descriptor that systemd passes (SD_LISTEN_FDS_START). */
 
-/* From a program of ours: "PID FUSE-FD RECORDS-FD HOW SOCKET-FD".  Version 0.2.0 neither writes
- * nor reads the last field. */
+/* Environment variable that the old program sets: "PID FUSE-FD RECORDS-FD HOW SOCKET-FD".  Version
+ * 0.2.0 neither writes nor reads the last field. */
 static const char variable[] = "HOLDFAST_HANDOVER";
 static const char how_check[] = "check", how_mount[] = "by-mount", how_plain[] = "plain";
 
-/* ---- Taking ---- */
+/* ---- In the new program ---- */
 
 static bool is_own_pid(const char *text)
 {
@@ -68,7 +68,7 @@ static void take_from_program(struct handover *ret)
     ret->by_mount = strcmp(how, how_mount) == 0;
 }
 
-/* Has somebody unmounted it meanwhile? */
+/* Return whether the file system has been unmounted in the meantime. */
 static bool is_gone(int fuse_fd)
 {
     struct pollfd p = {.fd = fuse_fd};
@@ -95,12 +95,12 @@ void handover_take(struct handover *ret)
     if (ret->socket_fd >= 0)
         (void)fcntl(ret->socket_fd, F_SETFD, FD_CLOEXEC);
     if (ret->fuse_fd >= 0)
-        (void)fcntl(ret->fuse_fd, F_SETFD, FD_CLOEXEC); /* It is there. */
+        (void)fcntl(ret->fuse_fd, F_SETFD, FD_CLOEXEC); /* Cannot fail: the descriptor is open. */
     if (ret->records_fd >= 0)
         (void)fcntl(ret->records_fd, F_SETFD, FD_CLOEXEC);
 }
 
-/* ---- Giving ---- */
+/* ---- In the old program ---- */
 
 void handover_call_init(struct handover_call *c, char *const *argv, bool by_mount)
 {
@@ -136,7 +136,8 @@ static int go_back(const struct handover_call *c)
     return r < 0 ? -errno : 0;
 }
 
-/* @fuse_fd, @socket_fd: -1: none.  Return: only if it fails; negative errno. */
+/* Execute the installed program and pass it the descriptors.  `fuse_fd` and `socket_fd` may be -1.
+ * Return: a negative errno; does not return on success. */
 static int
 execute(const struct handover_call *c, int fuse_fd, int records_fd, int socket_fd, const char *how)
 {
@@ -188,7 +189,7 @@ bool handover_check(const struct handover_call *c, int records_fd, uint64_t limi
     return status == 0;
 }
 
-/* Of a memfd.  Return: a descriptor; negative errno. */
+/* Copy a memfd.  Return: the descriptor of the copy, or a negative errno. */
 static int copy_memory(int fd)
 {
     off_t at = 0;
@@ -207,7 +208,7 @@ static int copy_memory(int fd)
 int handover_judge(int records_fd)
 {
     struct records *records = NULL;
-    int r = copy_memory(records_fd); /* Opening them changes them. */
+    int r = copy_memory(records_fd); /* records_open() modifies the records. */
     if (r >= 0)
         r = records_open(r, &records);
     if (r == 0)
@@ -228,7 +229,7 @@ int handover_execute(const struct handover_call *c, int fuse_fd, int records_fd,
     (void)fcntl(records_fd, F_SETFD, FD_CLOEXEC);
     if (socket_fd >= 0)
         (void)fcntl(socket_fd, F_SETFD, FD_CLOEXEC);
-    (void)!chdir("/"); /* As before; it is there. */
+    (void)!chdir("/"); /* Undo the directory change of execute(). */
     return error;
 }
 

@@ -1,60 +1,66 @@
-/* A mount's descriptors, from one program to the next: when the keeper (supervisor.h) executes the program that was installed
- * meanwhile, and when systemd keeps them while it restarts the service (sd_listen_fds(3)). */
+/* Passes a mount's descriptors to a new instance of mount.holdfast without unmounting.
+ *
+ * Either the supervisor (supervisor.h) executes the newly installed program, or systemd stores the
+ * descriptors while it restarts the service (sd_listen_fds(3)). */
 #ifndef HOLDFAST_FS_SUPERVISOR_LIVE_UPGRADE_H
 #define HOLDFAST_FS_SUPERVISOR_LIVE_UPGRADE_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#define HANDOVER_MOUNT "holdfast-mount" /* Names for systemd: of /dev/fuse, */
-#define HANDOVER_STATE "holdfast-state" /* and of the records (fs/state/record.h). */
+#define HANDOVER_MOUNT "holdfast-mount" /* systemd's name for the /dev/fuse descriptor. */
+#define HANDOVER_STATE "holdfast-state" /* systemd's name for the saved state's memfd. */
 
-/* How this program was called, so that another one can be called so. */
+/* How this program was invoked, so that the new version can be invoked in the same way. */
 struct handover_call {
-    char *program;     /* Absolute; NULL: unknown. */
-    char *directory;   /* Where it was called; NULL: unknown. */
-    int directory_fd;  /* The same, where its name leads into the mount; else -1. */
-    char *const *argv; /* As main() got it. */
-    bool by_mount;     /* mount_call() */
+    char *program;     /* Absolute path of the executable; NULL if unknown. */
+    char *directory;   /* The initial working directory; NULL if unknown. */
+    int directory_fd;  /* That directory, if the mount hides it; otherwise -1. */
+    char *const *argv; /* As passed to main(). */
+    bool by_mount;     /* The caller was mount(8). */
 };
 
-/* What came from the program before. */
+/* The descriptors and flags inherited from the previous program. */
 struct handover {
-    int fuse_fd;        /* -1: there is no mount to go on with. */
-    int records_fd;     /* -1: none. */
+    int fuse_fd;        /* /dev/fuse; -1 if no mount was inherited. */
+    int records_fd;     /* The saved state; -1: none. */
     int socket_fd;      /* The mount's listening socket; -1: none. */
-    bool by_program;    /* It has executed us; else systemd has them from it. */
-    bool is_check;      /* Only say whether we could go on with them. */
-    bool by_mount;      /* mount_call() was true for the program before. */
-    int predecessor_fd; /* To the one that runs still (mount_takeover.h); -1: none. */
+    bool by_program;    /* Inherited through exec, not from systemd. */
+    bool is_check;      /* Only check that this version can take over, then exit. */
+    bool by_mount;      /* mount(8) started the previous program. */
+    int predecessor_fd; /* Socket to the old supervisor during a takeover; otherwise -1. */
 };
 
-/* At the start of main(); takes it out of the environment. */
+/* Read the inherited descriptors from the environment and unset its variables.  Call at the start
+ * of main(). */
 void handover_take(struct handover *ret);
 
 void handover_call_init(struct handover_call *c, char *const *argv, bool by_mount);
 void handover_call_deinit(struct handover_call *c);
 
-/* @mount: where it will be mounted, absolute.  We are where the program was called. */
+/* Keep the working directory open if it is at or below the absolute mount point `mount`.  Call
+ * before changing directory. */
 void handover_call_set_mount(struct handover_call *c, const char *mount);
 
-/* Can the program that is installed now go on with this call and these records, which nobody changes meanwhile?  It says in
- * the log what is wrong.
+/* Run the installed program in check mode, and return whether it accepts the arguments and the
+ * saved state.  That program logs any error.  The records must not change during the call.
  *
- * @limit_ms: so long it has to answer, and no longer than HANDOVER_CHECK_MS. */
+ * @limit_ms: timeout of the check, capped at LIVE_UPGRADE_CHECK_MS. */
 bool handover_check(const struct handover_call *c, int records_fd, uint64_t limit_ms);
 #define HANDOVER_CHECK_MS 3000u
 
-/* In that program, where handover.is_check: could it go on with these records?  They stay as they are.
+/* In the new program: check that this version can read the saved state, without modifying it.
  *
- * Return: 0; negative errno, and the log says what is wrong. */
+ * Return: 0, or a negative errno after logging the error. */
 int handover_judge(int records_fd);
 
-/* Become that program.  @socket_fd: -1: none.  Return: only if that fails; negative errno. */
+/* Replace this process with the installed program.  `socket_fd` may be -1.
+ * Return: a negative errno; does not return on success. */
 int handover_execute(const struct handover_call *c, int fuse_fd, int records_fd, int socket_fd);
 
-/* systemd has the descriptors while it restarts us, and no longer: programs that end because the mount has died would wait
- * for it, and systemd for them.  So who does not go on with them must say so. */
+/* Add the mount's descriptors to systemd's descriptor store, or remove them.  They must be stored
+ * only during a restart: otherwise processes would block on a dead mount while systemd waits for
+ * them to exit.  A program that does not resume the mount must therefore remove them. */
 void handover_store(int fuse_fd, int records_fd);
 void handover_unstore(void);
 

@@ -137,7 +137,7 @@ void holders_clear(struct holders *h)
     *h = (struct holders){0};
 }
 
-/* Signal the nearest living heir, as the daemon does (fs/loss/lock_lost.h). */
+/* Signal the holder or its nearest running successor, as the daemon does (fs/loss/lock_lost.h). */
 static void signal_holder(struct holders *h, size_t index, bool mount_ends, uint64_t now_boot_ns)
 {
     const struct holder *holder = &h->list[index];

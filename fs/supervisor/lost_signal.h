@@ -14,11 +14,11 @@ struct holders {
     struct holder *list; /* Owned; ordered by deadline. */
     size_t n;
     size_t n_alloc;
-    size_t n_signaled;            /* The first ones of the list. */
+    size_t n_signaled;            /* Number of leading `list` entries already signaled. */
     struct scheduled_kill *kills; /* Owned; ordered by time. */
     size_t n_kills;
     size_t n_kills_alloc;
-    size_t n_killed; /* The first ones of `kills`. */
+    size_t n_killed; /* Number of leading `kills` entries already handled. */
 };
 
 /* Whether the mount has the option `lost=`.  Without it, the list stays empty. */
@@ -28,11 +28,11 @@ bool holders_expect_signal(const struct options *o);
 void holders_load(struct holders *h, const struct options *o, const struct records *records);
 void holders_clear(struct holders *h);
 
-/* Return: when holders_signal_expired() is due; UINT64_MAX: never. */
+/* Return when lost_signal_send_expired() must next be called, or UINT64_MAX for never. */
 uint64_t holders_due_boot_ns(const struct holders *h);
 void holders_signal_expired(struct holders *h, uint64_t now_boot_ns);
 
-/* The mount ends: signal the holders of all locks that it renewed. */
+/* At the end of the mount, signal the holders of all locks that it renewed. */
 void holders_signal_end(struct holders *h);
 
 /* Block until every signaled holder has exited or has been killed, then clear the list. */

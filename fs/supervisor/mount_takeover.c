@@ -14,13 +14,13 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#define ANSWER_MS 5000 /* To kill a daemon takes less. */
+#define ANSWER_MS 5000 /* Enough for the old supervisor to kill its daemon. */
 #define TRIES     50
 #define PAUSE_MS  100
 
 static const char ask[] = "ask", give[] = "give", ready[] = "ready";
 
-/* One packet, with descriptors.  Return: 0; negative errno. */
+/* Send `word` and `n` descriptors in one packet.  Return: 0, or a negative errno. */
 static int send_packet(int socket, const char *word, const int *fds, size_t n)
 {
     char space[CMSG_SPACE(2 * sizeof(int))] = {0};
@@ -38,7 +38,8 @@ static int send_packet(int socket, const char *word, const int *fds, size_t n)
     return sendmsg(socket, &head, MSG_NOSIGNAL | MSG_DONTWAIT) < 0 ? -errno : 0;
 }
 
-/* What is there.  Return: is it this word, with `n` descriptors?  They are the caller's then. */
+/* Receive one packet without blocking.
+ * Return: true if it is `word` with `n` descriptors, which the caller then owns. */
 static bool receive_packet(int socket, const char *word, int *ret_fds, size_t n)
 {
     char text[16], space[CMSG_SPACE(2 * sizeof(int))] = {0};
@@ -112,9 +113,10 @@ bool succession_is_done(int asker_fd)
     return receive_packet(asker_fd, ready, NULL, 0);
 }
 
-/* ---- The new one ---- */
+/* ---- The new program ---- */
 
-/* The keeper of a living mount; its daemon says who that is.  Return: a pidfd; negative errno. */
+/* Find the supervisor of a running mount from the pid in `.holdfast/status`.
+ * Return: a pidfd, or a negative errno. */
 static int find_keeper(const char *dir)
 {
     char text[4096], name[32], comm[32] = "";
@@ -136,7 +138,7 @@ static int find_keeper(const char *dir)
     n = fd >= 0 ? read(fd, comm, sizeof comm - 1) : -1;
     if (fd >= 0)
         (void)close(fd);
-    /* In another container the number may be somebody else's. */
+    /* A pid from another PID namespace may refer to an unrelated process. */
     if (pid_fd >= 0 && (n <= 0 || strcmp(comm, "mount.holdfast\n") != 0)) {
         (void)close(pid_fd);
         return -ESRCH;
@@ -144,7 +146,8 @@ static int find_keeper(const char *dir)
     return pid_fd >= 0 ? pid_fd : -ESRCH;
 }
 
-/* Return: a socket to it, with the question on its way; negative errno. */
+/* Send a takeover request to a supervisor.  Return: the socket for its response, or a negative
+ * errno. */
 static int ask_keeper(int pid_fd)
 {
     int fds[2], there = (int)syscall(SYS_pidfd_getfd, pid_fd, SUCCESSION_FD, 0);
@@ -161,7 +164,8 @@ static int ask_keeper(int pid_fd)
     return r < 0 ? r : fds[0];
 }
 
-/* Return: 0; -EAGAIN: it can't just now; another negative errno. */
+/* Obtain and validate the mount's descriptors from a supervisor.
+ * Return: 0; -EAGAIN if the supervisor is busy; another negative errno. */
 static int take_from(int pid_fd, struct handover *ret)
 {
     int fd = ask_keeper(pid_fd), given[2];
@@ -204,7 +208,8 @@ void succession_take(const char *dir, struct handover *ret)
     }
     if (r == 0)
         LOG_INFO("going on with the mount of another program", "dir=%s", log_quote(bytes_str(dir)));
-    else if (r != -ENOTCONN && r != -ECONNABORTED && host_is_holdfast(dir)) /* Else it is dead. */
+    /* A dead mount needs no warning. */
+    else if (r != -ENOTCONN && r != -ECONNABORTED && host_is_holdfast(dir))
         LOG_WARN("the mount that is there can't be taken over", "dir=%s error=\"%s\"",
                  log_quote(bytes_str(dir)), strerror(-r));
 }
@@ -212,5 +217,5 @@ void succession_take(const char *dir, struct handover *ret)
 void succession_ready(struct handover *h)
 {
     if (h->predecessor_fd >= 0)
-        (void)send_packet(h->predecessor_fd, ready, NULL, 0); /* It may have ended. */
+        (void)send_packet(h->predecessor_fd, ready, NULL, 0); /* The old program may have exited. */
 }

@@ -1,54 +1,59 @@
-/* A program goes on with the mount of another one that still runs, as where a new container takes the place of an old one.
+/* Lets a new mount.holdfast process take over the mount of one that is still running, for example
+ * when a new container replaces an old one.
  *
- *     new program                                      keeper (supervisor.h) of the old one
- *       | --- a socket, through SUCCESSION_FD ---------> |
- *       |                                                | kills its daemon
- *       | <-- /dev/fuse, and the records (fs/state/record.h) ----- |
- *       | judges them, starts a daemon                   |
- *       | --- ready -----------------------------------> | lets go of the mount, and waits for its own end
+ *     new program                                    old supervisor (supervisor.h)
+ *       | --- a socket, via MOUNT_TAKEOVER_FD -------> |
+ *       |                                              | kills its daemon
+ *       | <-- /dev/fuse and the saved state ---------- |
+ *       | validates the state, starts a daemon         |
+ *       | --- ready ---------------------------------> | closes the mount, waits to be stopped
  *
- * - SUCCESSION_FD is a number of the old keeper's.  Who may trace that process can copy what is there (pidfd_getfd(2)), and
- *   nobody else.
- * - A new program that ends before it is ready changes nothing: the old one starts a daemon again.  The new one's daemon
- *   has the socket, too: so it shows its end only when nobody is left who writes to the records.
- * - Both must see each other by their process ids, and the mount under the same path. */
+ * - MOUNT_TAKEOVER_FD is a descriptor of the old supervisor.  Only a process that may trace the
+ *   supervisor can copy it (pidfd_getfd(2)).
+ * - If the new program exits before it is ready, the old one restarts its daemon.  The new daemon
+ *   also holds the socket, so EOF arrives only when no process can write to the records any more.
+ * - Both programs must see each other's pids, and the mount at the same path. */
 #ifndef HOLDFAST_FS_SUPERVISOR_MOUNT_TAKEOVER_H
 #define HOLDFAST_FS_SUPERVISOR_MOUNT_TAKEOVER_H
 
 #include "fs/supervisor/live_upgrade.h"
 
-#define SUCCESSION_FD 200 /* Above all that a keeper opens. */
+#define SUCCESSION_FD 200 /* Higher than any descriptor that a supervisor opens. */
 /* A copy of the listening socket.  It is not part of the protocol, which version 0.2.0 shares. */
 #define SUCCESSION_SOCKET_FD 201
 
-/* ---- The old program's side ---- */
+/* ---- The old program ---- */
 
-/* Return: a descriptor that is readable when somebody asks; -1: that is not possible here. */
+/* Accept takeover requests.
+ * Return: a descriptor that becomes readable when a request arrives; -1 on failure. */
 int succession_offer(void);
 
 /* Offer this listening socket instead of the previous one.  @socket_fd: -1: none. */
 void succession_offer_socket(int offer_fd, int socket_fd);
 
-/* In the daemon, which has nothing to do with it. */
+/* Close the takeover descriptors in a forked daemon, which does not use them. */
 void succession_forget(int offer_fd);
 
-/* Return: the socket of who asks, to be closed; -1: it has gone. */
+/* Receive a takeover request.
+ * Return: the requester's socket, which the caller must close; -1 if there is no valid request. */
 int succession_asked(int offer_fd);
 
-/* Return: 0; negative errno. */
+/* Send the mount's descriptors to the new program.  Return: 0, or a negative errno. */
 int succession_give(int asker_fd, int fuse_fd, int records_fd);
 
-/* Return: true: the new program is ready; false: it has ended.  For when `asker_fd` is readable. */
+/* Read the outcome of a takeover once the requester's socket is readable.
+ * Return: true if the new program is ready; false if it has exited. */
 bool succession_is_done(int asker_fd);
 
-/* ---- The new program's ---- */
+/* ---- The new program ---- */
 
-/* Ask for the mount at `dir`.  An old program that is just starting or ending is waited for.
+/* Take over the mount at `dir`, retrying while the old program is starting or stopping.
  *
- * @ret: gets the descriptors; unchanged if there is no living mount, or if it can't be gone on with: the log says why. */
+ * @ret: receives the descriptors.  Unchanged if there is no running mount or the takeover fails; a
+ * failure is logged. */
 void succession_take(const char *dir, struct handover *ret);
 
-/* Its daemon serves. */
+/* Notify the old program that the new daemon is serving. */
 void succession_ready(struct handover *h);
 
 #endif

@@ -27,41 +27,41 @@
 #include <unistd.h>
 
 #define EXIT_FAILED   32  /* mount(8): mount failure. */
-#define REAP_MS       50  /* So long a dead daemon may take to let go of its files. */
-#define RESTLESS      4u  /* Deaths in a row, before one that dies at once is given a rest: */
-#define REST_FIRST_MS 10u /* It doubles. */
+#define REAP_MS       50  /* Time allowed for a killed daemon to close its descriptors. */
+#define RESTLESS      4u  /* Consecutive early deaths before restarts are delayed. */
+#define REST_FIRST_MS 10u /* First restart delay; doubles with each death. */
 #define REST_MAX_MS   500u
-#define FORK_PAUSE_MS 50 /* Where the machine, or a limit, allows no more processes just now. */
+#define FORK_PAUSE_MS 50 /* Delay before retrying a failed fork(). */
 
 struct mount_keeper {
     const struct keeper_config *config;
     int signal_fd;
-    int stat_fd;    /* keeper_link_stat() */
-    int records_fd; /* -1: none. */
-    int fuse_fd;    /* -1: not mounted, or given up. */
-    int link_fd;    /* To the daemon. */
-    int pid_fd;     /* Of the daemon; -1: the kernel has none. */
-    int offer_fd;   /* succession_offer(); -1: none. */
-    int asker_fd;   /* Of who asked for the mount; -1: nobody has. */
+    int stat_fd;    /* From daemon_link_stat(). */
+    int records_fd; /* The saved state; -1: none. */
+    int fuse_fd;    /* -1 before mounting and after the mount is closed. */
+    int link_fd;    /* Socket to the daemon. */
+    int pid_fd;     /* The daemon's pidfd; -1 if unavailable. */
+    int offer_fd;   /* From mount_takeover_offer(); -1: none. */
+    int asker_fd;   /* Socket to the program that requested a takeover, or -1. */
     struct relay_place place;
     struct watchdog watchdog;
     enum watchdog_verdict stall; /* WATCHDOG_OK unless the watchdog killed this daemon. */
     struct holders holders;      /* Empty while a daemon is ready. */
     pid_t pid;
-    int end_signal;         /* That the mount is to end by; 0: none came. */
+    int end_signal;         /* The termination signal received, or 0. */
     bool foreign;           /* Another program wrote the records. */
-    bool told;              /* on_ready() */
-    bool mounted;           /* There is a mount to go on with. */
-    bool ready;             /* The daemon at hand is. */
-    bool over;              /* Nobody is to go on. */
-    bool upgrade;           /* The program that is installed now is to go on. */
-    bool restart;           /* systemd is about to end us, to start us again, */
-    bool left;              /* and did: it has the mount's descriptors. */
-    uint64_t ready_boot_ns; /* When this daemon was ready. */
-    uint64_t until_boot_ns; /* Another one must be ready by then. */
-    unsigned n_deaths;      /* In a row, of daemons that died young. */
-    unsigned n_crashes;     /* In a row, by a fault. */
-    bool killed;            /* The last one was, by SIGKILL. */
+    bool told;              /* config->on_ready() was called. */
+    bool mounted;           /* A mount exists that a new daemon can resume. */
+    bool ready;             /* The current daemon is serving. */
+    bool over;              /* The mount is shutting down: start no more daemons. */
+    bool upgrade;           /* SIGUSR2 requested a live upgrade. */
+    bool restart;           /* SIGUSR1 announced a restart by systemd. */
+    bool left;              /* That restart's SIGTERM arrived; systemd holds the descriptors. */
+    uint64_t ready_boot_ns; /* When the current daemon became ready. */
+    uint64_t until_boot_ns; /* Deadline for the next daemon to become ready. */
+    unsigned n_deaths;      /* Consecutive early deaths of daemons. */
+    unsigned n_crashes;     /* Consecutive daemon crashes. */
+    bool killed;            /* The last daemon died of a SIGKILL that was not due to a hang. */
 };
 
 static uint64_t now(void)
@@ -76,14 +76,14 @@ static void close_fd(int *fd)
     *fd = -1;
 }
 
-/* ---- Another daemon ---- */
+/* ---- Starting a daemon ---- */
 
 static int begin_signals(struct mount_keeper *k)
 {
     sigset_t set;
-    /* Where it was ignored, a daemon's exit status would be lost. */
+    /* If SIGCHLD were ignored, the daemon's exit status would be lost. */
     (void)signal(SIGCHLD, SIG_DFL);
-    (void)sigemptyset(&set); /* These fail only for numbers that are no signal's. */
+    (void)sigemptyset(&set); /* These calls fail only for invalid signal numbers. */
     (void)sigaddset(&set, SIGTERM);
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGHUP);
@@ -96,7 +96,8 @@ static int begin_signals(struct mount_keeper *k)
     return k->signal_fd < 0 ? -errno : 0;
 }
 
-/* Without records the mount ends with its daemon, as if there was no keeper. */
+/* Create the memfd for the saved state.  If that fails, the mount ends when its first daemon does.
+ */
 static void begin_records(struct mount_keeper *k)
 {
     struct records *r;
@@ -110,7 +111,8 @@ static void begin_records(struct mount_keeper *k)
                  -error);
 }
 
-/* Listen, unless the socket is in place.  Without a socket, the mount itself still works. */
+/* Create the socket for local clients unless it already exists.  The mount also works without it.
+ */
 static void ensure_socket(struct mount_keeper *k)
 {
     char *message = NULL;
@@ -129,7 +131,7 @@ static void close_socket(struct mount_keeper *k)
     succession_offer_socket(k->offer_fd, -1);
 }
 
-/* In the child. */
+/* Run the daemon in the forked child.  Return: its exit status. */
 static int run_daemon(struct mount_keeper *k, int link_fd, pid_t keeper)
 {
     struct keeper_link link;
@@ -140,7 +142,7 @@ static int run_daemon(struct mount_keeper *k, int link_fd, pid_t keeper)
                             .killed = k->killed,
                             .n_crashes = k->n_crashes,
                             .foreign = k->foreign};
-    (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* Fails only for numbers that are no signal's. */
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* Fails only for an invalid signal number. */
     if (getppid() != keeper)
         return EXIT_FAILED;
     close_fd(&k->signal_fd);
@@ -156,13 +158,15 @@ static int run_daemon(struct mount_keeper *k, int link_fd, pid_t keeper)
     }
     keeper_link_open(&link, link_fd, k->stat_fd);
     int status =
-        k->config->run(k->config->arg, &i); /* The link is closed by our end, not before. */
+        k->config->run(k->config->arg, &i); /* The link stays open until the process exits. */
     records_close(i.records);
     relay_place_unlock(&k->place);
     return status;
 }
 
-/* Return: 0 in the child, with its exit status; 1 in the keeper; negative errno. */
+/* Fork a daemon.
+ * Return: 1 in the supervisor; 0 in the child after the daemon has finished, with *ret_status set;
+ * or a negative errno. */
 static int start(struct mount_keeper *k, int *ret_status)
 {
     int fds[2];
@@ -194,7 +198,7 @@ static int start(struct mount_keeper *k, int *ret_status)
     return 1;
 }
 
-/* ---- While it lives ---- */
+/* ---- Monitoring the daemon ---- */
 
 static void on_ready(struct mount_keeper *k, const struct keeper_message *m)
 {
@@ -211,7 +215,8 @@ static void on_ready(struct mount_keeper *k, const struct keeper_message *m)
     k->mounted |= k->ready;
 }
 
-/* Whoever waits for the mount gets an error when nobody has /dev/fuse any more; threads of dead daemons, too. */
+/* End the mount.  When the last /dev/fuse descriptor is closed, the kernel fails all pending
+ * requests, including those of dead daemons' threads. */
 static void let_go(struct mount_keeper *k)
 {
     holders_signal_end(&k->holders);
@@ -222,7 +227,7 @@ static void let_go(struct mount_keeper *k)
     holders_finish(&k->holders);
 }
 
-/* Return: false: the daemon has died. */
+/* Handle the daemon's pending messages.  Return: false if the daemon has died. */
 static bool receive(struct mount_keeper *k)
 {
     struct keeper_message m;
@@ -244,7 +249,8 @@ static bool receive(struct mount_keeper *k)
     return r != 0;
 }
 
-/* Earlier daemons whose thread got out of the mount since; and as a container's first process we have everybody's. */
+/* Reap all exited children except the current daemon: earlier daemons whose last thread was blocked
+ * in the mount, and orphans if the supervisor is PID 1 of a container. */
 static void reap_others(const struct mount_keeper *k)
 {
     siginfo_t child = {0};
@@ -255,7 +261,8 @@ static void reap_others(const struct mount_keeper *k)
     }
 }
 
-/* The daemon has not been waited for, so its pid is its own. */
+/* Handle a signal to the supervisor.  The daemon has not been reaped, so its pid cannot be reused.
+ */
 static void on_signal(struct mount_keeper *k, int number)
 {
     if (number == SIGCHLD) {
@@ -283,20 +290,22 @@ static void take_signals(struct mount_keeper *k)
         on_signal(k, (int)info.ssi_signo);
 }
 
-/* For another daemon to be ready. */
+/* Return the time that remains for the next daemon to become ready. */
 static uint64_t time_left_ms(const struct mount_keeper *k)
 {
     uint64_t t = now();
     return t < k->until_boot_ns ? (k->until_boot_ns - t) / NS_PER_MS + 1 : 0;
 }
 
-/* What is about to end does so with the program at hand: another one would not know of it. */
+/* Return whether to start a live upgrade.  A mount that is shutting down or restarting is not
+ * upgraded, because the new program would not know of that. */
 static bool is_to_upgrade(const struct mount_keeper *k)
 {
     return k->upgrade && !k->over && !k->restart && k->end_signal == 0;
 }
 
-/* What is about to begin, end or change is let finish: who asked will do so again. */
+/* Handle a takeover request.  It is refused during startup, shutdown, restart and upgrade, and the
+ * requester retries. */
 static void on_asked(struct mount_keeper *k)
 {
     int fd = succession_asked(k->offer_fd);
@@ -369,7 +378,7 @@ static int poll_timeout_ms(const struct mount_keeper *k, bool limited)
     return ms < INT_MAX ? (int)ms : -1;
 }
 
-/* Return: false: no other daemon was ready in time. */
+/* Monitor the daemon until it dies.  Return: false if it did not become ready in time. */
 static bool watch(struct mount_keeper *k)
 {
     struct pollfd fds[] = {{.fd = k->link_fd, .events = POLLIN},
@@ -393,11 +402,12 @@ static bool watch(struct mount_keeper *k)
     }
 }
 
-/* ---- Its death ---- */
+/* ---- After the daemon's death ---- */
 
-/* Its files are closed when it can be waited for; but perhaps a thread of it sits in the mount.
+/* Kill and reap the daemon.  Unless `patient` is set, wait at most REAP_MS, because one of its
+ * threads may be blocked in the mount.
  *
- * Return: false: that is so. */
+ * Return: true if the daemon was reaped. */
 static bool reap(struct mount_keeper *k, bool patient, int *ret_status)
 {
     struct pollfd p = {.fd = k->pid_fd, .events = POLLIN};
@@ -412,9 +422,10 @@ static bool reap(struct mount_keeper *k, bool patient, int *ret_status)
     return pid == k->pid;
 }
 
-/* While a thread of it sits in the mount, there is nothing to wait for yet; but /proc tells how the others were ended.
+/* Read the wait status of a dead daemon from /proc.  waitpid(2) cannot report it while one of the
+ * daemon's threads is blocked in the mount.
  *
- * Return: as waitpid(2) has it; 0: unknown. */
+ * Return: the wait status, or 0 if it is unknown. */
 static int read_status(pid_t pid)
 {
     char path[32], text[1024];
@@ -425,11 +436,11 @@ static int read_status(pid_t pid)
     if (n <= 0)
         return 0;
     text[n] = '\0';
-    const char *last = strrchr(text, ' '); /* exit_code, of proc(5). */
+    const char *last = strrchr(text, ' '); /* The last field is exit_code; see proc(5). */
     return last != NULL ? (int)strtol(last, NULL, 10) : 0;
 }
 
-/* Is another one to be started at all? */
+/* Count a daemon's death, and return whether the supervisor must stop restarting. */
 static bool is_hopeless(struct mount_keeper *k)
 {
     uint64_t t = now();
@@ -440,7 +451,7 @@ static bool is_hopeless(struct mount_keeper *k)
     return k->n_deaths > KEEPER_DEATHS_MAX || t >= k->until_boot_ns;
 }
 
-/* One that dies at once must not keep a processor busy. */
+/* Back off exponentially, so that a crash loop does not occupy a CPU. */
 static void rest(const struct mount_keeper *k)
 {
     uint64_t ms = REST_FIRST_MS;
@@ -451,7 +462,7 @@ static void rest(const struct mount_keeper *k)
     (void)poll(NULL, 0, (int)ms);
 }
 
-/* End as the daemon did. */
+/* End the mount, and exit with the daemon's exit status or signal. */
 static int end(struct mount_keeper *k, bool reaped, int status)
 {
     struct rlimit none = {0};
@@ -461,7 +472,7 @@ static int end(struct mount_keeper *k, bool reaped, int status)
         (void)reap(k, true, &status);
     if (WIFEXITED(status))
         return WEXITSTATUS(status);
-    (void)setrlimit(RLIMIT_CORE, &none); /* It has left its own. */
+    (void)setrlimit(RLIMIT_CORE, &none); /* The daemon has already dumped its own core. */
     (void)signal(WTERMSIG(status), SIG_DFL);
     (void)sigfillset(&all);
     (void)sigprocmask(SIG_UNBLOCK, &all, NULL);
@@ -485,25 +496,26 @@ static void log_death(const struct mount_keeper *k, int status)
              (int)k->pid, name != NULL ? name : "unknown", k->n_deaths);
 }
 
-/* One that ends by itself before it is ready may lack what comes back, as certificates do. */
+/* Return whether the daemon's exit ends the mount.  A daemon that exits before it is ready is
+ * restarted, because the cause, such as a missing certificate, may be temporary. */
 static bool is_end(const struct mount_keeper *k, bool reaped, int status)
 {
     return k->over || !k->mounted || k->records_fd < 0 || k->fuse_fd < 0 ||
            (k->ready && reaped && WIFEXITED(status));
 }
 
-/* Return: only if the old program goes on. */
+/* Execute the installed program.  Returns only if the upgrade fails. */
 static void upgrade(struct mount_keeper *k)
 {
     k->upgrade = false;
-    /* Most of the time is for who goes on then. */
+    /* Leave most of the remaining time for starting the next daemon. */
     if (!handover_check(k->config->call, k->records_fd, time_left_ms(k) / 3))
         return;
     int error = handover_execute(k->config->call, k->fuse_fd, k->records_fd, k->place.listen_fd);
     LOG_ERROR("the program that is installed can't be executed", "error=%d", -error);
 }
 
-/* As start(), as long as there is a mount that may wait. */
+/* Like start(), but retry until the deadline if a mount exists. */
 static int start_in_time(struct mount_keeper *k, int *ret_status)
 {
     int r = start(k, ret_status);
@@ -517,9 +529,10 @@ static int start_in_time(struct mount_keeper *k, int *ret_status)
     return r;
 }
 
-/* ---- Another program goes on ---- */
+/* ---- Takeover by another program ---- */
 
-/* Return: false: it has ended before it could, and we are to go on. */
+/* Pass the mount to the requesting program and wait for the outcome.
+ * Return: false if that program exited first, in which case this supervisor keeps the mount. */
 static bool pass_on(struct mount_keeper *k)
 {
     struct pollfd p = {.fd = k->asker_fd, .events = POLLIN};
@@ -535,7 +548,8 @@ static bool pass_on(struct mount_keeper *k)
     return false;
 }
 
-/* Until somebody ends us, or the other program has ended: then who started us may do so again. */
+/* After a takeover, idle until SIGTERM or SIGINT arrives or the new program exits.  Exiting earlier
+ * would make a container runtime restart this program. */
 static int stay(struct mount_keeper *k)
 {
     struct pollfd fds[] = {{.fd = k->asker_fd, .events = POLLIN},
@@ -593,7 +607,7 @@ static int keep(struct mount_keeper *k)
     return EXIT_FAILED;
 }
 
-/* Go on with a mount of the program before. */
+/* Prepare to resume a mount inherited from the previous program. */
 static int begin_mounted(struct mount_keeper *k)
 {
     k->mounted = k->foreign = k->killed = true;

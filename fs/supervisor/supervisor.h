@@ -1,26 +1,26 @@
-/* The process that outlives a mount's daemons.
+/* The supervisor: the parent process that restarts a mount's daemon when it dies.
  *
- * It is the one that was started, or the one that went into the background: its pid, its signals and its exit status are
- * the mount's.  It has no threads and never touches the mount,
- * holds /dev/fuse, the mount's records (fs/state/record.h) and its listening socket (fs/proxy/socket_dir.h), and
- * starts another daemon when one has died:
+ * The supervisor's pid, signals and exit status are those of the mount.  It has no threads and
+ * never accesses the mounted file system.  It holds /dev/fuse, the saved state (fs/state/record.h)
+ * and the listening socket (fs/proxy/socket_dir.h) across daemon restarts:
  *
- *     mount.holdfast (keeper) -- fork() --> daemon: mounts, sends /dev/fuse, serves ... is killed
- *                             -- fork() --> daemon: opens the records, goes on with /dev/fuse
+ *     supervisor -- fork() --> daemon: mounts, sends /dev/fuse, serves, dies
+ *                -- fork() --> daemon: restores the state, resumes with /dev/fuse
  *
- * - SIGUSR2 asks it to go on with the program that is installed now.  If that one says that it can, the keeper kills the
- *   daemon and executes it.
- * - SIGUSR1 says that the next SIGTERM is that of a restart by systemd, which has the descriptors meanwhile: then the mount
- *   stays, for the program that it starts.
- * - The death shows at the end of a socket and not by waitpid(2): a thread of the dead may sit in the mount until
- *   another daemon answers it (fs/watch/inotify_thread.h).
- * - Another program may ask for the mount (mount_takeover.h).  Then this one stays, without it, until it is told to end: where it
- *   is a container's, that would be started again.
+ * - SIGUSR2 requests a live upgrade.  The supervisor kills the daemon and executes the installed
+ *   program if that program accepts the saved state (live_upgrade.h).
+ * - SIGUSR1 announces that the next SIGTERM is a restart by systemd.  systemd stores the
+ *   descriptors, so the mount survives until the new program starts.
+ * - A daemon's death is detected by EOF on a socket, not by waitpid(2), because one of its threads
+ *   may be blocked in the mount until the next daemon replies (fs/watch/inotify_thread.h).
+ * - Another program may take over the mount (mount_takeover.h).  The supervisor then idles until it
+ *   is stopped, because a container runtime would restart it if it exited.
  * - A daemon that stops making progress is killed and replaced (watchdog.h).
  * - While no daemon is ready, the supervisor sends the `lost=` signal itself (lost_signal.h).
- * - When the keeper ends, the daemon is killed.  Then nobody has /dev/fuse any more, and the kernel ends the mount.
- * - It gives up when no other daemon is ready by the deadline of the mount's session, or when KEEPER_DEATHS_MAX in a row
- *   died young: then the mount ends, before the cluster can grant its locks to others. */
+ * - If the supervisor dies, the daemon is killed.  That closes /dev/fuse and ends the mount.
+ * - The supervisor gives up if no daemon is ready by the session's deadline, or after
+ *   SUPERVISOR_DEATHS_MAX consecutive early deaths.  The mount then ends before the cluster can
+ *   grant its locks to other clients. */
 #ifndef HOLDFAST_FS_SUPERVISOR_SUPERVISOR_H
 #define HOLDFAST_FS_SUPERVISOR_SUPERVISOR_H
 
@@ -31,42 +31,42 @@
 #include <stdbool.h>
 
 #define KEEPER_DEATHS_MAX  20u
-#define KEEPER_YOUNG_MS    100u   /* So long a daemon must serve to count as one that works. */
-#define KEEPER_SOUND_MS    10000u /* And so long, to end a row of faults. */
-#define KEEPER_PATIENCE_MS 10000u /* Without a session to lose, and after a stall. */
+#define KEEPER_YOUNG_MS    100u   /* A daemon that serves for less than this died early. */
+#define KEEPER_SOUND_MS    10000u /* Serving for this long resets the crash count. */
+#define KEEPER_PATIENCE_MS 10000u /* Restart time limit without a live session, or after a stall. */
 
 struct keeper_link;
 
-/* What a daemon begins with. */
+/* The state that the supervisor passes to a new daemon. */
 struct inheritance {
     struct keeper_link *link;
     struct records *records; /* NULL: the mount ends with this daemon. */
-    int fuse_fd;             /* -1: there is no mount yet. */
+    int fuse_fd;             /* /dev/fuse; -1 if the daemon must mount first. */
     int socket_fd;           /* The mount's listening socket; -1: none. */
     const char *socket_path;
     bool foreign;       /* Another program wrote the records, perhaps of another version. */
-    bool killed;        /* The daemon before this one was, by SIGKILL. */
-    unsigned n_crashes; /* Of daemons before this one, in a row: ends that look like a fault. */
+    bool killed;        /* The previous daemon died of SIGKILL. */
+    unsigned n_crashes; /* Consecutive crashes of previous daemons. */
 };
 
 struct keeper_config {
-    /* The daemon, in a process of its own.  Return: its exit status. */
+    /* Runs the daemon in a child process.  Return: its exit status. */
     int (*run)(void *arg, const struct inheritance *inherited);
-    /* In the keeper: the mount is usable, or there will be none; comes at most once. */
+    /* Called at most once, in the supervisor, when the mount is usable or mounting has failed. */
     void (*on_ready)(void *arg, bool mounted, const char *sentence);
     void *arg;
     const struct handover_call *call; /* How this program was called. */
-    int fuse_fd;                      /* Of a mount that is there already; taken over; -1: none. */
-    int records_fd;                   /* Its records, likewise. */
-    int socket_fd;                    /* Its listening socket, likewise. */
-    const char *dir;                  /* The absolute mount point. */
+    int fuse_fd;     /* /dev/fuse of an inherited mount, or -1.  Ownership is transferred. */
+    int records_fd;  /* Saved state of the inherited mount, or -1. */
+    int socket_fd;   /* Listening socket of the inherited mount, or -1. */
+    const char *dir; /* The absolute mount point. */
     const struct options *options;
 };
 
-/* Keep a mount until it ends; SIGTERM, SIGINT and SIGHUP are the daemon's.
+/* Supervise a mount until it ends.  SIGTERM, SIGINT and SIGHUP are forwarded to the daemon.
  *
- * Return: the exit status, in the keeper and in each daemon.  Where a daemon was killed and nobody goes on, the keeper
- * ends by the same signal. */
+ * Return: the exit status, both in the supervisor and in each forked daemon.  If a signal kills the
+ * last daemon, the supervisor dies of the same signal. */
 int keeper_run(const struct keeper_config *config);
 
 #endif

@@ -1,11 +1,11 @@
 /* The supervisor's check that its daemon makes progress.
  *
- * Each heartbeat (fs/daemon/heartbeat.h) carries the earliest deadline that depends on the daemon, and a
- * timeout of half the time until then.  The watchdog divides the timeout into WATCHDOG_CHECKS
+ * Each heartbeat (fs/daemon/heartbeat.h) carries the earliest deadline that depends on the daemon,
+ * and a timeout of half the time until then.  The watchdog divides the timeout into WATCHDOG_CHECKS
  * intervals and counts intervals, not elapsed time.  A suspend, or a freeze that includes the
  * supervisor, therefore costs the daemon at most one interval.
  *
- * After WATCHDOG_CHECKS intervals without a heartbeat, the state of the daemon's main thread decides:
+ * After WATCHDOG_CHECKS intervals without a heartbeat, the daemon's main thread's state decides:
  *
  * | state                           | verdict                                                    |
  * |---------------------------------|------------------------------------------------------------|
@@ -27,7 +27,7 @@
 #define WATCHDOG_CHECKS         4u
 #define WATCHDOG_TIMEOUT_MIN_MS 100u
 #define WATCHDOG_TIMEOUT_MAX_MS 5000u
-#define WATCHDOG_CPU_MIN_MS     500u /* CPU time that one turn of the event loop may always take. */
+#define WATCHDOG_CPU_MIN_MS     500u /* CPU time always allowed for one loop iteration. */
 
 enum watchdog_verdict { WATCHDOG_OK, WATCHDOG_STOPPED, WATCHDOG_STUCK, WATCHDOG_STARVED };
 
@@ -39,11 +39,11 @@ struct watchdog {
     uint64_t deadline_boot_ns; /* From the last heartbeat. */
     uint64_t check_boot_ns;    /* When the next check is due. */
     unsigned n_missed;         /* Checks since the last heartbeat. */
-    uint64_t missed_cpu_ms;    /* The daemon's CPU time at the first of them. */
-    uint64_t restore_cpu_ms;   /* Its CPU time at its first heartbeat. */
+    uint64_t missed_cpu_ms;    /* The daemon's CPU time at the first missed heartbeat. */
+    uint64_t restore_cpu_ms;   /* The daemon's CPU time at its first heartbeat. */
 };
 
-/* The timeout that suits a deadline. */
+/* Return the heartbeat timeout for a deadline: half the remaining time, within the limits above. */
 uint64_t watchdog_timeout_ms(uint64_t deadline_boot_ns, uint64_t now_boot_ns);
 
 /* Watch a new daemon, a child of the caller.
@@ -61,10 +61,11 @@ void watchdog_heartbeat(struct watchdog *w,
                         uint64_t deadline_boot_ns,
                         uint64_t now_boot_ns);
 
-/* Return: when watchdog_check() is due; UINT64_MAX: never. */
+/* Return when watchdog_check() must next be called, or UINT64_MAX for never. */
 uint64_t watchdog_due_boot_ns(const struct watchdog *w);
 
-/* Call after all pending heartbeats have been received.  An early call has no effect. */
+/* Check the daemon's progress, after all pending heartbeats have been received.  An early call has
+ * no effect. */
 enum watchdog_verdict watchdog_check(struct watchdog *w, uint64_t now_boot_ns);
 
 const char *watchdog_verdict_name(enum watchdog_verdict verdict);

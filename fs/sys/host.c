@@ -19,11 +19,12 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#define LINKS_MAX 40 /* As the kernel has it. */
+#define LINKS_MAX 40 /* The kernel's limit on nested symlinks. */
 
 extern char **environ;
 
-/* The path with all resolved but its last name.  Return: malloc()ed; NULL with errno. */
+/* Resolve all components of a path except the last.
+ * Return: a malloc()ed path, or NULL with errno set. */
 static char *resolve_parent(const char *path)
 {
     char *copy = xstrdup(path);
@@ -53,7 +54,7 @@ char *host_mount_point(const char *dir)
     char target[PATH_MAX];
     char *path = resolve_parent(dir);
     for (int i = 0; path != NULL && i < LINKS_MAX; i++) {
-        ssize_t n = readlink(path, target, sizeof target - 1); /* Does not ask a mount. */
+        ssize_t n = readlink(path, target, sizeof target - 1); /* Sends no FUSE request. */
         if (n < 0)
             return path;
         target[n] = '\0';
@@ -81,7 +82,7 @@ bool host_is_holdfast(const char *dir)
     while (getmntent_r(mounts, &entry, text, sizeof text) != NULL)
         if (strcmp(entry.mnt_dir, dir) == 0)
             found = strcmp(entry.mnt_type, "fuse.holdfast") == 0;
-    (void)endmntent(mounts); /* Always 1. */
+    (void)endmntent(mounts); /* Always returns 1. */
     return found;
 }
 
@@ -103,7 +104,8 @@ int host_unmount(const char *dir)
 int host_clear_dead_mount(const char *dir)
 {
     for (int i = 0; i < 16 && host_is_holdfast(dir); i++) {
-        /* A living daemon answers this by itself; stat(2) could be answered by the kernel. */
+        /* getxattr(2) always reaches the daemon, which replies without querying the cluster.  The
+         * kernel could serve stat(2) from its cache. */
         if (getxattr(dir, "user.holdfast.mount", NULL, 0) >= 0 ||
             (errno != ENOTCONN && errno != ECONNABORTED))
             return -EBUSY;
@@ -174,6 +176,6 @@ void host_raise_limits(void)
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < limit.rlim_max) {
         limit.rlim_cur = limit.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &limit); /* What we have is enough for most. */
+        (void)setrlimit(RLIMIT_NOFILE, &limit); /* The soft limit is usually enough. */
     }
 }

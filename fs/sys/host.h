@@ -1,40 +1,43 @@
-/* What this machine must be asked around a mount: directories, limits, a mount left behind. */
+/* Host operations needed for mounting: resolving and creating directories, removing dead mounts,
+ * and checking system limits. */
 #ifndef HOLDFAST_FS_SYS_HOST_H
 #define HOLDFAST_FS_SYS_HOST_H
 
 #include <stdbool.h>
 
-/* The absolute path of the mount point as the kernel has it in its list of mounts, without touching what is
- * mounted on it (a dead mount answers nothing): its parent is resolved, its name appended.  If that is a
- * symbolic link, the same goes for its target.
+/* Return the absolute path of a mount point as it appears in the kernel's mount table.  The file
+ * system mounted there is not accessed, because it may be dead: only the parent directory is
+ * resolved.  If the last component is a symlink, its target is resolved in the same way.
  *
- * Return: malloc()ed; NULL with errno. */
+ * Return: a malloc()ed path, or NULL with errno set. */
 char *host_mount_point(const char *dir);
 
-/* Is the topmost mount at `dir` one of Holdfast? */
+/* Return whether the topmost mount at `dir` is a Holdfast mount. */
 bool host_is_holdfast(const char *dir);
 
-/* Unmount lazily what is topmost at `dir`.  Return: 0; negative errno. */
+/* Lazily unmount the topmost mount at `dir`.  Return: 0, or a negative errno. */
 int host_unmount(const char *dir);
 
-/* Take away a Holdfast mount whose daemon has died.
+/* Unmount any Holdfast mounts at `dir` whose daemon has died.
  *
- * Return: 0 the place is free; -EBUSY a living Holdfast mount is there; -EIO it can't be unmounted.
- */
+ * Return: 0 if `dir` is free; -EBUSY if a running Holdfast mount is there; -EIO if unmounting
+ * fails. */
 int host_clear_dead_mount(const char *dir);
 
-/* Make a directory with its parents (mode 0700 for the last).  Return: 0; negative errno. */
+/* Create a directory (mode 0700) and its missing parents.  Return: 0, or a negative errno. */
 int host_make_directory(const char *path);
 
-/* Warn in the log when the kernel would abort the mount over a request that waits. */
+/* Log a warning if a FUSE request timeout is configured: the kernel would abort the whole mount
+ * when a process waits for a lock for that long. */
 void host_check_request_timeout(void);
 
-/* Warn in the log when there may be callers of whom nothing can be known: we are in a container.
+/* Log a warning if the daemon runs in a container's PID namespace, where it cannot identify callers
+ * from outside.
  *
- * @unseen_by_uid: the option `unseen`. */
+ * @unseen_by_uid: the value of the mount option `unseen`. */
 void host_check_pid_name_space(bool unseen_by_uid);
 
-/* As many descriptors as we may have. */
+/* Raise the soft limit on open descriptors to the hard limit. */
 void host_raise_limits(void);
 
 #endif

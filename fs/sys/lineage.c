@@ -1,4 +1,5 @@
-/* Who descends from whom, as process.h has it: the part that looks nothing up. */
+/* Decides which ancestor of a process may act on its locks or inherit them.  Declared in process.h;
+ * this file makes no system calls itself. */
 #include "fs/sys/process.h"
 
 bool lineage_contains(const struct lineage *l, struct process_id id)
@@ -15,7 +16,7 @@ bool heirs_authorise(struct process_table *t,
                      const struct lineage *caller)
 {
     for (unsigned i = 0; i < n_heirs; i++) {
-        /* An ancestor of the caller lives: the caller would have another one else. */
+        /* An ancestor of the caller is alive, or the caller would have been reparented. */
         if (lineage_contains(caller, heirs[i]))
             return true;
         if (process_alive(t, heirs[i]))

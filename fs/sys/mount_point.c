@@ -16,7 +16,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-/* Is it root's, and are all directories above it closed to others? */
+/* Return whether root owns `dir` and no directory above it is world-writable. */
 static bool is_lasting(const char *dir)
 {
     struct stat st;
@@ -41,7 +41,7 @@ static unsigned count_entries(int fd)
             (void)close(copy);
         return 0;
     }
-    rewinddir(d); /* The copy shares its place. */
+    rewinddir(d); /* The duplicate shares the file offset of `fd`. */
     for (const struct dirent *e; (e = readdir(d)) != NULL;) {
         bool is_usual = false;
         for (size_t i = 0; i < sizeof usual / sizeof usual[0]; i++)
@@ -52,10 +52,10 @@ static unsigned count_entries(int fd)
     return n;
 }
 
-/* Return: 0; negative errno. */
+/* Set the immutable flag, as `chattr +i` does.  Return: 0, or a negative errno. */
 static int make_immutable(int fd, const char *dir)
 {
-    int flags = 0; /* The kernel takes it for an int, whatever the request's name says. */
+    int flags = 0; /* The kernel uses an int, although the ioctl is declared with a long. */
     int r = ioctl(fd, FS_IOC_GETFLAGS, &flags);
     if (r == 0 && (flags & FS_IMMUTABLE_FL) != 0)
         return 0;
@@ -74,8 +74,9 @@ static int make_immutable(int fd, const char *dir)
     return error;
 }
 
-/* Return: -1: it can't be opened, or may not.  What systemd mounts on demand would wait for the mount that we are to
- * make; and nobody writes below it. */
+/* Open the directory underneath the mount.  An autofs mount point is skipped: opening it would wait
+ * for the mount that this process is about to create, and no process can write underneath it.
+ * Return: a descriptor, or -1. */
 static int open_bare(const char *dir)
 {
     struct statfs fs;
@@ -92,11 +93,11 @@ int mount_point_prepare(const char *dir, enum guard_mode guard, unsigned *ret_hi
     int fd = open_bare(dir), r = 0;
     *ret_hidden = 0;
     if (fd < 0)
-        return 0; /* What is wrong with it the mount will tell. */
+        return 0; /* Mounting reports the error. */
     *ret_hidden = count_entries(fd);
     if (*ret_hidden == 0 && (guard >= GUARD_ALWAYS || (guard == GUARD_LASTING && is_lasting(dir))))
         r = make_immutable(fd, dir);
-    if (guard == GUARD_REQUIRED && count_entries(fd) > 0) /* Somebody was faster. */
+    if (guard == GUARD_REQUIRED && count_entries(fd) > 0) /* A file was created in the meantime. */
         r = -ENOTEMPTY;
     (void)close(fd);
     return guard == GUARD_REQUIRED ? r : 0;
@@ -111,7 +112,8 @@ int mount_point_remount(const char *dir, struct bytes options)
         {"ro", MS_RDONLY},        {"noexec", MS_NOEXEC},   {"noatime", MS_NOATIME},
         {"sync", MS_SYNCHRONOUS}, {"dirsync", MS_DIRSYNC},
     };
-    unsigned long all = MS_REMOUNT | MS_NOSUID | MS_NODEV; /* These two libfuse always sets. */
+    /* libfuse always sets nosuid and nodev. */
+    unsigned long all = MS_REMOUNT | MS_NOSUID | MS_NODEV;
     if (!host_is_holdfast(dir))
         return -ENOENT;
     for (size_t at = 0; at < options.size;) {

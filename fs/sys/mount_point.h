@@ -1,25 +1,28 @@
-/* The directory below a mount.
+/* Protects the directory underneath a mount, and changes the flags of an existing mount.
  *
- * While nothing is mounted on it, a program that locks a file there gets a plain local lock, which excludes
- * nobody on other hosts.  So nobody may make files in it: it is made immutable (chattr +i), for good, where we may
- * do that and the file system can.  Mounts on top of it are not concerned. */
+ * While nothing is mounted, a program that locks a file in that directory gets a local lock, which
+ * does not exclude other hosts.  To prevent files from being created there, the directory is made
+ * permanently immutable (chattr +i) if privileges and the file system allow it.  The flag does not
+ * affect a file system mounted on the directory. */
 #ifndef HOLDFAST_FS_SYS_MOUNT_POINT_H
 #define HOLDFAST_FS_SYS_MOUNT_POINT_H
 
 #include "fs/config/options.h"
 
-/* Before the mount.  GUARD_LASTING leaves alone what is not root's, and what is below a directory in which everybody
- * can write, such as /tmp: scripts remove such mount points themselves.
+/* Make `dir` immutable before mounting, as `guard` specifies.  GUARD_LASTING skips a directory that
+ * root does not own or that is below a world-writable directory such as /tmp, because scripts
+ * remove such mount points.
  *
- * @ret_hidden: how many entries the mount will hide, besides lost+found; they keep the directory from being made
- *              immutable.
- * Return: 0; with GUARD_REQUIRED also a negative errno: it is not immutable.  -ENOTEMPTY: for its entries. */
+ * @ret_hidden: the number of entries that the mount will hide, excluding lost+found.  A directory
+ * with entries is not made immutable.
+ * Return: 0.  With GUARD_REQUIRED, a negative errno on failure: -ENOTEMPTY if `dir` has entries. */
 int mount_point_prepare(const char *dir, enum guard_mode guard, unsigned *ret_hidden);
 
-/* Change the kernel's part of a mount that is there.
+/* Change the kernel's flags of an existing mount.
  *
- * @options: ro, noexec, noatime, sync, dirsync, with commas between; what is not among them is switched off.
- * Return: 0; -ENOENT no Holdfast mount is there; another negative errno. */
+ * @options: comma-separated list of ro, noexec, noatime, sync and dirsync.  Omitted flags are
+ * cleared.
+ * Return: 0; -ENOENT if `dir` is not a Holdfast mount; another negative errno. */
 int mount_point_remount(const char *dir, struct bytes options);
 
 #endif

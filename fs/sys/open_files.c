@@ -6,10 +6,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#define LOOKS_MAX 1024u /* Descriptors that are looked at. */
+#define LOOKS_MAX 1024u /* Maximum number of descriptors to inspect. */
 
-/* What the kernel appends to a link when nothing has that name any more, or it has forgotten what has: as when somebody
- * else has locked a free file, and unlocked it. */
+/* Suffix of a /proc/PID/fd link whose file was unlinked or whose dentry was invalidated, for
+ * example after another process locked and unlocked the name. */
 #define DELETED " (deleted)"
 
 static bool ends_with(const char *text, size_t size, const char *name)
@@ -39,6 +39,6 @@ bool open_files_has(uint32_t tid, const char *path)
         ssize_t size = readlinkat(dirfd(d), e->d_name, target, sizeof target);
         found = size > 0 && is_link_to(target, (size_t)size, last);
     }
-    (void)closedir(d); /* Only read from. */
+    (void)closedir(d);
     return found;
 }

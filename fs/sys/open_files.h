@@ -1,13 +1,14 @@
-/* Which files a process has open, by /proc. */
+/* Uses /proc to check whether a process has a file open. */
 #ifndef HOLDFAST_FS_SYS_OPEN_FILES_H
 #define HOLDFAST_FS_SYS_OPEN_FILES_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Has the process of this thread a descriptor of a file with the last name of `path`?  What is above it
- * may have other names, where a directory of the mount is bound elsewhere.  Only names are read, so the
- * mount is asked nothing.  Return: false also where it can't be told. */
+/* Return whether the process of thread `tid` has a file open whose name is the last component of
+ * `path`.  The directories are not compared, because a bind mount can give them other names.  Only
+ * symlinks in /proc are read, so the mount receives no request.  Returns false if /proc is
+ * unreadable. */
 bool open_files_has(uint32_t tid, const char *path);
 
 #endif

@@ -23,14 +23,14 @@
 #define TABLE_MAX     256u
 #define TABLE_DIVISOR 8u
 
-/* PIDFD_GET_INFO as the kernel's include/uapi/linux/pidfd.h has it since Linux 6.15; the headers of
- * Debian are older. */
+/* Argument of PIDFD_GET_INFO, copied from include/uapi/linux/pidfd.h of Linux 6.15 because Debian's
+ * headers are older. */
 struct pidfd_answer {
-    uint64_t mask; /* What is wanted, and what is there. */
+    uint64_t mask; /* In: the requested fields.  Out: the valid fields. */
     uint64_t cgroup;
     uint32_t pid, tgid, ppid;
     uint32_t ruid, rgid, euid, egid, suid, sgid, fsuid, fsgid;
-    int32_t exit_code; /* As of waitpid(). */
+    int32_t exit_code; /* Wait status, as from waitpid(). */
 };
 _Static_assert(sizeof(struct pidfd_answer) == 64, "the kernel's first version has 64 bytes");
 
@@ -39,14 +39,14 @@ _Static_assert(sizeof(struct pidfd_answer) == 64, "the kernel's first version ha
 
 struct process_entry {
     struct process_id id;     /* Key is id.pid. */
-    struct process_id parent; /* start 0: not looked at yet.  It changes only when that dies. */
-    uint32_t session;         /* Its session's id. */
-    bool reaper;              /* It adopts orphans, and is known for that by its name. */
-    bool init;                /* First process of a pid name space: a container's. */
+    struct process_id parent; /* `start` is 0 until read.  Changes only when the parent exits. */
+    uint32_t session;         /* Session ID. */
+    bool reaper;              /* Its name is that of a known subreaper. */
+    bool init;                /* PID 1 of a PID namespace, such as a container's. */
     int pidfd;                /* Readable after the exit.  Negative: the errno of pidfd_open(2). */
     bool is_finished;         /* The process has exited, and the pidfd is closed. */
     enum process_end end;     /* Valid if `is_finished`. */
-    unsigned n_refs;          /* The table's is one. */
+    unsigned n_refs;          /* Includes the table's reference. */
     UT_hash_handle hh;
 };
 
@@ -81,7 +81,7 @@ unsigned process_descriptor_limit(void)
     return (unsigned)limit.rlim_cur;
 }
 
-#define NAME_SPACE_MACHINE 0xeffffffcu /* Inode of the machine's own pid name space. */
+#define NAME_SPACE_MACHINE 0xeffffffcu /* Inode number of the initial PID namespace. */
 
 uint64_t process_name_space(void)
 {
@@ -136,7 +136,7 @@ void process_table_free(struct process_table *t)
     free(t);
 }
 
-/* Make room; only where no entry is in use. */
+/* Empty the cache if it is full.  Invalidates entry pointers that hold no reference. */
 static void process_trim(struct process_table *t)
 {
     if (HASH_COUNT(t->by_pid) >= t->n_max)
@@ -183,14 +183,14 @@ static int read_proc(uint32_t pid, const char *name, char *out, size_t size)
     return -error;
 }
 
-/* What /proc/PID/stat tells. */
+/* The fields of /proc/PID/stat that the mount uses. */
 struct stat_line {
-    char state;        /* Of the main thread; 'Z': it has ended. */
+    char state;        /* State of the main thread; 'Z' if it has exited. */
     uint32_t parent;   /* ppid. */
     uint32_t session;  /* session. */
     uint64_t start;    /* starttime. */
     int n_threads;     /* num_threads, which includes a main thread that has exited. */
-    int exit_code;     /* exit_code: of a zombie, as of waitpid(). */
+    int exit_code;     /* exit_code: the wait status of a zombie. */
     char name[16 + 1]; /* comm. */
 };
 
@@ -198,7 +198,7 @@ struct stat_line {
 #define STAT_N_THREADS 20u
 #define STAT_EXIT_CODE 52u
 
-/* A field behind the name.  Return: 0 where the kernel has none. */
+/* Return a numeric field of /proc/PID/stat, given the text after the name; 0 if it is missing. */
 static int stat_number(const char *behind_name, unsigned field)
 {
     const char *at = behind_name;
@@ -207,14 +207,14 @@ static int stat_number(const char *behind_name, unsigned field)
     return at != NULL ? (int)strtol(at, NULL, 10) : 0;
 }
 
-/* Return: as read_proc(). */
+/* Parse /proc/PID/stat.  Return: as read_proc(). */
 static int read_stat(uint32_t pid, struct stat_line *ret)
 {
     char text[1024];
     int r = read_proc(pid, "stat", text, sizeof text);
     if (r < 0)
         return r;
-    /* The name may hold anything, so the last ')' ends it. */
+    /* The name may contain any character, so it ends at the last ')'. */
     char *name = strchr(text, '('), *end = strrchr(text, ')');
     if (name == NULL || end == NULL || end < name)
         return -EIO;
@@ -233,7 +233,7 @@ static int read_stat(uint32_t pid, struct stat_line *ret)
     return 0;
 }
 
-/* A number behind "KEY:" in /proc/PID/status; the last one of the line. */
+/* Parse the last number on the line of /proc/PID/status that starts with `key`. */
 static bool status_number(const char *text, const char *key, uint32_t *ret)
 {
     const char *line = strstr(text, key);
@@ -253,8 +253,8 @@ static bool status_number(const char *text, const char *key, uint32_t *ret)
     return true;
 }
 
-/* The kernel shows nobody who is a child subreaper.  These are the usual programs that ask for that
- * duty, or have it as the first process of a container. */
+/* The kernel does not report which processes are child subreapers, so recognize the common
+ * subreapers and container init programs by name. */
 static bool is_reaper(const char *name)
 {
     static const char *const reapers[] = {
@@ -272,7 +272,7 @@ static bool is_reaper(const char *name)
         "supervisord",
     };
     for (size_t i = 0; i < sizeof reapers / sizeof reapers[0]; i++)
-        if (strncmp(name, reapers[i], 15) == 0) /* comm is cut at 15 bytes. */
+        if (strncmp(name, reapers[i], 15) == 0) /* comm is truncated to 15 bytes. */
             return true;
     return false;
 }
@@ -283,7 +283,7 @@ struct status_lines {
     bool is_init;    /* Its pid in the innermost namespace is 1. */
 };
 
-/* Return: as read_proc(). */
+/* Parse /proc/TID/status.  Return: as read_proc(). */
 static int read_status(uint32_t tid, struct status_lines *ret)
 {
     char text[4096];
@@ -457,20 +457,21 @@ process_parent(struct process_table *t, struct process_entry **p, struct process
     return -ESRCH;
 }
 
-/* Did the parent adopt it, as far as can be told?  Then it is no heir. */
+/* Guess whether `parent` adopted `p` as an orphan.  An adoptive parent is not a successor process.
+ */
 static bool is_adopted(const struct process_entry *p, const struct process_entry *parent)
 {
     if (parent->reaper)
         return true;
     if (p->session == parent->session)
-        return false; /* Also where a script is the first process of its container. */
-    /* A session's leader may have been started so by its parent.  But a container's first process
-     * gets all orphans, and who starts a container has nothing to do with what is locked in it.
-     * Everybody else has lost the parent that it was born to. */
+        return false; /* Even if the parent is a script that runs as PID 1 of a container. */
+    /* The sessions differ.  A session leader may still have its original parent, with two
+     * exceptions: a container's init adopts all orphans, and the process that starts a container is
+     * unrelated to the locks inside.  Any other process has lost its original parent. */
     return parent->init || p->init || p->session != p->id.pid;
 }
 
-/* The table's entry of just that process, alive or not. */
+/* Return the cached entry of exactly this process, even if it has exited; NULL if there is none. */
 static struct process_entry *process_recall(const struct process_table *t, struct process_id id)
 {
     struct process_entry *p;
@@ -478,9 +479,10 @@ static struct process_entry *process_recall(const struct process_table *t, struc
     return p != NULL && process_equal(p->id, id) ? p : NULL;
 }
 
-/* What the table has, if all of them live: a single question to the kernel tells.
+/* Build a lineage from the cache, and verify with a single poll(2) that all its processes still
+ * run.
  *
- * Return: false: it has to be found out. */
+ * Return: false if the lineage must be read from /proc. */
 static bool recall_lineage(const struct process_table *t, struct process_id id, struct lineage *l)
 {
     struct pollfd all[LINEAGE_MAX];
@@ -501,8 +503,8 @@ static bool recall_lineage(const struct process_table *t, struct process_id id, 
     return whole && poll(all, l->n, 0) == 0;
 }
 
-/* A failed read fails the whole lineage, because a truncated one would release a kept lease when a
- * helper exits although its script still runs.
+/* Read a process and its ancestors.  Any failed read fails the whole lineage, because a truncated
+ * one would release an auto-renewed lease when a helper exits although its script still runs.
  *
  * Return: as read_running(). */
 static int read_lineage(struct process_table *t, struct process_id id, struct lineage *l)
@@ -583,7 +585,7 @@ struct process_job process_job_of(struct process_id id)
                                 session > 0 ? (uint32_t)session : 0};
 }
 
-/* Its parent has fetched its status already. */
+/* Get the wait status of a process that its parent has already reaped. */
 static bool reaped_status(int pidfd, int *ret)
 {
     struct pidfd_answer answer = {.mask = PIDFD_WANT_EXIT};
@@ -593,7 +595,7 @@ static bool reaped_status(int pidfd, int *ret)
     return true;
 }
 
-/* It has not. */
+/* Get the wait status of a process that has exited but has not been reaped. */
 static bool zombie_status(struct process_id id, int *ret)
 {
     struct stat_line s;
@@ -615,7 +617,7 @@ enum process_end process_entry_end(const struct process_entry *p)
     int status = 0;
     if (p->is_finished)
         return p->end;
-    /* The third look is for who was reaped between the first two. */
+    /* The third attempt covers a process that was reaped between the first two. */
     if (!reaped_status(p->pidfd, &status) && !zombie_status(p->id, &status) &&
         !reaped_status(p->pidfd, &status))
         return PROCESS_ENDED_WELL;

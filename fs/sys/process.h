@@ -1,11 +1,14 @@
-/* Processes of this machine: who a caller is, from whom it descends, who is still alive.
+/* Identifies local processes and their ancestors, and checks whether they are still running.
  *
- * A process is named by its pid and the time it started (clock ticks since boot, as in
- * /proc/PID/stat), so that a recycled pid is another process.
+ * A process is identified by its pid and its start time (clock ticks since boot, as in
+ * /proc/PID/stat), so a reused pid is a different process.
  *
- * The table remembers what was read from /proc, with a pidfd per process: an entry counts only
- * while its pidfd says that the process lives, so nothing stale is ever used, and the chain of a
- * caller costs one poll(2) instead of two files per ancestor.  One thread.
+ * The process table caches data from /proc, with one pidfd per process.  An entry is valid only
+ * while its pidfd shows that the process runs, so stale data is never used, and reading a caller's
+ * ancestors costs one poll(2) instead of two files per ancestor.  The table is not thread-safe.
+ *
+ * The successor processes of a lock are the process that acquired it and its ancestors, nearest
+ * first, excluding any adoptive parent and the processes above it.
  *
  * A failed system call (EMFILE, ENOMEM, an unreadable /proc) never counts as the exit of a process:
  * only -ESRCH does.  The lookups also work when the daemon has no free descriptor. */
@@ -15,11 +18,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define LINEAGE_MAX 32u /* Ancestors beyond are not looked at. */
+#define LINEAGE_MAX 32u /* Maximum number of processes in a lineage. */
 
 struct process_id {
-    uint32_t pid;   /* 0 = none, or outside our pid name space. */
-    uint64_t start; /* Clock ticks since boot. */
+    uint32_t pid;   /* 0: none, or outside the daemon's PID namespace. */
+    uint64_t start; /* Start time in clock ticks since boot. */
 };
 
 static inline bool process_equal(struct process_id a, struct process_id b)
@@ -27,26 +30,27 @@ static inline bool process_equal(struct process_id a, struct process_id b)
     return a.pid == b.pid && a.start == b.start;
 }
 
-/* A process and its ancestors, nearest first, as far as our pid name space goes. */
+/* A process and its ancestors, nearest first, within the daemon's PID namespace. */
 struct lineage {
-    unsigned n;                         /* 0 = unknown. */
-    unsigned n_heirs;                   /* So many of them, from the front, may inherit authority:
-                                           none from the first on that adopted one. */
+    unsigned n; /* Number of valid `ids`; 0 if the process is unknown. */
+    /* Number of leading `ids` that may inherit the process's locks.  The first adoptive parent and
+     * its ancestors may not. */
+    unsigned n_heirs;
     struct process_id ids[LINEAGE_MAX]; /* ids[0] is the process itself. */
 };
 
 /* How a process ended. */
 enum process_end {
-    PROCESS_ENDED_WELL, /* By itself, with status 0; also where that can't be told. */
-    PROCESS_FAILED,     /* By itself, with another status. */
-    PROCESS_KILLED,     /* By a signal. */
+    PROCESS_ENDED_WELL, /* Exited with status 0, or the status is unknown. */
+    PROCESS_FAILED,     /* Exited with a non-zero status. */
+    PROCESS_KILLED,     /* Killed by a signal. */
 };
 
-/* What a shell sorts processes by: a script and its helpers are one group, a command that is typed
- * at a prompt is a group of its own in the shell's session. */
+/* The job-control IDs of a process.  A script and its helpers share one process group.  A command
+ * typed at a prompt has its own group in the shell's session. */
 struct process_job {
-    uint32_t group;   /* 0: unknown, or outside our pid name space. */
-    uint32_t session; /* Likewise. */
+    uint32_t group;   /* Process group ID; 0 if unknown or in another PID namespace. */
+    uint32_t session; /* Session ID; 0 if unknown or in another PID namespace. */
 };
 
 struct process_table;
@@ -55,22 +59,22 @@ struct process_entry;
 struct process_table *process_table_new(void);
 void process_table_free(struct process_table *t);
 
-/* The pid name space that we are in: a number that each has for itself; 0: the machine's own, or /proc
- * does not tell.  Of callers outside it nothing can be known. */
+/* Return the inode number of the daemon's PID namespace; 0 for the initial namespace or if /proc is
+ * unreadable.  Callers outside that namespace cannot be identified. */
 uint64_t process_name_space(void);
 
 /* Return the current limit on open descriptors (RLIMIT_NOFILE). */
 unsigned process_descriptor_limit(void);
 
-/* The process that a thread belongs to.
+/* Return the process that a thread belongs to.
  *
- * @tid: thread id as in a FUSE request; 0 gives {0, 0}.
- * Return: {0, 0} when it can't be told (gone, hidden, outside our pid name space). */
+ * @tid: thread ID from a FUSE request; may be 0.
+ * Return: {0, 0} if the thread has exited, is hidden, or is outside the daemon's PID namespace. */
 struct process_id process_of_thread(struct process_table *t, uint32_t tid);
 
-/* Read the lineage of a living process.
+/* Read a running process and its ancestors.
  *
- * Return: false (and n = 0) when the process is gone or /proc does not tell. */
+ * Return: false, with n = 0, if the process has exited or /proc cannot be read. */
 bool process_lineage(struct process_table *t, struct process_id id, struct lineage *ret_lineage);
 
 /* Read the lineage of the process that a thread belongs to, and report why that fails.
@@ -79,37 +83,38 @@ bool process_lineage(struct process_table *t, struct process_id id, struct linea
  * if /proc hides the thread; another negative errno if /proc cannot be read. */
 int process_identify(struct process_table *t, uint32_t tid, struct lineage *ret_lineage);
 
-/* Return false only if the process is known to have exited.  A zombie has. */
+/* Return false only if the process is known to have exited.  A zombie counts as exited. */
 bool process_alive(struct process_table *t, struct process_id id);
 
-/* Is `id` in the lineage? */
+/* Return whether `id` is the lineage's process or one of its ancestors. */
 bool lineage_contains(const struct lineage *l, struct process_id id);
 
-/* May this caller act for a process?
+/* Return whether `caller` may act on a lock that another process acquired.
  *
- * @heirs: that process, then its ancestors, nearest first: the first one that lives has authority,
- * with its descendants. */
+ * @successors: the acquiring process, then its ancestors, nearest first.  The first of them that
+ * still runs is authorized, together with its descendants. */
 bool heirs_authorise(struct process_table *t,
                      const struct process_id *heirs,
                      unsigned n_heirs,
                      const struct lineage *caller);
 
-/* The first of them that lives; {0, 0}: none does. */
+/* Return the first process in the array that still runs, or {0, 0} if all have exited. */
 struct process_id heirs_living(struct process_table *t, const struct process_id *heirs, unsigned n);
 
-/* May a process take over what one left that has ended?  Nothing is left by who was killed.  Else
- * the script inherits from its helper, however that ended; and the shell from a command that was
- * typed at its prompt, if that went well. */
+/* Return whether an ancestor inherits the leases of a process that has exited.  Nothing is
+ * inherited from a process killed by a signal.  Otherwise a script inherits from a helper in its
+ * process group regardless of the exit status, and a shell inherits from a command in its session
+ * after status 0. */
 bool process_inherits(struct process_job heir, struct process_job ended, enum process_end end);
 
-/* The job that a living process belongs to now. */
+/* Return the current process group and session of a running process. */
 struct process_job process_job_of(struct process_id id);
 
-/* What is remembered of a process, for longer than it lives: only so can be told how it ended.  The
- * table has it after process_lineage(), of the process and its ancestors, even if they have ended
- * since.
+/* Get the cache entry of a process.  The entry outlives the process, which makes its exit status
+ * available.  After process_lineage(), the table has entries for the process and its ancestors,
+ * even if they have exited since.
  *
- * @ret: with a reference for the caller.
+ * @ret: receives a reference that the caller must release.
  * Return: 0; -ESRCH if the process has exited; another negative errno if it may still be running
  * but cannot be inspected, or no pidfd can be opened. */
 int process_entry_get(struct process_table *t, struct process_id id, struct process_entry **ret);
@@ -120,7 +125,7 @@ int process_entry_pidfd(const struct process_entry *p);
 
 bool process_entry_ended(const struct process_entry *p);
 
-/* How has it ended?  Only after that. */
+/* Return how the process ended.  Valid only after its exit. */
 enum process_end process_entry_end(const struct process_entry *p);
 
 /* After the exit: record how the process ended, and close the pidfd. */

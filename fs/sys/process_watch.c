@@ -11,7 +11,7 @@
 #define CHECK_INTERVAL_MS   100u
 #define CHECKS_PER_INTERVAL 64u
 
-/* ---- Shares ---- */
+/* ---- Per-user pidfd quotas ---- */
 
 struct watch_user {
     uid_t uid;

@@ -1,4 +1,4 @@
-/* Detects the exit of the processes that leases are kept for, and of their ancestors.
+/* Detects the exit of the processes that hold auto-renewed leases, and of their ancestors.
  *
  * A watch normally waits on a pidfd, which reports the exit immediately and preserves the exit
  * status.  All leases share one watch per process, and its pidfd is closed at the exit.
@@ -21,7 +21,7 @@
 
 struct process_watch {
     struct process_id id;
-    TAILQ_HEAD(, lease) leases; /* Kept for this process; maintained by fs/lease/auto_renew.c. */
+    TAILQ_HEAD(, lease) leases; /* Leases renewed for this process (fs/lease/auto_renew.c). */
 
     /* Private. */
     uint64_t key[2]; /* `id` without padding. */
@@ -36,7 +36,7 @@ struct process_watch {
     UT_hash_handle hh;
 };
 
-/* Owns no memory or handle once the last watch is released. */
+/* All process watches of a daemon.  Owns no memory or handle once the last watch is released. */
 struct process_watches {
     uv_loop_t *loop;
     struct process_table *processes;
@@ -49,7 +49,8 @@ struct process_watches {
     uv_timer_t *timer; /* NULL while `periodic` is empty. */
 };
 
-/* @on_exit: called from the event loop.  It may release the watch. */
+/* Initialize an empty set of watches.
+ * @on_exit: called from the event loop when a watched process exits.  It may release the watch. */
 void process_watches_init(struct process_watches *all,
                           uv_loop_t *loop,
                           struct process_table *processes,
@@ -72,7 +73,7 @@ process_watch_get(struct process_watches *all, struct process_id id, uid_t uid);
 void process_watch_ref(struct process_watch *w);
 void process_watch_unref(struct process_watch *w); /* NULL is ignored. */
 
-/* This may return true before `on_exit` is called. */
+/* Return whether the watched process has exited, which may be true before `on_exit` is called. */
 bool process_watch_has_exited(const struct process_watch *w);
 
 /* Return how the process ended.  Valid only after its exit. */

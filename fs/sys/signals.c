@@ -10,7 +10,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 {
     struct signals *s = poll->data;
     struct signalfd_siginfo info;
-    (void)status; /* The read tells as well. */
+    (void)status; /* An error also makes the read fail. */
     (void)events;
     if (s->fd >= 0 && read(s->fd, &info, sizeof info) == (ssize_t)sizeof info)
         s->on_signal(s->arg, (int)info.ssi_signo);
@@ -22,7 +22,7 @@ int signals_open(struct signals *s,
                  void *arg)
 {
     sigset_t set;
-    (void)sigemptyset(&set); /* These fail only for numbers that are no signal's. */
+    (void)sigemptyset(&set); /* These calls fail only for invalid signal numbers. */
     (void)sigaddset(&set, SIGTERM);
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGHUP);
@@ -47,7 +47,7 @@ void signals_close(struct signals *s)
 {
     if (s->fd < 0)
         return;
-    uv_close((uv_handle_t *)&s->poll, NULL); /* Stops polling at once; the descriptor is ours. */
+    uv_close((uv_handle_t *)&s->poll, NULL); /* Stops polling, but does not close the descriptor. */
     (void)close(s->fd);
     s->fd = -1;
 }

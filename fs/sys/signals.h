@@ -1,11 +1,9 @@
-/*
- * The signals that end the mount's daemon, or have it read its certificates again, as events of its
- * loop.
+/* Delivers the signals that stop the mount's daemon or reload its certificates as event loop
+ * callbacks.
  *
- * They are read from a signalfd(2) and stay blocked for as long as the process lives.  libuv's own
- * handles give a signal back its default action when they are closed; one that came then would kill
- * a daemon that is ending its session.
- */
+ * The signals are read from a signalfd(2) and stay blocked until the process exits.  libuv's signal
+ * handles are unsuitable because closing one restores the default action, so a late signal would
+ * kill a daemon that is still closing its session. */
 #ifndef FS_SIGNALS_H
 #define FS_SIGNALS_H
 
@@ -18,16 +16,16 @@ struct signals {
     void *arg;
 };
 
-/* Have on_signal(arg) called for SIGTERM, SIGINT and SIGHUP.  They are blocked in this thread and
- * in those that it starts from now on: call this before there are others.  s must stay in place
+/* Call on_signal() for SIGTERM, SIGINT and SIGHUP.  The signals are blocked in the calling thread
+ * and in threads that it creates later, so call this before creating any.  `s` must stay in place
  * until it is closed and the loop has run once more.
- * Return: 0, or negative errno (then s is as if closed, and the handle not opened). */
+ * Return: 0, or a negative errno, in which case `s` counts as closed. */
 int signals_open(struct signals *s,
                  uv_loop_t *loop,
                  void (*on_signal)(void *arg, int number),
                  void *arg);
 
-/* No more calls; what comes from now on is without effect.  May be called again. */
+/* Stop the callbacks; later signals have no effect.  Safe to call more than once. */
 void signals_close(struct signals *s);
 
 #endif

@@ -11,7 +11,7 @@ void overheard_begin(struct overheard *o)
 {
     int fds[2];
     *o = (struct overheard){.stderr_fd = -1, .pipe_fd = -1};
-    if (pipe2(fds, O_CLOEXEC | O_NONBLOCK) < 0) /* More than it has room for is lost. */
+    if (pipe2(fds, O_CLOEXEC | O_NONBLOCK) < 0) /* Output beyond the pipe's capacity is lost. */
         return;
     o->stderr_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
     if (o->stderr_fd >= 0 && dup2(fds[1], STDERR_FILENO) >= 0) {
@@ -30,14 +30,14 @@ void overheard_end(struct overheard *o, char *ret_last, size_t size)
     char text[8192];
     if (o->stderr_fd < 0)
         return;
-    (void)dup2(o->stderr_fd, STDERR_FILENO); /* Fails as little as the first time. */
+    (void)dup2(o->stderr_fd, STDERR_FILENO); /* Cannot fail: both descriptors are open. */
     (void)close(o->stderr_fd);
     ssize_t n = read(o->pipe_fd, text, sizeof text - 1);
     (void)close(o->pipe_fd);
     if (n <= 0)
         return;
     text[n] = '\0';
-    (void)log_out(bytes_of(text, (size_t)n)); /* The log is the same as if nobody had listened. */
+    (void)log_out(bytes_of(text, (size_t)n)); /* Forward the captured text to the log. */
     char *rest = text, *line;
     while ((line = strsep(&rest, "\n")) != NULL)
         if (line[0] != '\0' && strncmp(line, "ts=", 3) != 0)

@@ -1,21 +1,22 @@
-/* What a program that a library runs for us writes to standard error: fusermount3 tells only there why it refuses to
- * mount. */
+/* Captures the standard error of a child process that a library starts.  fusermount3 reports only
+ * there why it refuses to mount. */
 #ifndef HOLDFAST_FS_SYS_STDERR_CAPTURE_H
 #define HOLDFAST_FS_SYS_STDERR_CAPTURE_H
 
 #include <stddef.h>
 
 struct overheard {
-    int stderr_fd; /* As it was; -1: nothing is overheard. */
-    int pipe_fd;   /* What is written there meanwhile. */
+    int stderr_fd; /* The original standard error; -1 if nothing is being captured. */
+    int pipe_fd;   /* Read end of the pipe that replaces standard error. */
 };
 
-/* Standard error leads to us from now on, for a call that returns when the program has ended. */
+/* Redirect standard error to a pipe.  The child process must exit before stderr_capture_end(). */
 void overheard_begin(struct overheard *o);
 
-/* It is as before, and has what was written.
+/* Restore standard error and write the captured text to it.
  *
- * @ret_last: the last line that is none of our log's; unchanged if there is none. */
+ * @ret_last: receives the last captured line that is not one of the daemon's own log lines;
+ * unchanged if there is none. */
 void overheard_end(struct overheard *o, char *ret_last, size_t size);
 
 #endif
