@@ -39,7 +39,7 @@ struct program {
     int error_fd; /* The original standard error. */
     struct handover handover;
     struct handover_call call;
-    bool kept; /* The supervisor was started. */
+    bool is_supervised; /* The supervisor was started. */
 };
 
 static char *join(const char *a, const char *b)
@@ -84,7 +84,7 @@ static char *default_log(const struct program *p, bool is_root)
     return log;
 }
 
-static int complain(const char *what, const char *path)
+static int print_error(const char *what, const char *path)
 {
     (void)fprintf(stderr, "mount.holdfast: %s: %s: %s\n", path, what, strerror(errno));
     return DAEMON_EXIT_MOUNT;
@@ -98,7 +98,7 @@ static int find_paths(struct program *p, bool is_root)
         (void)host_make_directory(o->dir); /* A failure is reported when mounting. */
     p->dir = host_mount_point(o->dir);
     if (p->dir == NULL)
-        return complain("no such mount point", o->dir);
+        return print_error("no such mount point", o->dir);
     if (o->is_local) {
         char *chosen = o->data != NULL ? xstrdup(o->data)
                                        : options_data_default(is_root, getenv("XDG_STATE_HOME"),
@@ -148,7 +148,7 @@ static int wait_for_daemon(int fd, pid_t child)
 
 /* Report the result of mounting.  A waiting parent receives "+" (mounted) or "-" (failed), followed
  * by an optional message. */
-static void on_ready(void *arg, bool mounted, const char *sentence)
+static void on_ready(void *arg, bool mounted, const char *message)
 {
     struct program *p = arg;
     if (mounted)
@@ -157,12 +157,12 @@ static void on_ready(void *arg, bool mounted, const char *sentence)
         if (mounted)
             notify_systemd(
                 "READY=1"); /* Dependent systemd units must not start before the mount exists. */
-        if (sentence != NULL)
-            (void)dprintf(p->error_fd, "mount.holdfast: %s\n", sentence);
+        if (message != NULL)
+            (void)dprintf(p->error_fd, "mount.holdfast: %s\n", message);
         return;
     }
     struct buf text = BUF_INIT;
-    buf_printf(&text, "%s%s", mounted ? "+" : "-", sentence != NULL ? sentence : "");
+    buf_printf(&text, "%s%s", mounted ? "+" : "-", message != NULL ? message : "");
     ssize_t n = write(p->ready_fd, text.data, text.size);
     (void)n; /* The write fails only if the parent was killed. */
     buf_deinit(&text);
@@ -191,13 +191,13 @@ static int open_log(struct program *p)
         *slash = '/';
         if (r < 0) {
             errno = -r;
-            return complain("can't make its directory", p->log);
+            return print_error("can't make its directory", p->log);
         }
     }
     int r = redirect(STDERR_FILENO, p->log, O_WRONLY | O_CREAT | O_APPEND);
     if (r < 0) {
         errno = -r;
-        return complain("can't be opened for the log", p->log);
+        return print_error("can't be opened for the log", p->log);
     }
     return 0;
 }
@@ -239,8 +239,8 @@ static int run(struct program *p)
     };
     handover_call_set_mount(&p->call, p->dir);
     if (chdir("/") < 0)
-        return complain("can't go there", "/");
-    p->kept = true;
+        return print_error("can't go there", "/");
+    p->is_supervised = true;
     (void)umask(022);
     /* The program may have been run through a symlink. */
     (void)prctl(PR_SET_NAME, "mount.holdfast");
@@ -262,10 +262,10 @@ static int run_in_background(struct program *p)
 {
     int fds[2];
     if (pipe2(fds, O_CLOEXEC) < 0)
-        return complain("failed", "pipe2");
+        return print_error("failed", "pipe2");
     pid_t child = fork();
     if (child < 0)
-        return complain("failed", "fork");
+        return print_error("failed", "fork");
     if (child > 0) {
         (void)close(fds[1]);
         return wait_for_daemon(fds[0], child);
@@ -301,11 +301,11 @@ static int run_in_foreground(struct program *p)
 static int run_fake(struct program *p)
 {
     const struct daemon_config config = daemon_config(p);
-    char *sentence = NULL;
-    if (daemon_check(&config, &sentence) == 0)
+    char *message = NULL;
+    if (daemon_check(&config, &message) == 0)
         return 0;
-    (void)fprintf(stderr, "mount.holdfast: %s\n", sentence);
-    free(sentence);
+    (void)fprintf(stderr, "mount.holdfast: %s\n", message);
+    free(message);
     return DAEMON_EXIT_MOUNT;
 }
 
@@ -314,14 +314,14 @@ static int run_fake(struct program *p)
 static int run_check(struct program *p)
 {
     const struct daemon_config config = daemon_config(p);
-    char *sentence = NULL;
-    int r = daemon_check(&config, &sentence);
+    char *message = NULL;
+    int r = daemon_check(&config, &message);
     if (r < 0)
         LOG_ERROR("the mount's options are not understood", "why=%s",
-                  log_quote(bytes_str(sentence)));
+                  log_quote(bytes_str(message)));
     else
         r = handover_judge(p->handover.records_fd);
-    free(sentence);
+    free(message);
     return r < 0 ? DAEMON_EXIT_MOUNT : 0;
 }
 
@@ -339,7 +339,7 @@ static int run_remount(struct program *p)
     return DAEMON_EXIT_MOUNT;
 }
 
-static int run_asked(struct program *p, bool is_root)
+static int run_command(struct program *p, bool is_root)
 {
 
     if (p->options.help) {
@@ -378,9 +378,9 @@ static void find_home(void)
 }
 
 /* Print each line of an error message with the program's name as prefix. */
-static void complain_lines(char *sentences)
+static void print_error_lines(char *messages)
 {
-    char *rest = sentences, *line;
+    char *rest = messages, *line;
     while ((line = strsep(&rest, "\n")) != NULL)
         (void)fprintf(stderr, "mount.holdfast: %s\n", line);
 }
@@ -390,16 +390,16 @@ static void complain_lines(char *sentences)
 static int parse(struct program *p, int argc, char **argv, bool is_root, bool by_mount)
 {
     struct config_file config = {0};
-    char *sentence = NULL, *path = options_config(argc, argv);
-    int r = path != NULL ? config_file_read(path, &config, &sentence) : 0;
+    char *message = NULL, *path = options_config(argc, argv);
+    int r = path != NULL ? config_file_read(path, &config, &message) : 0;
     if (r == 0)
         r = options_parse(argc, argv, is_root, by_mount, path != NULL ? &config : NULL, &p->options,
-                          &sentence);
+                          &message);
     if (r < 0)
-        complain_lines(sentence);
+        print_error_lines(message);
     else if (p->options.check && !p->options.help && !p->options.version)
-        check_mount(&p->options, sentence, &config);
-    free(sentence);
+        check_mount(&p->options, message, &config);
+    free(message);
     free(path);
     config_file_deinit(&config);
     return r;
@@ -418,8 +418,9 @@ int main(int argc, char **argv)
         argv[1] = mount_call_source(argv[1]);
     if (!is_root)
         find_home();
-    int status = parse(&p, argc, argv, is_root, by_mount) < 0 ? EXIT_USAGE : run_asked(&p, is_root);
-    if (!p.kept && p.handover.fuse_fd >= 0)
+    int status =
+        parse(&p, argc, argv, is_root, by_mount) < 0 ? EXIT_USAGE : run_command(&p, is_root);
+    if (!p.is_supervised && p.handover.fuse_fd >= 0)
         handover_unstore();
     options_deinit(&p.options);
     free(p.dir);

@@ -18,17 +18,17 @@ static char *explain_name(const struct config_line *line)
     buf_printf(&known, "source");
     options_add_names(&known);
     buf_add(&known, "", 1);
-    char *sentence = config_unknown_name(line->name, (const char *)known.data);
+    char *message = config_unknown_name(line->name, (const char *)known.data);
     buf_deinit(&known);
-    return sentence;
+    return message;
 }
 
 /* Apply line `index` of the file.  Return: NULL, or an error message that the caller frees. */
-static char *take_line(struct options *o, const struct config_file *file, unsigned index)
+static char *apply_line(struct options *o, const struct config_file *file, unsigned index)
 {
     const struct config_line *line = &file->lines[index];
     unsigned before = config_file_repeats(file, index);
-    char *sentence = NULL;
+    char *message = NULL;
     if (line->wrong != NULL)
         return xstrdup(line->wrong);
     if (options_has_name("config, remount", line->name))
@@ -37,21 +37,21 @@ static char *take_line(struct options *o, const struct config_file *file, unsign
         return xasprintf("'%s' is on line %u already", line->name, before);
     if (strcmp(line->name, "source") == 0)
         (void)options_set_text("source", line->value != NULL ? line->value : "", &o->source,
-                               &sentence);
-    else if (options_set(o, line->name, line->value, &sentence) == -ENOENT)
-        sentence = explain_name(line);
-    return sentence;
+                               &message);
+    else if (options_set(o, line->name, line->value, &message) == -ENOENT)
+        message = explain_name(line);
+    return message;
 }
 
 int options_take_file(struct options *o, const struct config_file *file, char **ret_message)
 {
     int r = 0;
     for (unsigned i = 0; i < file->n_lines; i++) {
-        char *sentence = take_line(o, file, i);
-        if (sentence != NULL)
+        char *message = apply_line(o, file, i);
+        if (message != NULL)
             r = options_refuse(ret_message, "%s:%u: %s", file->path, file->lines[i].number,
-                               sentence);
-        free(sentence);
+                               message);
+        free(message);
     }
     return r;
 }

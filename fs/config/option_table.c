@@ -104,11 +104,11 @@ int options_refuse(char **ret_message, const char *format, ...)
     char *before = *ret_message;
     va_list args;
     va_start(args, format);
-    char *sentence = xvasprintf(format, args);
+    char *message = xvasprintf(format, args);
     va_end(args);
-    *ret_message = before != NULL ? xasprintf("%s\n%s", before, sentence) : xstrdup(sentence);
+    *ret_message = before != NULL ? xasprintf("%s\n%s", before, message) : xstrdup(message);
     free(before);
-    free(sentence);
+    free(message);
     return -EINVAL;
 }
 

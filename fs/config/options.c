@@ -249,12 +249,12 @@ char *options_config(int argc, char **argv)
 {
     struct options o = {0};
     struct arguments a = {0};
-    char *sentence = NULL;
-    (void)parse_words(&o, &a, argc, argv, &sentence); /* options_parse() reports errors. */
+    char *message = NULL;
+    (void)parse_words(&o, &a, argc, argv, &message); /* options_parse() reports errors. */
     char *path = a.config != NULL ? xstrdup(a.config) : NULL;
     for (unsigned i = 0; i < a.n_lists; i++)
         path = config_in_list(a.lists[i], path);
-    free(sentence);
+    free(message);
     return path;
 }
 

@@ -24,9 +24,9 @@ struct cluster_command {
     void *arg;
 };
 
-static void on_answer(void *arg, const struct client_result *r);
+static void on_result(void *arg, const struct client_result *r);
 
-static uint64_t rest_ms(const struct cluster_command *c)
+static uint64_t remaining_ms(const struct cluster_command *c)
 {
     if (c->until_mono_ns == UINT64_MAX)
         return CLIENT_NO_TIMEOUT;
@@ -37,11 +37,11 @@ static uint64_t rest_ms(const struct cluster_command *c)
 static int send_command(struct cluster_command *c, const Hf__Command *command)
 {
     c->n_tries++;
-    return client_command(c->fs->client, command, rest_ms(c), on_answer, c, &c->handle);
+    return client_command(c->fs->client, command, remaining_ms(c), on_result, c, &c->handle);
 }
 
 /* Retry a command unless it was canceled.  Return: true if it was sent. */
-static bool send_again(struct cluster_command *c)
+static bool retry(struct cluster_command *c)
 {
     if (c->canceled)
         return false;
@@ -53,10 +53,10 @@ static bool send_again(struct cluster_command *c)
     return r == 0;
 }
 
-static void on_answer(void *arg, const struct client_result *r)
+static void on_result(void *arg, const struct client_result *r)
 {
     struct cluster_command *c = arg;
-    if (r->status == 0 && client_should_retry(r->result->code, c->n_tries) && send_again(c))
+    if (r->status == 0 && client_should_retry(r->result->code, c->n_tries) && retry(c))
         return;
     quota_log(c->fs, r);
     client_result_cb cb = c->cb;

@@ -12,13 +12,13 @@
  * their pids refer to different processes. */
 static void add_pid_namespace(struct owner_namer *n)
 {
-    uint64_t name_space = process_name_space();
+    uint64_t namespace_inode = process_name_space();
     uint32_t key = UINT32_C(0x811c9dc5); /* FNV-1a. */
-    if (name_space == 0)
+    if (namespace_inode == 0)
         return;
     for (const char *p = n->boot; *p != '\0'; p++)
         key = (key ^ (uint8_t)*p) * UINT32_C(0x01000193);
-    for (uint64_t rest = name_space; rest != 0; rest >>= 8)
+    for (uint64_t rest = namespace_inode; rest != 0; rest >>= 8)
         key = (key ^ (uint8_t)rest) * UINT32_C(0x01000193);
     (void)snprintf(n->boot, sizeof n->boot, "%08" PRIx32, key);
 }

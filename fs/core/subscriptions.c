@@ -143,7 +143,7 @@ const char *follower_path(const struct follower *f)
 /* ---- The watch set ---- */
 
 /* Drop the paths that have had no subscriber for `age_ms`. */
-static void drop_left(struct path_events *t, uint64_t age_ms)
+static void drop_unused(struct path_events *t, uint64_t age_ms)
 {
     struct path_events_path *p, *next;
     t->drop_ms = 0;
@@ -172,7 +172,7 @@ static void send_set(struct path_events *t)
     size_t n = 0;
     t->changed = false;
     if (HASH_COUNT(t->paths) > room)
-        drop_left(t, 0);
+        drop_unused(t, 0);
     bool all = HASH_COUNT(t->paths) > room || path_find(t, bytes_str("")) != NULL;
     if (all && t->all)
         return;
@@ -196,7 +196,7 @@ static void send_set(struct path_events *t)
 }
 
 /* Send SUBSCRIPTIONS_BEGUN to the waiting subscribers whose path is now active. */
-static void tell_begun(struct path_events *t)
+static void notify_begun(struct path_events *t)
 {
     struct follower_list ready;
     struct follower *f, *next;
@@ -219,24 +219,24 @@ static void on_timer(uv_timer_t *timer)
 {
     struct path_events *t = timer->data;
     if (t->drop_ms != 0 && now_ms(t) >= t->drop_ms)
-        drop_left(t, PATH_EVENTS_LINGER_MS);
+        drop_unused(t, PATH_EVENTS_LINGER_MS);
     else if (t->drop_ms != 0)
         schedule(t, t->drop_ms - now_ms(t));
     if (t->changed && (t->sent_ms == 0 || now_ms(t) - t->sent_ms >= PATH_EVENTS_BATCH_MS))
         send_set(t);
     else if (t->changed)
         schedule_send(t);
-    tell_begun(t);
+    notify_begun(t);
 }
 
 /* ---- Delivery ---- */
 
 /* Deliver an event or a status to the subscribers of one path.  A callback may stop any subscriber,
  * so each one is put back on the list before it is called. */
-static void tell_path(struct path_events_path *p,
-                      const Hf__Event *event,
-                      enum path_events_news news,
-                      uint64_t index)
+static void notify_path(struct path_events_path *p,
+                        const Hf__Event *event,
+                        enum path_events_news news,
+                        uint64_t index)
 {
     struct follower_list list;
     struct follower *f;
@@ -261,10 +261,10 @@ static bool covers(struct bytes prefix, struct bytes path)
 
 /* Deliver an event to the subscribers of `path` and its ancestors.  Those that also cover `but`
  * have already received it and are skipped. */
-static void tell_above(struct path_events *t,
-                       const Hf__Event *event,
-                       struct bytes path,
-                       const struct bytes *but)
+static void notify_ancestors(struct path_events *t,
+                             const Hf__Event *event,
+                             struct bytes path,
+                             const struct bytes *but)
 {
     const char *p = path.data;
     for (size_t n = 0; n <= path.size; n++) {
@@ -272,7 +272,7 @@ static void tell_above(struct path_events *t,
         struct bytes prefix = bytes_of(p, n);
         struct path_events_path *at = boundary ? path_find(t, prefix) : NULL;
         if (at != NULL && (but == NULL || !covers(prefix, *but)))
-            tell_path(at, event, PATH_EVENTS_GAP, 0);
+            notify_path(at, event, PATH_EVENTS_GAP, 0);
     }
 }
 
@@ -281,9 +281,9 @@ void path_events_on_event(struct path_events *t, const Hf__Event *event)
     struct bytes path = pack_bytes(event->path), path2 = pack_bytes(event->path2);
     if (t->closed || t->paths == NULL)
         return;
-    tell_above(t, event, path, NULL);
+    notify_ancestors(t, event, path, NULL);
     if (path2.size > 0)
-        tell_above(t, event, path2, &path);
+        notify_ancestors(t, event, path2, &path);
 }
 
 void path_events_on_watch(struct path_events *t, uint64_t version, uint64_t index)
@@ -291,7 +291,7 @@ void path_events_on_watch(struct path_events *t, uint64_t version, uint64_t inde
     t->begun_version = version;
     t->begun_index = index;
     if (!t->closed)
-        tell_begun(t);
+        notify_begun(t);
 }
 
 void path_events_on_gap(struct path_events *t)
@@ -301,6 +301,6 @@ void path_events_on_gap(struct path_events *t)
         return;
     HASH_ITER(hh, t->paths, p, next)
     {
-        tell_path(p, NULL, PATH_EVENTS_GAP, 0);
+        notify_path(p, NULL, PATH_EVENTS_GAP, 0);
     }
 }

@@ -13,7 +13,7 @@
 
 /* Attribute the following errors to the configuration file line that sets `name` to `value`, if
  * any. */
-static void go_to(const struct config_file *config, const char *name, const char *value)
+static void set_error_line(const struct config_file *config, const char *name, const char *value)
 {
     option_set_place(NULL, 0);
     for (unsigned i = 0; i < config->n_lines && value != NULL; i++) {
@@ -25,12 +25,12 @@ static void go_to(const struct config_file *config, const char *name, const char
 
 static void check_tls(const struct options *o)
 {
-    char *sentence = NULL;
+    char *message = NULL;
     struct tls_context *tls = tls_check_directory("tls", o->tls);
     if (tls != NULL)
-        option_check_result(
-            "tls", daemon_check_host(o->tls, tls_context_identity(tls), o->host, &sentence),
-            &sentence);
+        option_check_result("tls",
+                            daemon_check_host(o->tls, tls_context_identity(tls), o->host, &message),
+                            &message);
     tls_context_unref(tls);
 }
 
@@ -52,27 +52,27 @@ static void check_telemetry(const struct options *o, const struct config_file *c
     };
     if (o->http.host[0] != '\0')
         option_check_listen("http", &o->http, o->http_insecure ? NULL : "http_insecure");
-    go_to(config, "otlp_headers", o->otlp_headers);
+    set_error_line(config, "otlp_headers", o->otlp_headers);
     otlp_check_headers("otlp_headers", o->otlp_headers);
-    go_to(config, "otlp", o->otlp);
+    set_error_line(config, "otlp", o->otlp);
     otlp_check("otlp", &otlp);
 }
 
-void check_mount(const struct options *o, const char *sentences, const struct config_file *config)
+void check_mount(const struct options *o, const char *messages, const struct config_file *config)
 {
-    char *copy = xstrdup(sentences != NULL ? sentences : ""), *rest = copy, *line;
+    char *copy = xstrdup(messages != NULL ? messages : ""), *rest = copy, *line;
     struct stat st;
     option_check_begin();
-    while (sentences != NULL && (line = strsep(&rest, "\n")) != NULL)
+    while (messages != NULL && (line = strsep(&rest, "\n")) != NULL)
         (void)option_refuse("%s", line);
     free(copy);
-    go_to(config, "source", o->source);
+    set_error_line(config, "source", o->source);
     if (o->source != NULL && !o->is_local)
         option_check_reach_all("source", o->source);
-    go_to(config, "tls", o->tls);
+    set_error_line(config, "tls", o->tls);
     if (o->tls != NULL)
         check_tls(o);
-    go_to(config, "log", o->log);
+    set_error_line(config, "log", o->log);
     /* A missing log file and its directory are created. */
     if (o->log != NULL && stat(o->log, &st) == 0)
         option_check_append("log", o->log);

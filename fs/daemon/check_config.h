@@ -10,6 +10,6 @@
  * @o: the options, as far as they could be parsed.
  * @messages: the errors from options_parse(), one per line; or NULL.
  * @config: the configuration file; zeroed if there is none. */
-void check_mount(const struct options *o, const char *sentences, const struct config_file *config);
+void check_mount(const struct options *o, const char *messages, const struct config_file *config);
 
 #endif

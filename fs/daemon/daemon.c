@@ -36,13 +36,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define BUSY_RETRY_MS   100
-#define BUSY_RETRIES    50    /* A killed daemon may hold the data directory's lock briefly. */
-#define AWAY_MS         2000u /* With `bg`: how long to wait for the cluster before mounting. */
-#define WAITING_MS      100
-#define CRASHES_CAREFUL 2u
-#define CLOSE_GRACE_MS  1000 /* Time allowed for closing the session. */
-#define CLOSE_LATE_MS   5000 /* A longer shutdown is a bug: log the open handles. */
+#define BUSY_RETRY_MS      100
+#define BUSY_RETRIES       50    /* A killed daemon may hold the data directory's lock briefly. */
+#define BACKGROUND_WAIT_MS 2000u /* With `bg`: how long to wait for the cluster before mounting. */
+#define WAITING_MS         100
+#define CRASHES_CAREFUL    2u
+#define CLOSE_GRACE_MS     1000 /* Time allowed for closing the session. */
+#define CLOSE_LATE_MS      5000 /* A longer shutdown is a bug: log the open handles. */
 
 struct daemon {
     const struct daemon_config *config;
@@ -76,16 +76,16 @@ struct daemon {
 
 static void daemon_stop(struct daemon *d);
 
-static void tell(struct daemon *d, bool mounted, const char *sentence)
+static void report_result(struct daemon *d, bool mounted, const char *message)
 {
     if (d->ready)
         return;
     d->ready = true;
-    keeper_link_ready(d->config->inherited->link, mounted, sentence);
+    keeper_link_ready(d->config->inherited->link, mounted, message);
 }
 
 /* Return whether this daemon resumes a mount that a previous daemon created. */
-static bool is_heir(const struct daemon *d)
+static bool is_restarted(const struct daemon *d)
 {
     return d->config->inherited->fuse_fd >= 0;
 }
@@ -97,11 +97,11 @@ static void warn(struct daemon *d, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    char *sentence = xvasprintf(format, args);
+    char *message = xvasprintf(format, args);
     va_end(args);
-    LOG_WARN("mounting all the same", "why=%s", log_quote(bytes_str(sentence)));
-    buf_printf(&d->warnings, "%s%s", d->warnings.size > 0 ? "; " : "", sentence);
-    free(sentence);
+    LOG_WARN("mounting all the same", "why=%s", log_quote(bytes_str(message)));
+    buf_printf(&d->warnings, "%s%s", d->warnings.size > 0 ? "; " : "", message);
+    free(message);
 }
 
 static void fail(struct daemon *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -110,13 +110,13 @@ static void fail(struct daemon *d, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    char *sentence = xvasprintf(format, args);
+    char *message = xvasprintf(format, args);
     va_end(args);
-    LOG_ERROR("mount failed", "reason=%s", log_quote(bytes_str(sentence)));
-    if (is_heir(d) && !d->channel.mounted) /* The supervisor retries until its deadline. */
+    LOG_ERROR("mount failed", "reason=%s", log_quote(bytes_str(message)));
+    if (is_restarted(d) && !d->channel.mounted) /* The supervisor retries until its deadline. */
         exit(DAEMON_EXIT_MOUNT);
-    tell(d, false, sentence);
-    free(sentence);
+    report_result(d, false, message);
+    free(message);
     d->status = DAEMON_EXIT_MOUNT;
     daemon_stop(d);
 }
@@ -162,7 +162,7 @@ static void daemon_stop(struct daemon *d)
     (void)uv_timer_start(&d->late, on_late, CLOSE_LATE_MS, 0); /* Never fails. */
     keeper_link_over(d->config->inherited->link);
     heartbeat_close(&d->heartbeat);
-    if (is_heir(d) && !d->channel.mounted) /* The inherited mount has not been resumed yet. */
+    if (is_restarted(d) && !d->channel.mounted) /* The inherited mount has not been resumed yet. */
         channel_unmount(d->config->inherited->fuse_fd, d->config->dir);
     channel_close(&d->channel);
     signals_close(&d->signals);
@@ -184,14 +184,14 @@ static void daemon_stop(struct daemon *d)
 
 int daemon_check_host(const char *tls,
                       const struct identity *own,
-                      const char *asked,
+                      const char *requested,
                       char **ret_message)
 {
-    if (asked == NULL || own->kind != IDENTITY_MOUNT || asked[0] == ':' ||
-        identity_speaks_for(own, bytes_str(asked)))
+    if (requested == NULL || own->kind != IDENTITY_MOUNT || requested[0] == ':' ||
+        identity_speaks_for(own, bytes_str(requested)))
         return 0;
     *ret_message = xasprintf("%s/tls.crt is that of mount/%s; it can't speak for host=%s", tls,
-                             own->name, asked);
+                             own->name, requested);
     return -EINVAL;
 }
 
@@ -200,7 +200,7 @@ int daemon_check_host(const char *tls,
 static int check_tls(const struct daemon *d, const struct tls_context *tls, char **ret_message)
 {
     const struct identity *own = tls_context_identity(tls);
-    const char *asked = d->config->options->host;
+    const char *requested = d->config->options->host;
     const struct identity *before = d->tls != NULL ? tls_context_identity(d->tls) : NULL;
     if (before != NULL && (before->kind != own->kind || strcmp(before->name, own->name) != 0)) {
         *ret_message = xasprintf("%s/tls.crt is that of %s/%s now; this mount began as %s/%s",
@@ -208,7 +208,7 @@ static int check_tls(const struct daemon *d, const struct tls_context *tls, char
                                  identity_kind_name(before->kind), before->name);
         return -EINVAL;
     }
-    if (daemon_check_host(d->config->tls, own, asked, ret_message) < 0)
+    if (daemon_check_host(d->config->tls, own, requested, ret_message) < 0)
         return -EINVAL;
     return tls_context_check_time(tls, (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S),
                                   ret_message);
@@ -238,20 +238,20 @@ static int load_tls(struct daemon *d, char **ret_message)
 
 static void reload(struct daemon *d)
 {
-    char *sentence = NULL;
+    char *message = NULL;
     if (d->config->tls == NULL) {
         LOG_INFO("nothing to reload: this mount has no certificates", "%s", "");
         return;
     }
-    if (load_tls(d, &sentence) < 0) {
+    if (load_tls(d, &message) < 0) {
         LOG_ERROR("certificates not reloaded, the old ones stay", "why=%s",
-                  log_quote(bytes_str(sentence)));
+                  log_quote(bytes_str(message)));
     } else if (d->client != NULL) {
         client_set_tls(d->client, d->tls);
         relay_set_tls(d->relay, d->tls);
         LOG_INFO("certificates reloaded", "expires=%lld", (long long)tls_context_expires_s(d->tls));
     }
-    free(sentence);
+    free(message);
 }
 
 static void on_renewed(void *arg)
@@ -259,7 +259,7 @@ static void on_renewed(void *arg)
     reload(arg);
 }
 
-static void on_look(uv_timer_t *timer)
+static void on_certificate_timer(uv_timer_t *timer)
 {
     struct daemon *d = timer->data;
     renewal_look(&d->renewal, &d->loop);
@@ -312,7 +312,7 @@ static void on_mount_usable(void *arg)
         d->relay = relay_open(&d->fs, &relay);
     heartbeat_start(&d->heartbeat, d->config->inherited->link, &d->fs, d->relay);
     d->channel.heartbeat = &d->heartbeat;
-    if (is_heir(d))
+    if (is_restarted(d))
         LOG_INFO("the mount goes on", "dir=%s restarts=%u", log_quote(bytes_str(d->config->dir)),
                  d->fs.life.n_restarts);
     else
@@ -320,40 +320,40 @@ static void on_mount_usable(void *arg)
                  log_quote(bytes_str(d->config->dir)));
     if (d->warnings.size > 0)
         buf_add(&d->warnings, "", 1);
-    tell(d, true, (const char *)d->warnings.data);
+    report_result(d, true, (const char *)d->warnings.data);
 }
 
 static void daemon_mount(struct daemon *d)
 {
-    char *sentence = NULL;
+    char *message = NULL;
     (void)uv_timer_stop(&d->retry); /* Never fails. */
     d->fs.dir = d->config->dir;
     d->fs.on_wake = on_wake;
     d->fs.on_init = on_mount_usable;
     d->fs.arg = d;
-    if (channel_open(&d->channel, &d->fs, d->config->dir, on_unmounted, d, &sentence) == 0) {
+    if (channel_open(&d->channel, &d->fs, d->config->dir, on_unmounted, d, &message) == 0) {
         keeper_link_mounted(d->config->inherited->link, d->channel.fd);
         return;
     }
-    fail(d, "%s: %s", d->config->dir, sentence);
-    free(sentence);
+    fail(d, "%s: %s", d->config->dir, message);
+    free(message);
 }
 
-static uint64_t patience_ms(const struct options *o)
+static uint64_t mount_timeout_ms(const struct options *o)
 {
-    return o->background && o->timeout_ms > AWAY_MS ? AWAY_MS : o->timeout_ms;
+    return o->background && o->timeout_ms > BACKGROUND_WAIT_MS ? BACKGROUND_WAIT_MS : o->timeout_ms;
 }
 
 /* Handle a failed first query.  With `bg`, mount anyway if the nodes are unreachable, since they
  * may recover.  A refusal is permanent and fails the mount. */
-static void on_no_answer(struct daemon *d, int status)
+static void on_no_response(struct daemon *d, int status)
 {
     const struct options *o = d->config->options;
     char why[CLIENT_REASON_BYTES];
     client_reason(d->client, why, sizeof why);
     if (!o->background || status != -ETIMEDOUT || client_info(d->client).refused) {
         fail(d, "no answer from the cluster at %s within %llu ms (%s)", d->cluster,
-             (unsigned long long)patience_ms(o), why);
+             (unsigned long long)mount_timeout_ms(o), why);
         return;
     }
     warn(d,
@@ -386,7 +386,7 @@ static void on_root(void *arg, const struct client_reply *reply)
         return;
     }
     if (reply->status != 0 || reply->query->n_nodes == 0) {
-        on_no_answer(d, reply->status);
+        on_no_response(d, reply->status);
         return;
     }
     attr_update_directory(inode_get(&d->fs.inodes, INODE_ROOT), reply->query->nodes[0], 0);
@@ -511,17 +511,17 @@ static void start_client(struct daemon *d)
     int r = client_new(&config, &d->client);
     if (r < 0) {
         d->client = NULL;
-        if (is_heir(d))
+        if (is_restarted(d))
             refuse(d, r);
-        char *sentence = no_addresses(o->source);
-        fail(d, "%s", sentence);
-        free(sentence);
+        char *message = no_addresses(o->source);
+        fail(d, "%s", message);
+        free(message);
         return;
     }
     fs_set_client(&d->fs, d->client);
     if (d->node == NULL) /* An embedded store has no network outages. */
         client_outage_open(&d->outage, &d->loop, d->client);
-    if (is_heir(d)) {
+    if (is_restarted(d)) {
         adopt(d);
         return;
     }
@@ -529,17 +529,17 @@ static void start_client(struct daemon *d)
     query.brief = true;
     if (d->node == NULL)
         (void)uv_timer_start(&d->retry, on_waiting, WAITING_MS, WAITING_MS); /* Never fails. */
-    r = client_query(d->client, &query, patience_ms(o), false, on_root, d);
+    r = client_query(d->client, &query, mount_timeout_ms(o), false, on_root, d);
     if (r < 0)
         fail(d, "the cluster can't be asked: %s", strerror(-r));
 }
 
-static void on_node_failed(void *arg, const char *sentence)
+static void on_node_failed(void *arg, const char *message)
 {
     struct daemon *d = arg;
-    LOG_ERROR("the store has failed", "reason=%s", log_quote(bytes_str(sentence)));
+    LOG_ERROR("the store has failed", "reason=%s", log_quote(bytes_str(message)));
     d->fs.failed = true;
-    tell(d, false, sentence);
+    report_result(d, false, message);
     lock_lost_close(&d->fs);
     keeper_link_over(d->config->inherited->link);
     grace_finish(&d->fs);
@@ -567,23 +567,23 @@ static void start_node(struct daemon *d)
         .arg = d,
     };
     struct node_member *self = &config.members[0];
-    char *sentence = NULL;
+    char *message = NULL;
     self->id = 1;
     self->raft.is_unix = true; /* No path is needed, because there are no other nodes. */
     if (address_parse(d->cluster, &self->client) < 0 || strchr(d->cluster, ',') != NULL) {
         fail(d, "the data directory's path is too long or has a comma: %s", d->config->data);
         return;
     }
-    int r = node_start(&config, &d->node, &sentence);
+    int r = node_start(&config, &d->node, &message);
     if (r == -EBUSY && d->n_retries++ < BUSY_RETRIES) {
-        free(sentence);
+        free(message);
         (void)uv_timer_start(&d->retry, on_retry, BUSY_RETRY_MS, 0); /* Never fails. */
         return;
     }
     if (r < 0) {
         d->node = NULL;
-        fail(d, "the store did not start: %s", sentence != NULL ? sentence : strerror(-r));
-        free(sentence);
+        fail(d, "the store did not start: %s", message != NULL ? message : strerror(-r));
+        free(message);
         return;
     }
     start_client(d);
@@ -646,13 +646,14 @@ static int open_endpoint(struct daemon *d, char **ret_message)
 /* Choose the host name that the mount reports to the cluster and in owner strings. */
 static void choose_host(struct daemon *d)
 {
-    const char *asked = d->config->options->host;
+    const char *requested = d->config->options->host;
     const struct identity *own = d->tls != NULL ? tls_context_identity(d->tls) : NULL;
     bool is_named = own != NULL && own->kind == IDENTITY_MOUNT;
-    if (is_named && (asked == NULL || asked[0] == ':'))
-        (void)snprintf(d->host, sizeof d->host, "%s%s", own->name, asked != NULL ? asked : "");
-    else if (asked != NULL)
-        (void)snprintf(d->host, sizeof d->host, "%s", asked + (asked[0] == ':'));
+    if (is_named && (requested == NULL || requested[0] == ':'))
+        (void)snprintf(d->host, sizeof d->host, "%s%s", own->name,
+                       requested != NULL ? requested : "");
+    else if (requested != NULL)
+        (void)snprintf(d->host, sizeof d->host, "%s", requested + (requested[0] == ':'));
     else if (gethostname(d->host, sizeof d->host - 1) < 0)
         (void)snprintf(d->host, sizeof d->host, "localhost");
     d->host[WIRE_HOST_BYTES_MAX] = '\0';
@@ -672,7 +673,7 @@ static int start(struct daemon *d)
     d->renewal.on_renewed = on_renewed;
     d->renewal.arg = d;
     if (d->tls != NULL)
-        (void)uv_timer_start(&d->look, on_look, RENEWAL_LOOK_MS, RENEWAL_LOOK_MS);
+        (void)uv_timer_start(&d->look, on_certificate_timer, RENEWAL_LOOK_MS, RENEWAL_LOOK_MS);
     (void)uv_timer_init(&d->loop, &d->late);
     uv_unref((uv_handle_t *)&d->late);
     d->late.data = d;
@@ -708,18 +709,18 @@ static int open_spans(struct daemon *d, char **ret_message)
 
 static void begin(struct daemon *d)
 {
-    char *sentence = NULL;
-    if (open_spans(d, &sentence) < 0 || open_endpoint(d, &sentence) < 0) {
-        if (is_heir(d)) /* Keeping the locks matters more than telemetry. */
-            LOG_ERROR("the mount goes on without", "why=%s", log_quote(bytes_str(sentence)));
+    char *message = NULL;
+    if (open_spans(d, &message) < 0 || open_endpoint(d, &message) < 0) {
+        if (is_restarted(d)) /* Keeping the locks matters more than telemetry. */
+            LOG_ERROR("the mount goes on without", "why=%s", log_quote(bytes_str(message)));
         else
-            fail(d, "%s", sentence);
-        free(sentence);
-        if (!is_heir(d))
+            fail(d, "%s", message);
+        free(message);
+        if (!is_restarted(d))
             return;
     }
     host_raise_limits();
-    if (is_heir(d)) {
+    if (is_restarted(d)) {
         if (d->config->data == NULL)
             start_client(d);
         else
@@ -788,15 +789,15 @@ int daemon_run(const struct daemon_config *config)
         (void)snprintf(d.cluster, sizeof d.cluster, "unix:%s/client.sock", config->data);
     else
         (void)snprintf(d.cluster, sizeof d.cluster, "%s", config->options->source);
-    char *sentence;
-    if (load_tls(&d, &sentence) < 0) {
-        tell(&d, false, sentence);
-        free(sentence);
+    char *message;
+    if (load_tls(&d, &message) < 0) {
+        report_result(&d, false, message);
+        free(message);
         return DAEMON_EXIT_MOUNT;
     }
     if (start(&d) < 0) {
         tls_context_unref(d.tls);
-        tell(&d, false, "the event loop did not start");
+        report_result(&d, false, "the event loop did not start");
         return DAEMON_EXIT_MOUNT;
     }
     begin(&d);

@@ -36,7 +36,7 @@ int daemon_run(const struct daemon_config *config);
  * Return: 0, or -EINVAL with an error message that the caller frees. */
 int daemon_check_host(const char *tls,
                       const struct identity *own,
-                      const char *asked,
+                      const char *requested,
                       char **ret_message);
 
 /* Validate the addresses and certificates without contacting the cluster.

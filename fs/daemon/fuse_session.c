@@ -91,7 +91,7 @@ static ssize_t io_read(int fd, void *data, size_t size, void *userdata)
 
 static const struct fuse_custom_io io = {.read = io_read, .writev = io_writev};
 
-static void hand_over(struct channel *c, struct bytes message)
+static void dispatch(struct channel *c, struct bytes message)
 {
     struct fuse_buf buf = {.mem = (void *)(uintptr_t)message.data, .size = message.size};
     const struct fuse_in_header *head = message.data;
@@ -104,16 +104,16 @@ static void hand_over(struct channel *c, struct bytes message)
 static void process(struct channel *c, struct bytes message)
 {
     const struct fuse_in_header *head = message.data; /* The kernel sends whole messages. */
-    bool is_hello = head->opcode == FUSE_INIT;
-    if (is_hello) {
+    bool is_init = head->opcode == FUSE_INIT;
+    if (is_init) {
         c->fs->init_unique = head->unique;
         mount_life_set_init(c->fs, message);
     }
     fuse_stats_begin(c->stats, head->opcode, head->unique, now());
-    hand_over(c, message);
+    dispatch(c, message);
     fuse_stats_end(c->stats);
     inflight_done(c->inflight);
-    if (is_hello)
+    if (is_init)
         c->fs->on_init(c->fs->arg);
 }
 
@@ -124,7 +124,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     (void)status; /* An error also makes the read fail. */
     (void)events;
     c->fs->on_wake(c->fs->arg);
-    bool crowded = c->n_turns - c->read_turn <= 1;
+    bool is_busy = c->n_turns - c->read_turn <= 1;
     c->read_turn = c->n_turns;
     for (unsigned i = 0; i < MESSAGES_MAX; i++) {
         int r = inflight_read(c->inflight, &message);
@@ -135,7 +135,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
         if (r == 0 && !fuse_session_exited(c->session)) {
             /* Under low load, another read would probably find nothing and would delay this
              * request's command to the cluster. */
-            if (!crowded && inflight_waits(c->inflight))
+            if (!is_busy && inflight_waits(c->inflight))
                 return;
             continue;
         }
@@ -205,7 +205,7 @@ static int fail(const char *what, char **ret_message)
     return -EIO;
 }
 
-static int channel_watch(struct channel *c)
+static int watch_device(struct channel *c)
 {
     int flags = fcntl(c->fd, F_GETFL);
     if (flags < 0 || fcntl(c->fd, F_SETFL, flags | O_NONBLOCK) < 0 ||
@@ -222,7 +222,7 @@ static int channel_watch(struct channel *c)
 }
 
 /* Start reading new requests from the kernel. */
-static int channel_listen(struct channel *c)
+static int start_reading(struct channel *c)
 {
     c->fs->take_requests = take_requests;
     c->fs->take_arg = c;
@@ -255,7 +255,7 @@ static int begin(struct channel *c, int fd)
     c->inflight = inflight_new(c->fs, fd);
     int r = fuse_session_custom_io(c->session, &io, fd);
     if (r == 0)
-        r = channel_watch(c);
+        r = watch_device(c);
     if (r < 0)
         return r;
     c->mounted = true;
@@ -277,7 +277,7 @@ int channel_open(struct channel *c,
     overheard_end(&overheard, last_message, sizeof last_message);
     if (mounted != 0) {
         (void)fail("mount failed", ret_message);
-    } else if (begin(c, fuse_session_fd(c->session)) < 0 || channel_listen(c) < 0) {
+    } else if (begin(c, fuse_session_fd(c->session)) < 0 || start_reading(c) < 0) {
         (void)fail("can't watch /dev/fuse", ret_message);
         fuse_session_unmount(c->session);
     } else {
@@ -292,7 +292,7 @@ static void on_trial(uv_timer_t *timer);
 
 /* Replay the requests that the previous daemon left without a reply, then start reading new ones.
  */
-static void serve_old(struct channel *c)
+static void replay_requests(struct channel *c)
 {
     struct bytes message;
     while (inflight_next(c->inflight, c->careful, &message)) {
@@ -304,7 +304,7 @@ static void serve_old(struct channel *c)
         }
     }
     fs_restored(c->fs);
-    (void)channel_listen(c); /* Fails only for a closed handle. */
+    (void)start_reading(c); /* Fails only for a closed handle. */
 }
 
 static void on_trial(uv_timer_t *timer)
@@ -313,7 +313,7 @@ static void on_trial(uv_timer_t *timer)
     if (inflight_is_tried(c->inflight) && ++c->n_ticks < TRIAL_TICKS)
         return;
     (void)uv_timer_stop(timer);
-    serve_old(c);
+    replay_requests(c);
 }
 
 int channel_adopt(struct channel *c,
@@ -334,10 +334,10 @@ int channel_adopt(struct channel *c,
     if (r < 0)
         return r;
     c->greeting = true;
-    hand_over(c, bytes_of(fs->life.init.data, fs->life.init.size));
+    dispatch(c, bytes_of(fs->life.init.data, fs->life.init.size));
     c->greeting = false;
     fs->on_init(fs->arg);
-    serve_old(c);
+    replay_requests(c);
     return 0;
 }
 

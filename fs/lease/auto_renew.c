@@ -16,7 +16,7 @@ struct succession {
     enum process_end end; /* How the last holder ended. */
     unsigned n;           /* Length of `successors`. */
     unsigned next;        /* Index of the next candidate in `successors`. */
-    struct heir {
+    struct successor_process {
         struct process_id id;
         struct process_watch *watch; /* Holds a reference; NULL if it exited before a restore. */
         struct process_job job;      /* Recorded when the lease was acquired. */
@@ -39,7 +39,7 @@ static struct process_watch *watch(const struct lease *h, struct process_id id)
 }
 
 /* Detach the lease from the process that it is renewed for. */
-static void leave(struct lease *h)
+static void detach(struct lease *h)
 {
     struct process_watch *w = h->keeper;
     if (w == NULL)
@@ -52,22 +52,22 @@ static void leave(struct lease *h)
 
 /* Renew the lease for the watched process.  Return: false if `w` is NULL or the process has exited.
  */
-static bool hang_on(struct lease *h, struct process_watch *w)
+static bool attach(struct lease *h, struct process_watch *w)
 {
     if (w == NULL || process_watch_has_exited(w))
         return false;
     process_watch_ref(w);
-    leave(h);
+    detach(h);
     TAILQ_INSERT_TAIL(&w->leases, h, in_keeper);
     h->keeper = w;
     lease_changed(h);
     return true;
 }
 
-static bool hang_on_id(struct lease *h, struct process_id id)
+static bool attach_id(struct lease *h, struct process_id id)
 {
     struct process_watch *w = watch(h, id);
-    bool is_running = hang_on(h, w);
+    bool is_running = attach(h, w);
     process_watch_unref(w);
     return is_running;
 }
@@ -75,7 +75,7 @@ static bool hang_on_id(struct lease *h, struct process_id id)
 /* ---- Inheritance ---- */
 
 /* Stop renewing a lease that no running process holds, and have the mount release it. */
-static void give_up(struct lease *h)
+static void release_unheld(struct lease *h)
 {
     h->holder_killed = h->succession != NULL && h->succession->end == PROCESS_KILLED;
     lease_unkeep(h);
@@ -85,19 +85,20 @@ static void give_up(struct lease *h)
 
 /* Pass the lease to the next successor after its holder has exited and its file is closed.  A
  * successor that has also exited is treated as if it had inherited the lease first. */
-static void pass_on(struct lease *h)
+static void pass_to_successor(struct lease *h)
 {
     struct succession *s = h->succession;
     while (s->next < s->n) {
-        const struct heir *heir = &s->heirs[s->next++];
-        if (!process_inherits(heir->job, s->job, s->end))
+        const struct successor_process *successor = &s->heirs[s->next++];
+        if (!process_inherits(successor->job, s->job, s->end))
             break;
-        s->job = heir->job;
-        if (hang_on(h, heir->watch))
+        s->job = successor->job;
+        if (attach(h, successor->watch))
             return;
-        s->end = heir->watch != NULL ? process_watch_end(heir->watch) : process_end_of(heir->id);
+        s->end = successor->watch != NULL ? process_watch_end(successor->watch)
+                                          : process_end_of(successor->id);
     }
-    give_up(h);
+    release_unheld(h);
 }
 
 void lease_keeper_exited(struct process_watch *w)
@@ -105,13 +106,13 @@ void lease_keeper_exited(struct process_watch *w)
     enum process_end end = process_watch_end(w);
     struct lease *h;
     while ((h = TAILQ_FIRST(&w->leases)) != NULL) {
-        leave(h);
+        detach(h);
         if (h->succession != NULL)
             h->succession->end = end;
         if (h->succession == NULL)
-            give_up(h);
+            release_unheld(h);
         else if (!h->is_open)
-            pass_on(h);
+            pass_to_successor(h);
     }
 }
 
@@ -146,7 +147,7 @@ int leases_keep(struct lease *h, struct process_id process)
     int r = process_watches_admit(&h->table->watches, h->uid, &process, 1);
     if (r < 0)
         return refuse(h->uid, process.pid, r);
-    if (!hang_on_id(h, process))
+    if (!attach_id(h, process))
         return -ESRCH;
     succession_free(h->succession);
     h->succession = NULL;
@@ -163,14 +164,15 @@ void lease_keep_made(struct lease *h)
     for (unsigned i = 0; i < h->n_heirs; i++) {
         struct process_watch *w = watch(h, h->heirs[i]);
         if (w != NULL)
-            s->heirs[s->n++] = (struct heir){h->heirs[i], w, process_job_of(h->heirs[i])};
+            s->heirs[s->n++] =
+                (struct successor_process){h->heirs[i], w, process_job_of(h->heirs[i])};
     }
     /* The acquiring process is waiting for the reply, so it normally runs.  A hard link, however,
      * copies the successors of the original lease, which may have exited. */
     while (s->next < s->n) {
-        const struct heir *heir = &s->heirs[s->next++];
-        s->job = heir->job;
-        if (hang_on(h, heir->watch))
+        const struct successor_process *successor = &s->heirs[s->next++];
+        s->job = successor->job;
+        if (attach(h, successor->watch))
             return;
     }
     lease_unkeep(h);
@@ -183,7 +185,7 @@ bool lease_is_kept(const struct lease *h)
 
 void lease_unkeep(struct lease *h)
 {
-    leave(h);
+    detach(h);
     succession_free(h->succession);
     h->succession = NULL;
     lease_changed(h);
@@ -210,7 +212,7 @@ void lease_file_closed(struct lease *h)
 {
     h->is_open = false;
     if (h->succession != NULL && h->keeper == NULL)
-        pass_on(h);
+        pass_to_successor(h);
 }
 
 /* ---- Saving and restoring ---- */
@@ -250,9 +252,10 @@ static struct succession *succession_restore(const struct lease *h, const Saved_
     s->n = n;
     s->next = record->next < n ? record->next : n;
     for (unsigned i = 0; i < n; i++) {
-        const Saved__Heir *heir = record->heirs[i];
-        struct process_id id = saved_process_id(heir->process);
-        s->heirs[i] = (struct heir){id, watch(h, id), {heir->group, heir->session}};
+        const Saved__Heir *successor = record->heirs[i];
+        struct process_id id = saved_process_id(successor->process);
+        s->heirs[i] =
+            (struct successor_process){id, watch(h, id), {successor->group, successor->session}};
     }
     return s;
 }
@@ -260,7 +263,7 @@ static struct succession *succession_restore(const struct lease *h, const Saved_
 void lease_keeper_restore(struct lease *h, const Saved__Lease *record)
 {
     struct process_id id = saved_process_id(record->keeper);
-    h->keeper_ended = id.pid != 0 && !hang_on_id(h, id);
+    h->keeper_ended = id.pid != 0 && !attach_id(h, id);
     if (record->has_succession)
         h->succession = succession_restore(h, record);
     if (h->keeper_ended && h->succession != NULL)
@@ -275,7 +278,7 @@ void lease_keeper_restored(struct lease *h)
     if (h->keeper != NULL)
         return;
     if (h->succession != NULL && !h->is_open)
-        pass_on(h);
+        pass_to_successor(h);
     else if (h->succession == NULL && ended)
-        give_up(h);
+        release_unheld(h);
 }

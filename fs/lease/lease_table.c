@@ -58,7 +58,7 @@ static void path_leave(struct lease *h)
     free(at);
 }
 
-static void hold_free(struct lease *h)
+static void lease_free(struct lease *h)
 {
     struct lease_table *t = h->table;
     lease_unkeep(h);
@@ -90,7 +90,7 @@ void leases_deinit(struct lease_table *t)
     struct lease *h, *next;
     HASH_ITER(hh, t->by_token, h, next)
     {
-        hold_free(h);
+        lease_free(h);
     }
 }
 
@@ -98,15 +98,15 @@ void leases_deinit(struct lease_table *t)
 static void forget_ended(struct lease_table *t)
 {
     while (t->n_ended > LEASES_ENDED_MAX)
-        hold_free(TAILQ_FIRST(&t->ended));
+        lease_free(TAILQ_FIRST(&t->ended));
 }
 
 /* Dispose of an ended lease without references: remember it if it was lost, otherwise free it. */
-static void hold_retire(struct lease *h)
+static void lease_retire(struct lease *h)
 {
     struct lease_table *t = h->table;
     if (!h->lost) {
-        hold_free(h);
+        lease_free(h);
         return;
     }
     h->remembered = true;
@@ -284,13 +284,13 @@ bool leases_remembered(struct lease_table *t,
 {
     struct lease_path *at;
     struct lease *h;
-    unsigned n_looked_at = 0; /* Limits the search: each lease may cost a read of /proc. */
+    unsigned n_checked = 0; /* Limits the search: each lease may cost a read of /proc. */
     HASH_FIND_STR(t->by_path, path, at);
     if (at == NULL)
         return false;
     TAILQ_FOREACH_REVERSE(h, &at->leases, lease_list, in_path)
     {
-        if (n_looked_at++ == 16)
+        if (n_checked++ == 16)
             return false;
         if (h->state == LEASE_ENDED && h->lost && leases_authorised(t, h, uid, caller))
             return true;
@@ -392,7 +392,7 @@ void leases_ended(struct lease *h, bool lost)
     client_lease_free(h->deadline);
     h->deadline = NULL;
     if (h->n_refs == 0)
-        hold_retire(h);
+        lease_retire(h);
 }
 
 struct process_id leases_heir(struct lease_table *t, const struct lease *h)
@@ -414,5 +414,5 @@ void lease_unref(struct lease *h)
 {
     h->n_refs--;
     if (h->n_refs == 0 && h->state == LEASE_ENDED)
-        hold_retire(h);
+        lease_retire(h);
 }

@@ -19,8 +19,8 @@
 #define PAGE_BYTES 4096u
 #define MESSAGE_BYTES                                                                              \
     (RECORDS_LANDING_BYTES - ASIDE_BYTES) /* Exceeds libfuse's maximum request size. */
-#define INNOCENT_NS   (5 * NS_PER_S)      /* A request this old did not cause a crash. */
-#define INTERRUPT_BIT UINT64_C(1)         /* FUSE_INT_REQ_BIT, which the kernel does not export. */
+#define SUSPECT_AGE_MAX_NS (5 * NS_PER_S) /* A request this old did not cause a crash. */
+#define INTERRUPT_BIT      UINT64_C(1)    /* FUSE_INT_REQ_BIT, which the kernel does not export. */
 
 /* Precedes the message in a SAVED_REQUEST record.  The layout must never change. */
 struct request_head {
@@ -40,7 +40,7 @@ struct waiting {
     UT_hash_handle hh;
 };
 
-struct answer {
+struct reply {
     uint64_t unique;
     size_t offset; /* In inflight.out. */
     size_t size;
@@ -52,28 +52,28 @@ struct inflight {
     struct fs *fs;
     struct records *records; /* NULL: nothing is saved, and replies are written immediately. */
     int fd;
-    uint8_t *landing;   /* Read buffer: part of `records`, or `own`. */
-    uint8_t *own;       /* Private read buffer, used without `records`. */
-    struct aside aside; /* Located after the read buffer. */
-    bool answered;      /* The current request has a reply. */
-    uint64_t forgotten; /* Position of the SAVED_FORGOTTEN record, or 0. */
-    uint64_t trial;     /* Position of the SAVED_TRIAL record, or 0. */
-    uint64_t tried;     /* The request ID in the SAVED_TRIAL record. */
+    uint8_t *read_buffer;        /* Read buffer: part of `records`, or `own`. */
+    uint8_t *own;                /* Private read buffer, used without `records`. */
+    struct inflight_slots slots; /* Located after the read buffer. */
+    bool replied;                /* The current request has a reply. */
+    uint64_t forgotten;          /* Position of the SAVED_FORGOTTEN record, or 0. */
+    uint64_t trial;              /* Position of the SAVED_TRIAL record, or 0. */
+    uint64_t tried;              /* The request ID in the SAVED_TRIAL record. */
     struct waiting *waiting;
     struct buf packed; /* Scratch buffer for one record. */
     struct buf out;    /* The bytes of the replies that are not written yet. */
-    struct answer *answers;
-    size_t n_answers;
-    size_t n_answers_alloc;
+    struct reply *replies;
+    size_t n_replies;
+    size_t n_replies_alloc;
     struct waiting **old; /* Restored requests, sorted by ID.  Only the array is owned. */
     size_t n_old;
     size_t next_old;
     bool forget_first; /* The read buffer holds a FORGET that was not applied. */
 };
 
-static struct fuse_in_header *at_hand(const struct inflight *in)
+static struct fuse_in_header *current_request(const struct inflight *in)
 {
-    return (struct fuse_in_header *)in->landing;
+    return (struct fuse_in_header *)in->read_buffer;
 }
 
 /* Fault in the read buffer's pages.  The kernel may be writing a request there when the daemon is
@@ -93,11 +93,11 @@ struct inflight *inflight_new(struct fs *fs, int fd)
     in->fd = fd;
     in->records = fs->saved.records;
     if (in->records != NULL) {
-        in->landing = records_landing(in->records);
-        touch(in->landing);
-        aside_init(&in->aside, in->landing + MESSAGE_BYTES);
+        in->read_buffer = records_landing(in->records);
+        touch(in->read_buffer);
+        aside_init(&in->slots, in->read_buffer + MESSAGE_BYTES);
     } else {
-        in->landing = in->own = xmalloc(MESSAGE_BYTES);
+        in->read_buffer = in->own = xmalloc(MESSAGE_BYTES);
     }
     return in;
 }
@@ -116,7 +116,7 @@ void inflight_free(struct inflight *in)
     free(in->own);
     buf_deinit(&in->packed);
     buf_deinit(&in->out);
-    free(in->answers);
+    free(in->replies);
     free(in->old);
     free(in);
 }
@@ -124,15 +124,15 @@ void inflight_free(struct inflight *in)
 int inflight_read(struct inflight *in, struct bytes *ret)
 {
     ssize_t n;
-    at_hand(in)->len = 0; /* The previous request has been processed. */
+    current_request(in)->len = 0; /* The previous request has been processed. */
     do
-        n = read(in->fd, in->landing, MESSAGE_BYTES);
+        n = read(in->fd, in->read_buffer, MESSAGE_BYTES);
     /* ENOENT: the request was interrupted before it was read. */
     while (n < 0 && (errno == EINTR || errno == ENOENT));
     if (n <= 0)
         return n < 0 ? -errno : -ENODEV;
-    in->answered = false;
-    *ret = bytes_of(in->landing, (size_t)n);
+    in->replied = false;
+    *ret = bytes_of(in->read_buffer, (size_t)n);
     return 0;
 }
 
@@ -143,7 +143,7 @@ static bool is_forget(const struct fuse_in_header *head)
     return head->opcode == FUSE_FORGET || head->opcode == FUSE_BATCH_FORGET;
 }
 
-static bool wants_answer(const struct fuse_in_header *head)
+static bool needs_reply(const struct fuse_in_header *head)
 {
     return !is_forget(head) && head->opcode != FUSE_INTERRUPT && head->opcode != FUSE_NOTIFY_REPLY;
 }
@@ -182,14 +182,14 @@ static void put_request(struct inflight *in, struct waiting *w, struct bytes mes
 
 void inflight_done(struct inflight *in)
 {
-    struct fuse_in_header *head = at_hand(in);
+    struct fuse_in_header *head = current_request(in);
     if (in->records == NULL)
         return;
     if (is_forget(head))
         records_put(in->records, &in->forgotten, SAVED_FORGOTTEN,
                     bytes_of(&head->unique, sizeof head->unique));
-    else if (wants_answer(head) && !in->answered && find(in, head->unique) == NULL &&
-             !aside_put(&in->aside, head, clock_boot_ns(clock_system())))
+    else if (needs_reply(head) && !in->replied && find(in, head->unique) == NULL &&
+             !aside_put(&in->slots, head, clock_boot_ns(clock_system())))
         put_request(in, add(in, head->unique), bytes_of(head, head->len));
     inflight_settle(in);
     head->len = 0;
@@ -197,7 +197,7 @@ void inflight_done(struct inflight *in)
 
 bool inflight_waits(const struct inflight *in)
 {
-    return !in->answered && wants_answer(at_hand(in));
+    return !in->replied && needs_reply(current_request(in));
 }
 
 /* ---- Replies ---- */
@@ -205,17 +205,17 @@ bool inflight_waits(const struct inflight *in)
 ssize_t inflight_answer(struct inflight *in, struct iovec *parts, int n)
 {
     const struct fuse_out_header *head = parts[0].iov_base;
-    in->answered |= head->unique == at_hand(in)->unique;
+    in->replied |= head->unique == current_request(in)->unique;
     if (in->records == NULL)
         return writev(in->fd, parts, n);
-    if (in->n_answers == in->n_answers_alloc) {
-        in->n_answers_alloc = in->n_answers_alloc > 0 ? 2 * in->n_answers_alloc : 16;
-        in->answers = xrealloc(in->answers, in->n_answers_alloc * sizeof in->answers[0]);
+    if (in->n_replies == in->n_replies_alloc) {
+        in->n_replies_alloc = in->n_replies_alloc > 0 ? 2 * in->n_replies_alloc : 16;
+        in->replies = xrealloc(in->replies, in->n_replies_alloc * sizeof in->replies[0]);
     }
-    struct answer *a = &in->answers[in->n_answers++];
-    *a = (struct answer){.unique = head->unique,
-                         .offset = in->out.size,
-                         .gives = {in->fs->told_lease, in->fs->told_locker}};
+    struct reply *a = &in->replies[in->n_replies++];
+    *a = (struct reply){.unique = head->unique,
+                        .offset = in->out.size,
+                        .gives = {in->fs->told_lease, in->fs->told_locker}};
     for (int i = 0; i < n; i++)
         buf_add(&in->out, parts[i].iov_base, parts[i].iov_len);
     a->size = in->out.size - a->offset;
@@ -224,7 +224,7 @@ ssize_t inflight_answer(struct inflight *in, struct iovec *parts, int n)
 }
 
 /* Save a reply, in place of its request's record if there is one. */
-static void put_answer(struct inflight *in, struct answer *a)
+static void put_reply(struct inflight *in, struct reply *a)
 {
     struct waiting *w = find(in, a->unique);
     if (w != NULL) {
@@ -240,14 +240,14 @@ static void put_answer(struct inflight *in, struct answer *a)
 static void end_request(struct inflight *in, uint64_t unique)
 {
     struct waiting *w = find(in, unique);
-    aside_remove(&in->aside, unique);
+    aside_remove(&in->slots, unique);
     if (w == NULL)
         return;
     records_remove(in->records, &w->place);
     forget(in, w);
 }
 
-static void write_answer(struct inflight *in, struct answer *a)
+static void write_reply(struct inflight *in, struct reply *a)
 {
     ssize_t n;
     do
@@ -267,12 +267,12 @@ void inflight_settle(struct inflight *in)
         return;
     /* If no state has changed, a restarted daemon can recompute the same replies. */
     bool needed = !saved_is_written(&in->fs->saved);
-    for (size_t i = 0; i < in->n_answers && needed; i++)
-        put_answer(in, &in->answers[i]);
+    for (size_t i = 0; i < in->n_replies && needed; i++)
+        put_reply(in, &in->replies[i]);
     fs_save(in->fs);
-    for (size_t i = 0; i < in->n_answers; i++)
-        write_answer(in, &in->answers[i]);
-    in->n_answers = 0;
+    for (size_t i = 0; i < in->n_replies; i++)
+        write_reply(in, &in->replies[i]);
+    in->n_replies = 0;
     in->out.size = 0;
 }
 
@@ -358,12 +358,12 @@ static int find_request(struct inflight *in, struct record r)
     return 0;
 }
 
-static int find_aside(struct inflight *in)
+static int find_in_slots(struct inflight *in)
 {
     const struct fuse_in_header *message;
     uint64_t since_boot_ns;
     for (unsigned i = 0; i < ASIDE_PLACES; i++) {
-        int r = aside_at(&in->aside, i, &message, &since_boot_ns);
+        int r = aside_at(&in->slots, i, &message, &since_boot_ns);
         if (r < 0)
             return r;
         if (message == NULL || find(in, message->unique) != NULL)
@@ -415,7 +415,7 @@ static void suspect(struct inflight *in, struct waiting *w, bool killed)
 
 /* Reset the SIGKILL count of the requests that were not being processed when the last daemon died.
  */
-static void acquit(struct inflight *in)
+static void reset_kill_counts(struct inflight *in)
 {
     struct waiting *w, *next;
     HASH_ITER(hh, in->waiting, w, next)
@@ -428,13 +428,13 @@ static void acquit(struct inflight *in)
 }
 
 /* Recover the request that was in the read buffer when the previous daemon died. */
-static void find_at_hand(struct inflight *in, uint64_t forgotten, bool killed)
+static void find_current(struct inflight *in, uint64_t forgotten, bool killed)
 {
-    const struct fuse_in_header *head = at_hand(in);
+    const struct fuse_in_header *head = current_request(in);
     if (!is_message(head, head->len))
         return;
     in->forget_first = is_forget(head) && head->unique != forgotten;
-    if (!wants_answer(head) || !is_awaited(in, head->unique, 0))
+    if (!needs_reply(head) || !is_awaited(in, head->unique, 0))
         return;
     struct waiting *w = find(in, head->unique);
     if (w == NULL) {
@@ -451,7 +451,7 @@ static void find_tried(struct inflight *in, bool killed)
 {
     struct waiting *w = in->trial != 0 ? find(in, in->tried) : NULL;
     records_remove(in->records, &in->trial);
-    if (w == NULL || (at_hand(in)->len != 0 && at_hand(in)->unique == in->tried))
+    if (w == NULL || (current_request(in)->len != 0 && current_request(in)->unique == in->tried))
         return; /* In the second case, find_current() counts the death. */
     suspect(in, w, killed);
 }
@@ -468,16 +468,16 @@ int inflight_restore(struct inflight *in, bool killed)
     struct waiting *w, *next;
     int r = find_all(in, &forgotten);
     if (r == 0)
-        r = find_aside(in);
+        r = find_in_slots(in);
     if (r < 0)
         return r;
     find_tried(in, killed);
-    find_at_hand(in, forgotten, killed);
-    acquit(in);
+    find_current(in, forgotten, killed);
+    reset_kill_counts(in);
     fs_save(in->fs);
-    aside_clear(&in->aside); /* The requests in the slots now have records. */
+    aside_clear(&in->slots); /* The requests in the slots now have records. */
     if (!in->forget_first)
-        at_hand(in)->len = 0;
+        current_request(in)->len = 0;
     in->old = xcalloc(HASH_COUNT(in->waiting) + 1, sizeof(struct waiting *));
     HASH_ITER(hh, in->waiting, w, next)
     {
@@ -508,7 +508,7 @@ static bool is_settled(struct inflight *in, struct waiting *w)
 }
 
 /* Make the kernel resend the interrupts that the previous daemon had received. */
-static void ask_for_interrupts(const struct inflight *in)
+static void resend_interrupts(const struct inflight *in)
 {
     for (const struct waiting *w = in->waiting; w != NULL; w = w->hh.next)
         (void)is_awaited(in, w->unique, -EAGAIN);
@@ -532,24 +532,24 @@ bool inflight_next(struct inflight *in, bool careful, struct bytes *ret)
     records_remove(in->records, &in->trial); /* The last isolated request caused no crash. */
     if (in->forget_first) {
         in->forget_first = false;
-        *ret = bytes_of(in->landing, at_hand(in)->len);
+        *ret = bytes_of(in->read_buffer, current_request(in)->len);
         return true;
     }
     while (in->next_old < in->n_old) {
         struct waiting *w = in->old[in->next_old++];
         if (is_settled(in, w))
             continue;
-        if (careful && now - w->head.since_boot_ns < INNOCENT_NS)
+        if (careful && now - w->head.since_boot_ns < SUSPECT_AGE_MAX_NS)
             try_alone(in, w);
-        memcpy(in->landing, w->message, w->size);
+        memcpy(in->read_buffer, w->message, w->size);
         free(w->message);
         w->message = NULL;
-        in->answered = false;
-        *ret = bytes_of(in->landing, w->size);
+        in->replied = false;
+        *ret = bytes_of(in->read_buffer, w->size);
         return true;
     }
     if (in->n_old > 0)
-        ask_for_interrupts(in);
+        resend_interrupts(in);
     in->n_old = in->next_old = 0;
     return false;
 }

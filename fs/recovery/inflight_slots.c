@@ -14,12 +14,12 @@ struct aside_place {
 };
 _Static_assert(sizeof(struct aside_place) * ASIDE_PLACES == ASIDE_BYTES, "they fill the memory");
 
-void aside_init(struct aside *a, void *memory)
+void aside_init(struct inflight_slots *a, void *memory)
 {
-    *a = (struct aside){.places = memory};
+    *a = (struct inflight_slots){.places = memory};
 }
 
-static struct aside_place *find(const struct aside *a, uint64_t unique)
+static struct aside_place *find(const struct inflight_slots *a, uint64_t unique)
 {
     for (unsigned i = 0; i < ASIDE_PLACES; i++)
         if (a->places[i].unique == unique)
@@ -27,7 +27,9 @@ static struct aside_place *find(const struct aside *a, uint64_t unique)
     return NULL;
 }
 
-bool aside_put(struct aside *a, const struct fuse_in_header *message, uint64_t since_boot_ns)
+bool aside_put(struct inflight_slots *a,
+               const struct fuse_in_header *message,
+               uint64_t since_boot_ns)
 {
     struct aside_place *p = a->n < ASIDE_PLACES ? find(a, 0) : NULL;
     if (p == NULL || message->len > sizeof p->message)
@@ -39,7 +41,7 @@ bool aside_put(struct aside *a, const struct fuse_in_header *message, uint64_t s
     return true;
 }
 
-void aside_remove(struct aside *a, uint64_t unique)
+void aside_remove(struct inflight_slots *a, uint64_t unique)
 {
     struct aside_place *p = a->n > 0 && unique != 0 ? find(a, unique) : NULL;
     if (p == NULL)
@@ -48,7 +50,7 @@ void aside_remove(struct aside *a, uint64_t unique)
     a->n--;
 }
 
-int aside_at(const struct aside *a,
+int aside_at(const struct inflight_slots *a,
              unsigned i,
              const struct fuse_in_header **ret_message,
              uint64_t *ret_since_boot_ns)
@@ -66,7 +68,7 @@ int aside_at(const struct aside *a,
     return 0;
 }
 
-void aside_clear(struct aside *a)
+void aside_clear(struct inflight_slots *a)
 {
     for (unsigned i = 0; i < ASIDE_PLACES; i++)
         atomic_store_explicit(&a->places[i].unique, 0, memory_order_release);

@@ -17,31 +17,33 @@
 
 struct aside_place;
 
-struct aside {
+struct inflight_slots {
     struct aside_place *places;
     unsigned n; /* Number of slots in use; valid after inflight_slots_clear(). */
 };
 
 /* Use `memory` for the slots.  It must have INFLIGHT_SLOTS_BYTES, be 8-byte aligned, and be zeroed
  * for a new mount. */
-void aside_init(struct aside *a, void *memory);
+void aside_init(struct inflight_slots *a, void *memory);
 
 /* Copy a request into a free slot.  Return: false if it is too long or all slots are in use. */
-bool aside_put(struct aside *a, const struct fuse_in_header *message, uint64_t since_boot_ns);
+bool aside_put(struct inflight_slots *a,
+               const struct fuse_in_header *message,
+               uint64_t since_boot_ns);
 
 /* Free the slot of a request.  Does nothing if the request has none. */
-void aside_remove(struct aside *a, uint64_t unique);
+void aside_remove(struct inflight_slots *a, uint64_t unique);
 
 /* In a restarted daemon, get the request in slot `i`, which must be below INFLIGHT_SLOTS_COUNT.
  *
  * @ret_message: NULL if the slot is free; otherwise valid until inflight_slots_clear().
  * Return: 0, or -EBADMSG if the slot is corrupt. */
-int aside_at(const struct aside *a,
+int aside_at(const struct inflight_slots *a,
              unsigned i,
              const struct fuse_in_header **ret_message,
              uint64_t *ret_since_boot_ns);
 
 /* Free all slots. */
-void aside_clear(struct aside *a);
+void aside_clear(struct inflight_slots *a);
 
 #endif

@@ -23,14 +23,14 @@ static int by_token(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-static bool is_whole(const Saved__Lease *m)
+static bool is_valid(const Saved__Lease *m)
 {
     return m->token != 0 && m->path.len > 0 && m->state <= LEASE_ENDED &&
            m->n_heir_pids == m->n_heir_starts && memchr(m->path.data, '\0', m->path.len) == NULL &&
            (m->state == LEASE_ENDED || m->until_boot_ns != 0);
 }
 
-static void take_in(struct lease_table *t, const struct found_lease *f)
+static void restore_one(struct lease_table *t, const struct found_lease *f)
 {
     const Saved__Lease *m = f->lease;
     struct client_lease_state state = {m->ttl_ms, m->until_boot_ns, m->stamp_ns, m->cap_boot_ns,
@@ -70,7 +70,7 @@ int leases_restore(struct fs *fs)
             continue;
         const Saved__Lease *m =
             (const Saved__Lease *)pack_parse(&arena, &saved__lease__descriptor, r.content);
-        if (m == NULL || !is_whole(m)) {
+        if (m == NULL || !is_valid(m)) {
             uint64_t place = r.place;
             LOG_ERROR("a lease is lost: its record can't be read", "bytes=%zu", r.content.size);
             records_remove(fs->saved.records, &place);
@@ -85,7 +85,7 @@ int leases_restore(struct fs *fs)
     if (n > 0)
         qsort(found, n, sizeof found[0], by_token);
     for (size_t i = 0; i < n; i++)
-        take_in(&fs->leases, &found[i]);
+        restore_one(&fs->leases, &found[i]);
     free(found);
     arena_deinit(&arena);
     return 0;

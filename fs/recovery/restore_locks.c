@@ -33,7 +33,7 @@ static int by_number(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-static bool is_whole(const Saved__Locker *m)
+static bool is_valid(const Saved__Locker *m)
 {
     return m->number != 0 && m->kind <= LOCKER_FCNTL && m->path.len > 0 && m->text.len > 0 &&
            memchr(m->path.data, '\0', m->path.len) == NULL &&
@@ -64,7 +64,7 @@ static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
 
 /* Recreate a lock owner from its record.  Return: false if the saved ranges are corrupt. */
 static bool
-take_in(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lockers *all)
+restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lockers *all)
 {
     char *path = text_of(m->path);
     struct target target = {path, m->parent_id, m->file_id, false};
@@ -107,7 +107,7 @@ take_in(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lock
 }
 
 /* Relink each lock owner that relies on another owner's hold. */
-static void lean_again(struct found_lockers *all)
+static void restore_covers(struct found_lockers *all)
 {
     for (size_t i = 0; i < all->n; i++) {
         struct found_locker *f = &all->list[i], key = {.number = f->leans};
@@ -145,7 +145,7 @@ int lockers_restore(struct fs *fs)
             continue;
         const Saved__Locker *m =
             (const Saved__Locker *)pack_parse(&arena, &saved__locker__descriptor, r.content);
-        if (m == NULL || !is_whole(m) || !take_in(fs, m, r.place, &all))
+        if (m == NULL || !is_valid(m) || !restore_one(fs, m, r.place, &all))
             error = -EBADMSG;
     }
     arena_deinit(&arena);
@@ -156,7 +156,7 @@ int lockers_restore(struct fs *fs)
     }
     if (all.n > 0)
         qsort(all.list, all.n, sizeof all.list[0], by_number);
-    lean_again(&all);
+    restore_covers(&all);
     finish(fs, &all);
     leases_restored(fs);
     lock_lost_restored(fs);

@@ -11,9 +11,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#define IDLE_MS 4u
-#define LOOK_MS 50u
-#define REST_MS 10
+#define IDLE_MS           4u
+#define CHECK_INTERVAL_MS 50u
+#define REST_MS           10
 
 void keeper_link_open(struct keeper_link *l, int fd, int stat_fd)
 {
@@ -52,12 +52,12 @@ void keeper_link_mounted(struct keeper_link *l, int fuse_fd)
     send_message(l, &m, fuse_fd);
 }
 
-void keeper_link_ready(struct keeper_link *l, bool mounted, const char *sentence)
+void keeper_link_ready(struct keeper_link *l, bool mounted, const char *message)
 {
     struct keeper_message m = {
-        .type = KEEPER_READY, .number = mounted, .has_text = sentence != NULL};
+        .type = KEEPER_READY, .number = mounted, .has_text = message != NULL};
     (void)snprintf(m.text, sizeof m.text, "%s",
-                   sentence != NULL ? sentence : ""); /* Truncation is intended. */
+                   message != NULL ? message : ""); /* Truncation is intended. */
     send_message(l, &m, -1);
 }
 
@@ -88,11 +88,12 @@ static bool is_stopped(const struct keeper_link *l)
 bool keeper_link_follow(struct keeper_link *l, uint64_t now_ms)
 {
     const struct timespec rest = {.tv_nsec = REST_MS * 1000000};
-    bool busy = now_ms - l->event_ms < IDLE_MS && now_ms - l->looked_ms < LOOK_MS, stopped = false;
+    bool busy = now_ms - l->event_ms < IDLE_MS && now_ms - l->checked_ms < CHECK_INTERVAL_MS,
+         stopped = false;
     l->event_ms = now_ms;
     if (busy || l->stat_fd < 0)
         return false;
-    l->looked_ms = now_ms;
+    l->checked_ms = now_ms;
     while (is_stopped(l)) {
         stopped = true;
         (void)nanosleep(&rest, NULL);

@@ -26,10 +26,10 @@ struct keeper_message {
 
 /* The daemon's end of the link. */
 struct keeper_link {
-    int fd;             /* The socket.  The supervisor detects the daemon's death by its EOF. */
-    int stat_fd;        /* From daemon_link_stat(). */
-    uint64_t event_ms;  /* Time of the last call to daemon_link_follow(). */
-    uint64_t looked_ms; /* Time at which the supervisor's state was last read. */
+    int fd;              /* The socket.  The supervisor detects the daemon's death by its EOF. */
+    int stat_fd;         /* From daemon_link_stat(). */
+    uint64_t event_ms;   /* Time of the last call to daemon_link_follow(). */
+    uint64_t checked_ms; /* Time at which the supervisor's state was last read. */
 };
 
 /* Initialize the daemon's end.  Both descriptors stay open until the process exits.
@@ -37,7 +37,7 @@ struct keeper_link {
 void keeper_link_open(struct keeper_link *l, int fd, int stat_fd);
 
 void keeper_link_mounted(struct keeper_link *l, int fuse_fd);
-void keeper_link_ready(struct keeper_link *l, bool mounted, const char *sentence);
+void keeper_link_ready(struct keeper_link *l, bool mounted, const char *message);
 void keeper_link_over(struct keeper_link *l);
 
 /* Send a heartbeat without blocking.  It is dropped if a stopped supervisor has let the socket

@@ -14,9 +14,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#define ANSWER_MS 5000 /* Enough for the old supervisor to kill its daemon. */
-#define TRIES     50
-#define PAUSE_MS  100
+#define RESPONSE_TIMEOUT_MS 5000 /* Enough for the old supervisor to kill its daemon. */
+#define TRIES               50
+#define PAUSE_MS            100
 
 static const char ask[] = "ask", give[] = "give", ready[] = "ready";
 
@@ -102,22 +102,22 @@ int succession_asked(int offer_fd)
     return receive_packet(offer_fd, ask, &fd, 1) ? fd : -1;
 }
 
-int succession_give(int asker_fd, int fuse_fd, int records_fd)
+int succession_give(int requester_fd, int fuse_fd, int records_fd)
 {
     const int fds[] = {fuse_fd, records_fd};
-    return send_packet(asker_fd, give, fds, 2);
+    return send_packet(requester_fd, give, fds, 2);
 }
 
-bool succession_is_done(int asker_fd)
+bool succession_is_done(int requester_fd)
 {
-    return receive_packet(asker_fd, ready, NULL, 0);
+    return receive_packet(requester_fd, ready, NULL, 0);
 }
 
 /* ---- The new program ---- */
 
 /* Find the supervisor of a running mount from the pid in `.holdfast/status`.
  * Return: a pidfd, or a negative errno. */
-static int find_keeper(const char *dir)
+static int find_supervisor(const char *dir)
 {
     char text[4096], name[32], comm[32] = "";
     char *path = xasprintf("%s/.holdfast/status", dir);
@@ -148,7 +148,7 @@ static int find_keeper(const char *dir)
 
 /* Send a takeover request to a supervisor.  Return: the socket for its response, or a negative
  * errno. */
-static int ask_keeper(int pid_fd)
+static int request_takeover(int pid_fd)
 {
     int fds[2], there = (int)syscall(SYS_pidfd_getfd, pid_fd, SUCCESSION_FD, 0);
     if (there < 0)
@@ -168,11 +168,12 @@ static int ask_keeper(int pid_fd)
  * Return: 0; -EAGAIN if the supervisor is busy; another negative errno. */
 static int take_from(int pid_fd, struct handover *ret)
 {
-    int fd = ask_keeper(pid_fd), given[2];
+    int fd = request_takeover(pid_fd), given[2];
     if (fd < 0)
         return fd;
     struct pollfd p = {.fd = fd, .events = POLLIN};
-    int r = poll(&p, 1, ANSWER_MS) == 1 && receive_packet(fd, give, given, 2) ? 0 : -EAGAIN;
+    int r =
+        poll(&p, 1, RESPONSE_TIMEOUT_MS) == 1 && receive_packet(fd, give, given, 2) ? 0 : -EAGAIN;
     if (r == 0 && (r = handover_judge(given[1])) < 0) {
         (void)close(given[0]);
         (void)close(given[1]);
@@ -190,7 +191,7 @@ static int take_from(int pid_fd, struct handover *ret)
 
 static int take(const char *dir, struct handover *ret)
 {
-    int pid_fd = find_keeper(dir);
+    int pid_fd = find_supervisor(dir);
     if (pid_fd < 0)
         return pid_fd;
     int r = take_from(pid_fd, ret);

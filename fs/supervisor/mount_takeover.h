@@ -39,11 +39,11 @@ void succession_forget(int offer_fd);
 int succession_asked(int offer_fd);
 
 /* Send the mount's descriptors to the new program.  Return: 0, or a negative errno. */
-int succession_give(int asker_fd, int fuse_fd, int records_fd);
+int succession_give(int requester_fd, int fuse_fd, int records_fd);
 
 /* Read the outcome of a takeover once the requester's socket is readable.
  * Return: true if the new program is ready; false if it has exited. */
-bool succession_is_done(int asker_fd);
+bool succession_is_done(int requester_fd);
 
 /* ---- The new program ---- */
 

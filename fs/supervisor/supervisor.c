@@ -26,23 +26,23 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define EXIT_FAILED   32  /* mount(8): mount failure. */
-#define REAP_MS       50  /* Time allowed for a killed daemon to close its descriptors. */
-#define RESTLESS      4u  /* Consecutive early deaths before restarts are delayed. */
-#define REST_FIRST_MS 10u /* First restart delay; doubles with each death. */
-#define REST_MAX_MS   500u
-#define FORK_PAUSE_MS 50 /* Delay before retrying a failed fork(). */
+#define EXIT_FAILED          32  /* mount(8): mount failure. */
+#define REAP_MS              50  /* Time allowed for a killed daemon to close its descriptors. */
+#define BACKOFF_AFTER_DEATHS 4u  /* Consecutive early deaths before restarts are delayed. */
+#define BACKOFF_FIRST_MS     10u /* First restart delay; doubles with each death. */
+#define BACKOFF_MAX_MS       500u
+#define FORK_PAUSE_MS        50 /* Delay before retrying a failed fork(). */
 
-struct mount_keeper {
+struct supervisor {
     const struct keeper_config *config;
     int signal_fd;
-    int stat_fd;    /* From daemon_link_stat(). */
-    int records_fd; /* The saved state; -1: none. */
-    int fuse_fd;    /* -1 before mounting and after the mount is closed. */
-    int link_fd;    /* Socket to the daemon. */
-    int pid_fd;     /* The daemon's pidfd; -1 if unavailable. */
-    int offer_fd;   /* From mount_takeover_offer(); -1: none. */
-    int asker_fd;   /* Socket to the program that requested a takeover, or -1. */
+    int stat_fd;      /* From daemon_link_stat(). */
+    int records_fd;   /* The saved state; -1: none. */
+    int fuse_fd;      /* -1 before mounting and after the mount is closed. */
+    int link_fd;      /* Socket to the daemon. */
+    int pid_fd;       /* The daemon's pidfd; -1 if unavailable. */
+    int offer_fd;     /* From mount_takeover_offer(); -1: none. */
+    int requester_fd; /* Socket to the program that requested a takeover, or -1. */
     struct relay_place place;
     struct watchdog watchdog;
     enum watchdog_verdict stall; /* WATCHDOG_OK unless the watchdog killed this daemon. */
@@ -50,7 +50,7 @@ struct mount_keeper {
     pid_t pid;
     int end_signal;         /* The termination signal received, or 0. */
     bool foreign;           /* Another program wrote the records. */
-    bool told;              /* config->on_ready() was called. */
+    bool reported;          /* config->on_ready() was called. */
     bool mounted;           /* A mount exists that a new daemon can resume. */
     bool ready;             /* The current daemon is serving. */
     bool over;              /* The mount is shutting down: start no more daemons. */
@@ -78,7 +78,7 @@ static void close_fd(int *fd)
 
 /* ---- Starting a daemon ---- */
 
-static int begin_signals(struct mount_keeper *k)
+static int begin_signals(struct supervisor *k)
 {
     sigset_t set;
     /* If SIGCHLD were ignored, the daemon's exit status would be lost. */
@@ -98,7 +98,7 @@ static int begin_signals(struct mount_keeper *k)
 
 /* Create the memfd for the saved state.  If that fails, the mount ends when its first daemon does.
  */
-static void begin_records(struct mount_keeper *k)
+static void begin_records(struct supervisor *k)
 {
     struct records *r;
     int error = records_new(&r);
@@ -113,7 +113,7 @@ static void begin_records(struct mount_keeper *k)
 
 /* Create the socket for local clients unless it already exists.  The mount also works without it.
  */
-static void ensure_socket(struct mount_keeper *k)
+static void ensure_socket(struct supervisor *k)
 {
     char *message = NULL;
     if (k->place.socket != NULL && access(k->place.socket, F_OK) == 0)
@@ -125,14 +125,14 @@ static void ensure_socket(struct mount_keeper *k)
     succession_offer_socket(k->offer_fd, k->place.listen_fd);
 }
 
-static void close_socket(struct mount_keeper *k)
+static void close_socket(struct supervisor *k)
 {
     relay_place_leave(&k->place);
     succession_offer_socket(k->offer_fd, -1);
 }
 
 /* Run the daemon in the forked child.  Return: its exit status. */
-static int run_daemon(struct mount_keeper *k, int link_fd, pid_t keeper)
+static int run_daemon(struct supervisor *k, int link_fd, pid_t supervisor_pid)
 {
     struct keeper_link link;
     struct inheritance i = {.link = &link,
@@ -143,7 +143,7 @@ static int run_daemon(struct mount_keeper *k, int link_fd, pid_t keeper)
                             .n_crashes = k->n_crashes,
                             .foreign = k->foreign};
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* Fails only for an invalid signal number. */
-    if (getppid() != keeper)
+    if (getppid() != supervisor_pid)
         return EXIT_FAILED;
     close_fd(&k->signal_fd);
     close_fd(&k->link_fd);
@@ -167,10 +167,10 @@ static int run_daemon(struct mount_keeper *k, int link_fd, pid_t keeper)
 /* Fork a daemon.
  * Return: 1 in the supervisor; 0 in the child after the daemon has finished, with *ret_status set;
  * or a negative errno. */
-static int start(struct mount_keeper *k, int *ret_status)
+static int start(struct supervisor *k, int *ret_status)
 {
     int fds[2];
-    pid_t keeper = getpid();
+    pid_t supervisor_pid = getpid();
     ensure_socket(k);
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) < 0)
         return -errno;
@@ -183,7 +183,7 @@ static int start(struct mount_keeper *k, int *ret_status)
     }
     if (k->pid == 0) {
         (void)close(fds[0]);
-        *ret_status = run_daemon(k, fds[1], keeper);
+        *ret_status = run_daemon(k, fds[1], supervisor_pid);
         return 0;
     }
     (void)close(fds[1]);
@@ -200,24 +200,24 @@ static int start(struct mount_keeper *k, int *ret_status)
 
 /* ---- Monitoring the daemon ---- */
 
-static void on_ready(struct mount_keeper *k, const struct keeper_message *m)
+static void on_ready(struct supervisor *k, const struct keeper_message *m)
 {
     k->ready = m->number != 0;
     k->ready_boot_ns = now();
-    if (!k->told)
+    if (!k->reported)
         k->config->on_ready(k->config->arg, k->ready, m->has_text ? m->text : NULL);
     if (k->ready && k->foreign)
         handover_unstore();
     if (k->ready)
         holders_clear(&k->holders);
     k->foreign &= !k->ready;
-    k->told = true;
+    k->reported = true;
     k->mounted |= k->ready;
 }
 
 /* End the mount.  When the last /dev/fuse descriptor is closed, the kernel fails all pending
  * requests, including those of dead daemons' threads. */
-static void let_go(struct mount_keeper *k)
+static void close_mount(struct supervisor *k)
 {
     holders_signal_end(&k->holders);
     if (k->restart || k->foreign)
@@ -228,7 +228,7 @@ static void let_go(struct mount_keeper *k)
 }
 
 /* Handle the daemon's pending messages.  Return: false if the daemon has died. */
-static bool receive(struct mount_keeper *k)
+static bool receive(struct supervisor *k)
 {
     struct keeper_message m;
     int fd, r;
@@ -241,7 +241,7 @@ static bool receive(struct mount_keeper *k)
         } else if (m.type == KEEPER_OVER) {
             k->over = true;
             watchdog_stop(&k->watchdog);
-            let_go(k);
+            close_mount(k);
         } else if (m.type == KEEPER_HEARTBEAT && k->stall == WATCHDOG_OK) {
             watchdog_heartbeat(&k->watchdog, m.number, m.deadline_boot_ns, now());
         }
@@ -251,7 +251,7 @@ static bool receive(struct mount_keeper *k)
 
 /* Reap all exited children except the current daemon: earlier daemons whose last thread was blocked
  * in the mount, and orphans if the supervisor is PID 1 of a container. */
-static void reap_others(const struct mount_keeper *k)
+static void reap_others(const struct supervisor *k)
 {
     siginfo_t child = {0};
     while (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0 && child.si_pid != 0 &&
@@ -263,7 +263,7 @@ static void reap_others(const struct mount_keeper *k)
 
 /* Handle a signal to the supervisor.  The daemon has not been reaped, so its pid cannot be reused.
  */
-static void on_signal(struct mount_keeper *k, int number)
+static void on_signal(struct supervisor *k, int number)
 {
     if (number == SIGCHLD) {
         reap_others(k);
@@ -283,7 +283,7 @@ static void on_signal(struct mount_keeper *k, int number)
     }
 }
 
-static void take_signals(struct mount_keeper *k)
+static void take_signals(struct supervisor *k)
 {
     struct signalfd_siginfo info;
     while (read(k->signal_fd, &info, sizeof info) == (ssize_t)sizeof info)
@@ -291,7 +291,7 @@ static void take_signals(struct mount_keeper *k)
 }
 
 /* Return the time that remains for the next daemon to become ready. */
-static uint64_t time_left_ms(const struct mount_keeper *k)
+static uint64_t time_left_ms(const struct supervisor *k)
 {
     uint64_t t = now();
     return t < k->until_boot_ns ? (k->until_boot_ns - t) / NS_PER_MS + 1 : 0;
@@ -299,19 +299,19 @@ static uint64_t time_left_ms(const struct mount_keeper *k)
 
 /* Return whether to start a live upgrade.  A mount that is shutting down or restarting is not
  * upgraded, because the new program would not know of that. */
-static bool is_to_upgrade(const struct mount_keeper *k)
+static bool is_to_upgrade(const struct supervisor *k)
 {
     return k->upgrade && !k->over && !k->restart && k->end_signal == 0;
 }
 
 /* Handle a takeover request.  It is refused during startup, shutdown, restart and upgrade, and the
  * requester retries. */
-static void on_asked(struct mount_keeper *k)
+static void on_takeover_request(struct supervisor *k)
 {
     int fd = succession_asked(k->offer_fd);
     if (k->ready && !k->over && !k->restart && !k->upgrade && k->end_signal == 0 &&
-        k->records_fd >= 0 && k->asker_fd < 0 && fd >= 0) {
-        k->asker_fd = fd;
+        k->records_fd >= 0 && k->requester_fd < 0 && fd >= 0) {
+        k->requester_fd = fd;
         (void)kill(k->pid, SIGKILL);
     } else {
         close_fd(&fd);
@@ -322,7 +322,7 @@ static void on_asked(struct mount_keeper *k)
  * The watchdog may kill a daemon just before that deadline, which must not end the mount.
  *
  * Return: 0, or a negative errno if the records cannot be read. */
-static int set_limit(struct mount_keeper *k)
+static int set_limit(struct supervisor *k)
 {
     struct records *r = NULL;
     int fd = fcntl(k->records_fd, F_DUPFD_CLOEXEC, 0);
@@ -344,7 +344,7 @@ static int set_limit(struct mount_keeper *k)
 
 /* A killed daemon exits only when it leaves the kernel, and no successor can start before that.  It
  * no longer writes to the records, so its holders can be signaled in the meantime. */
-static void kill_stalled(struct mount_keeper *k)
+static void kill_stalled(struct supervisor *k)
 {
     struct pollfd p = {.fd = k->link_fd};
     (void)kill(k->pid, SIGKILL);
@@ -357,7 +357,7 @@ static void kill_stalled(struct mount_keeper *k)
 }
 
 /* Without records there can be no successor, so a stalled daemon is left alone. */
-static void check_progress(struct mount_keeper *k)
+static void check_progress(struct supervisor *k)
 {
     enum watchdog_verdict verdict = watchdog_check(&k->watchdog, now());
     if (verdict == WATCHDOG_OK || k->records_fd < 0)
@@ -367,7 +367,7 @@ static void check_progress(struct mount_keeper *k)
 }
 
 /* Return: a timeout for poll(2) that ends at the next check, signal or time limit. */
-static int poll_timeout_ms(const struct mount_keeper *k, bool limited)
+static int poll_timeout_ms(const struct supervisor *k, bool limited)
 {
     uint64_t t = now(), due = watchdog_due_boot_ns(&k->watchdog);
     if (holders_due_boot_ns(&k->holders) < due)
@@ -379,7 +379,7 @@ static int poll_timeout_ms(const struct mount_keeper *k, bool limited)
 }
 
 /* Monitor the daemon until it dies.  Return: false if it did not become ready in time. */
-static bool watch(struct mount_keeper *k)
+static bool watch(struct supervisor *k)
 {
     struct pollfd fds[] = {{.fd = k->link_fd, .events = POLLIN},
                            {.fd = k->signal_fd, .events = POLLIN},
@@ -397,7 +397,7 @@ static bool watch(struct mount_keeper *k)
         if (is_to_upgrade(k) && k->ready)
             (void)kill(k->pid, SIGKILL);
         if ((fds[2].revents & POLLIN) != 0)
-            on_asked(k);
+            on_takeover_request(k);
         check_progress(k);
     }
 }
@@ -408,7 +408,7 @@ static bool watch(struct mount_keeper *k)
  * threads may be blocked in the mount.
  *
  * Return: true if the daemon was reaped. */
-static bool reap(struct mount_keeper *k, bool patient, int *ret_status)
+static bool reap(struct supervisor *k, bool patient, int *ret_status)
 {
     struct pollfd p = {.fd = k->pid_fd, .events = POLLIN};
     (void)kill(k->pid, SIGKILL);
@@ -441,7 +441,7 @@ static int read_status(pid_t pid)
 }
 
 /* Count a daemon's death, and return whether the supervisor must stop restarting. */
-static bool is_hopeless(struct mount_keeper *k)
+static bool must_give_up(struct supervisor *k)
 {
     uint64_t t = now();
     bool young = !k->ready || t - k->ready_boot_ns < KEEPER_YOUNG_MS * NS_PER_MS;
@@ -452,22 +452,22 @@ static bool is_hopeless(struct mount_keeper *k)
 }
 
 /* Back off exponentially, so that a crash loop does not occupy a CPU. */
-static void rest(const struct mount_keeper *k)
+static void back_off(const struct supervisor *k)
 {
-    uint64_t ms = REST_FIRST_MS;
-    if (k->n_deaths <= RESTLESS)
+    uint64_t ms = BACKOFF_FIRST_MS;
+    if (k->n_deaths <= BACKOFF_AFTER_DEATHS)
         return;
-    for (unsigned i = RESTLESS + 1; i < k->n_deaths && ms < REST_MAX_MS; i++)
+    for (unsigned i = BACKOFF_AFTER_DEATHS + 1; i < k->n_deaths && ms < BACKOFF_MAX_MS; i++)
         ms *= 2;
     (void)poll(NULL, 0, (int)ms);
 }
 
 /* End the mount, and exit with the daemon's exit status or signal. */
-static int end(struct mount_keeper *k, bool reaped, int status)
+static int end(struct supervisor *k, bool reaped, int status)
 {
     struct rlimit none = {0};
     sigset_t all;
-    let_go(k);
+    close_mount(k);
     if (!reaped)
         (void)reap(k, true, &status);
     if (WIFEXITED(status))
@@ -481,7 +481,7 @@ static int end(struct mount_keeper *k, bool reaped, int status)
 }
 
 /* SIGKILL counts as a crash only if the daemon was stuck, which a request may have caused. */
-static void count_crash(struct mount_keeper *k, int status)
+static void count_crash(struct supervisor *k, int status)
 {
     k->killed = WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL && k->stall != WATCHDOG_STUCK;
     if (k->ready && now() - k->ready_boot_ns >= KEEPER_SOUND_MS * NS_PER_MS)
@@ -489,7 +489,7 @@ static void count_crash(struct mount_keeper *k, int status)
     k->n_crashes += !k->killed;
 }
 
-static void log_death(const struct mount_keeper *k, int status)
+static void log_death(const struct supervisor *k, int status)
 {
     const char *name = WIFSIGNALED(status) ? sigabbrev_np(WTERMSIG(status)) : NULL;
     LOG_WARN("the daemon has died, another one goes on", "pid=%d signal=%s in_a_row=%u",
@@ -498,14 +498,14 @@ static void log_death(const struct mount_keeper *k, int status)
 
 /* Return whether the daemon's exit ends the mount.  A daemon that exits before it is ready is
  * restarted, because the cause, such as a missing certificate, may be temporary. */
-static bool is_end(const struct mount_keeper *k, bool reaped, int status)
+static bool is_end(const struct supervisor *k, bool reaped, int status)
 {
     return k->over || !k->mounted || k->records_fd < 0 || k->fuse_fd < 0 ||
            (k->ready && reaped && WIFEXITED(status));
 }
 
 /* Execute the installed program.  Returns only if the upgrade fails. */
-static void upgrade(struct mount_keeper *k)
+static void upgrade(struct supervisor *k)
 {
     k->upgrade = false;
     /* Leave most of the remaining time for starting the next daemon. */
@@ -516,7 +516,7 @@ static void upgrade(struct mount_keeper *k)
 }
 
 /* Like start(), but retry until the deadline if a mount exists. */
-static int start_in_time(struct mount_keeper *k, int *ret_status)
+static int start_in_time(struct supervisor *k, int *ret_status)
 {
     int r = start(k, ret_status);
     if (r < 0 && k->mounted)
@@ -533,26 +533,26 @@ static int start_in_time(struct mount_keeper *k, int *ret_status)
 
 /* Pass the mount to the requesting program and wait for the outcome.
  * Return: false if that program exited first, in which case this supervisor keeps the mount. */
-static bool pass_on(struct mount_keeper *k)
+static bool transfer_mount(struct supervisor *k)
 {
-    struct pollfd p = {.fd = k->asker_fd, .events = POLLIN};
+    struct pollfd p = {.fd = k->requester_fd, .events = POLLIN};
     relay_place_unlock(&k->place);
-    int r = succession_give(k->asker_fd, k->fuse_fd, k->records_fd);
+    int r = succession_give(k->requester_fd, k->fuse_fd, k->records_fd);
     if (r < 0)
         LOG_ERROR("the mount can't be passed on", "error=%d", -r);
     while (r == 0 && poll(&p, 1, -1) < 0 && errno == EINTR) {
     }
-    if (r == 0 && succession_is_done(k->asker_fd))
+    if (r == 0 && succession_is_done(k->requester_fd))
         return true;
-    close_fd(&k->asker_fd);
+    close_fd(&k->requester_fd);
     return false;
 }
 
 /* After a takeover, idle until SIGTERM or SIGINT arrives or the new program exits.  Exiting earlier
  * would make a container runtime restart this program. */
-static int stay(struct mount_keeper *k)
+static int idle_after_takeover(struct supervisor *k)
 {
-    struct pollfd fds[] = {{.fd = k->asker_fd, .events = POLLIN},
+    struct pollfd fds[] = {{.fd = k->requester_fd, .events = POLLIN},
                            {.fd = k->signal_fd, .events = POLLIN}};
     LOG_INFO("another program goes on with the mount", "%s", "");
     close_fd(&k->fuse_fd);
@@ -570,7 +570,7 @@ static int stay(struct mount_keeper *k)
     return 0;
 }
 
-static int keep(struct mount_keeper *k)
+static int supervise(struct supervisor *k)
 {
     int status = 0, r;
     while ((r = start_in_time(k, &status)) > 0) {
@@ -584,11 +584,11 @@ static int keep(struct mount_keeper *k)
             relay_place_unlock(&k->place);
             return 0;
         }
-        if (died && k->asker_fd >= 0 && !k->over && pass_on(k))
-            return stay(k);
+        if (died && k->requester_fd >= 0 && !k->over && transfer_mount(k))
+            return idle_after_takeover(k);
         if (!died || is_end(k, reaped, status))
             return end(k, reaped, status);
-        if (is_hopeless(k)) {
+        if (must_give_up(k)) {
             LOG_ERROR("daemons die again and again, the mount ends", "times=%u", k->n_deaths);
             return end(k, reaped, status);
         }
@@ -598,37 +598,37 @@ static int keep(struct mount_keeper *k)
         count_crash(k, status);
         if (is_to_upgrade(k))
             upgrade(k);
-        rest(k);
+        back_off(k);
     }
     if (r == 0)
         return status;
     LOG_ERROR("no daemon can be started", "error=%d", -r);
-    let_go(k);
+    close_mount(k);
     return EXIT_FAILED;
 }
 
 /* Prepare to resume a mount inherited from the previous program. */
-static int begin_mounted(struct mount_keeper *k)
+static int begin_mounted(struct supervisor *k)
 {
     k->mounted = k->foreign = k->killed = true;
     int r = set_limit(k);
     if (r < 0)
-        let_go(k);
+        close_mount(k);
     return r;
 }
 
 int keeper_run(const struct keeper_config *config)
 {
-    struct mount_keeper k = {.config = config,
-                             .signal_fd = -1,
-                             .stat_fd = keeper_link_stat(),
-                             .records_fd = config->records_fd,
-                             .fuse_fd = config->fuse_fd,
-                             .link_fd = -1,
-                             .pid_fd = -1,
-                             .offer_fd = -1,
-                             .asker_fd = -1,
-                             .place = {.lock_fd = -1, .listen_fd = config->socket_fd}};
+    struct supervisor k = {.config = config,
+                           .signal_fd = -1,
+                           .stat_fd = keeper_link_stat(),
+                           .records_fd = config->records_fd,
+                           .fuse_fd = config->fuse_fd,
+                           .link_fd = -1,
+                           .pid_fd = -1,
+                           .offer_fd = -1,
+                           .requester_fd = -1,
+                           .place = {.lock_fd = -1, .listen_fd = config->socket_fd}};
     int r = begin_signals(&k);
     if (r < 0) {
         LOG_ERROR("signals can't be waited for", "error=%d", -r);
@@ -640,7 +640,7 @@ int keeper_run(const struct keeper_config *config)
         return EXIT_FAILED;
     if (config->options->take_over)
         k.offer_fd = succession_offer();
-    int status = keep(&k);
+    int status = supervise(&k);
     holders_clear(&k.holders);
     return status;
 }

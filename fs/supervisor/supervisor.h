@@ -53,7 +53,7 @@ struct keeper_config {
     /* Runs the daemon in a child process.  Return: its exit status. */
     int (*run)(void *arg, const struct inheritance *inherited);
     /* Called at most once, in the supervisor, when the mount is usable or mounting has failed. */
-    void (*on_ready)(void *arg, bool mounted, const char *sentence);
+    void (*on_ready)(void *arg, bool mounted, const char *message);
     void *arg;
     const struct handover_call *call; /* How this program was called. */
     int fuse_fd;     /* /dev/fuse of an inherited mount, or -1.  Ownership is transferred. */

@@ -33,11 +33,12 @@ struct process_id heirs_living(struct process_table *t, const struct process_id 
     return (struct process_id){0, 0};
 }
 
-bool process_inherits(struct process_job heir, struct process_job ended, enum process_end end)
+bool process_inherits(struct process_job successor, struct process_job ended, enum process_end end)
 {
     if (end == PROCESS_KILLED)
         return false;
-    if (heir.group != 0 && heir.group == ended.group)
+    if (successor.group != 0 && successor.group == ended.group)
         return true;
-    return end == PROCESS_ENDED_WELL && heir.session != 0 && heir.session == ended.session;
+    return end == PROCESS_ENDED_WELL && successor.session != 0 &&
+           successor.session == ended.session;
 }

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define LOOKS_MAX 1024u /* Maximum number of descriptors to inspect. */
+#define DESCRIPTORS_MAX 1024u /* Maximum number of descriptors to inspect. */
 
 /* Suffix of a /proc/PID/fd link whose file was unlinked or whose dentry was invalidated, for
  * example after another process locked and unlocked the name. */
@@ -35,7 +35,7 @@ bool open_files_has(uint32_t tid, const char *path)
     bool found = false;
     if (d == NULL)
         return false;
-    for (unsigned n = 0; !found && n < LOOKS_MAX && (e = readdir(d)) != NULL; n++) {
+    for (unsigned n = 0; !found && n < DESCRIPTORS_MAX && (e = readdir(d)) != NULL; n++) {
         ssize_t size = readlinkat(dirfd(d), e->d_name, target, sizeof target);
         found = size > 0 && is_link_to(target, (size_t)size, last);
     }

@@ -25,17 +25,17 @@
 
 /* Argument of PIDFD_GET_INFO, copied from include/uapi/linux/pidfd.h of Linux 6.15 because Debian's
  * headers are older. */
-struct pidfd_answer {
+struct pidfd_info_v0 {
     uint64_t mask; /* In: the requested fields.  Out: the valid fields. */
     uint64_t cgroup;
     uint32_t pid, tgid, ppid;
     uint32_t ruid, rgid, euid, egid, suid, sgid, fsuid, fsgid;
     int32_t exit_code; /* Wait status, as from waitpid(). */
 };
-_Static_assert(sizeof(struct pidfd_answer) == 64, "the kernel's first version has 64 bytes");
+_Static_assert(sizeof(struct pidfd_info_v0) == 64, "the kernel's first version has 64 bytes");
 
-#define PIDFD_WANT_EXIT (UINT64_C(1) << 3)
-#define PIDFD_ASK       _IOWR(0xff, 11, struct pidfd_answer)
+#define PIDFD_WANT_EXIT   (UINT64_C(1) << 3)
+#define PIDFD_GET_INFO_V0 _IOWR(0xff, 11, struct pidfd_info_v0)
 
 struct process_entry {
     struct process_id id;     /* Key is id.pid. */
@@ -81,12 +81,12 @@ unsigned process_descriptor_limit(void)
     return (unsigned)limit.rlim_cur;
 }
 
-#define NAME_SPACE_MACHINE 0xeffffffcu /* Inode number of the initial PID namespace. */
+#define INITIAL_PID_NAMESPACE 0xeffffffcu /* Inode number of the initial PID namespace. */
 
 uint64_t process_name_space(void)
 {
     struct stat st;
-    if (stat("/proc/self/ns/pid", &st) < 0 || st.st_ino == NAME_SPACE_MACHINE)
+    if (stat("/proc/self/ns/pid", &st) < 0 || st.st_ino == INITIAL_PID_NAMESPACE)
         return 0;
     return st.st_ino;
 }
@@ -199,9 +199,9 @@ struct stat_line {
 #define STAT_EXIT_CODE 52u
 
 /* Return a numeric field of /proc/PID/stat, given the text after the name; 0 if it is missing. */
-static int stat_number(const char *behind_name, unsigned field)
+static int stat_number(const char *after_name, unsigned field)
 {
-    const char *at = behind_name;
+    const char *at = after_name;
     for (unsigned i = 3; i < field && at != NULL; i++)
         at = strchr(at + 1, ' ');
     return at != NULL ? (int)strtol(at, NULL, 10) : 0;
@@ -472,7 +472,7 @@ static bool is_adopted(const struct process_entry *p, const struct process_entry
 }
 
 /* Return the cached entry of exactly this process, even if it has exited; NULL if there is none. */
-static struct process_entry *process_recall(const struct process_table *t, struct process_id id)
+static struct process_entry *process_cached(const struct process_table *t, struct process_id id)
 {
     struct process_entry *p;
     HASH_FIND(hh, t->by_pid, &id.pid, sizeof id.pid, p);
@@ -483,21 +483,21 @@ static struct process_entry *process_recall(const struct process_table *t, struc
  * run.
  *
  * Return: false if the lineage must be read from /proc. */
-static bool recall_lineage(const struct process_table *t, struct process_id id, struct lineage *l)
+static bool cached_lineage(const struct process_table *t, struct process_id id, struct lineage *l)
 {
     struct pollfd all[LINEAGE_MAX];
-    bool heirs_end = false, whole = false;
+    bool successors_end = false, whole = false;
     l->n = l->n_heirs = 0;
-    for (struct process_entry *p = process_recall(t, id), *parent; p != NULL && !whole;
+    for (struct process_entry *p = process_cached(t, id), *parent; p != NULL && !whole;
          p = parent) {
         if (p->pidfd < 0)
             return false;
         all[l->n] = (struct pollfd){.fd = p->pidfd, .events = POLLIN};
         l->ids[l->n++] = p->id;
-        if (!heirs_end)
+        if (!successors_end)
             l->n_heirs = l->n;
-        parent = process_recall(t, p->parent);
-        heirs_end = heirs_end || (parent != NULL && is_adopted(p, parent));
+        parent = process_cached(t, p->parent);
+        successors_end = successors_end || (parent != NULL && is_adopted(p, parent));
         whole = p->parent.pid == 0 || l->n == LINEAGE_MAX;
     }
     return whole && poll(all, l->n, 0) == 0;
@@ -510,8 +510,8 @@ static bool recall_lineage(const struct process_table *t, struct process_id id, 
 static int read_lineage(struct process_table *t, struct process_id id, struct lineage *l)
 {
     struct process_entry *p, *parent;
-    bool heirs_end = false;
-    if (recall_lineage(t, id, l))
+    bool successors_end = false;
+    if (cached_lineage(t, id, l))
         return 0;
     l->n = l->n_heirs = 0;
     int r = process_find(t, id, &p);
@@ -519,7 +519,7 @@ static int read_lineage(struct process_table *t, struct process_id id, struct li
         return r;
     while (l->n < LINEAGE_MAX) {
         l->ids[l->n++] = p->id;
-        if (!heirs_end)
+        if (!successors_end)
             l->n_heirs = l->n;
         r = process_parent(t, &p, &parent);
         if (r == -ESRCH || r == -EACCES)
@@ -528,7 +528,7 @@ static int read_lineage(struct process_table *t, struct process_id id, struct li
             l->n = l->n_heirs = 0;
             return r;
         }
-        heirs_end = heirs_end || is_adopted(p, parent);
+        successors_end = successors_end || is_adopted(p, parent);
         p = parent;
     }
     return 0;
@@ -557,7 +557,7 @@ bool process_alive(struct process_table *t, struct process_id id)
 
 int process_entry_get(struct process_table *t, struct process_id id, struct process_entry **ret)
 {
-    struct process_entry *p = process_recall(t, id);
+    struct process_entry *p = process_cached(t, id);
     if (p == NULL || (p->pidfd < 0 && !p->is_finished)) {
         int r = process_find(t, id, &p);
         if (r < 0 || p->pidfd < 0)
@@ -588,10 +588,10 @@ struct process_job process_job_of(struct process_id id)
 /* Get the wait status of a process that its parent has already reaped. */
 static bool reaped_status(int pidfd, int *ret)
 {
-    struct pidfd_answer answer = {.mask = PIDFD_WANT_EXIT};
-    if (ioctl(pidfd, PIDFD_ASK, &answer) < 0 || (answer.mask & PIDFD_WANT_EXIT) == 0)
+    struct pidfd_info_v0 info = {.mask = PIDFD_WANT_EXIT};
+    if (ioctl(pidfd, PIDFD_GET_INFO_V0, &info) < 0 || (info.mask & PIDFD_WANT_EXIT) == 0)
         return false;
-    *ret = answer.exit_code;
+    *ret = info.exit_code;
     return true;
 }
 

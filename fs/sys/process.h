@@ -105,7 +105,7 @@ struct process_id heirs_living(struct process_table *t, const struct process_id 
  * inherited from a process killed by a signal.  Otherwise a script inherits from a helper in its
  * process group regardless of the exit status, and a shell inherits from a command in its session
  * after status 0. */
-bool process_inherits(struct process_job heir, struct process_job ended, enum process_end end);
+bool process_inherits(struct process_job successor, struct process_job ended, enum process_end end);
 
 /* Return the current process group and session of a running process. */
 struct process_job process_job_of(struct process_id id);
