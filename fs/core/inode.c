@@ -189,6 +189,9 @@ static void inode_drop_unused(struct inode_table *t, struct inode *i)
 {
     while (i != NULL && i->n_refs == 0 && i->n_lookups == 0) {
         struct inode *parent = i->parent;
+        assert(i->number != INODE_ROOT); /* The table holds a reference to the root. */
+        assert(i->n_open == 0);          /* Every open file holds a reference. */
+        assert(parent == NULL || parent->n_refs > 0);
         inode_delete(t, i);
         if (parent != NULL)
             parent->n_refs--;
@@ -394,6 +397,7 @@ void inode_ref(struct inode *i)
 
 void inode_unref(struct inode_table *t, struct inode *i)
 {
+    assert(i->n_refs > 0);
     i->n_refs--;
     inode_drop_unused(t, i);
 }

@@ -6,6 +6,7 @@
 #include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -105,6 +106,7 @@ static void forget_ended(struct lease_table *t)
 static void lease_retire(struct lease *h)
 {
     struct lease_table *t = h->table;
+    assert(h->state == LEASE_ENDED && h->n_refs == 0);
     if (!h->lost) {
         lease_free(h);
         return;
@@ -308,6 +310,7 @@ void leases_releasing(struct lease *h, bool for_request)
 {
     if (h->state != LEASE_LIVE)
         return;
+    assert(h->table->n_live > 0);
     h->state = LEASE_RELEASING;
     h->for_request = for_request;
     h->table->n_live--;
@@ -341,6 +344,7 @@ void leases_not_released(struct lease *h)
     lease_changed(h);
     if (h->state != LEASE_RELEASING)
         return;
+    assert(!h->remembered);
     h->state = LEASE_LIVE; /* The deadline timer still ends the lease on expiry. */
     h->table->n_live++;
 }
@@ -381,6 +385,8 @@ void leases_ended(struct lease *h, bool lost)
 {
     if (h->state == LEASE_ENDED)
         return;
+    assert(!h->remembered);
+    assert(h->state != LEASE_LIVE || h->table->n_live > 0);
     h->table->n_live -= h->state == LEASE_LIVE;
     h->state = LEASE_ENDED;
     h->for_request = false;
@@ -403,6 +409,8 @@ struct process_id leases_heir(struct lease_table *t, const struct lease *h)
 void lease_ref(struct lease *h)
 {
     if (h->remembered) {
+        assert(h->state == LEASE_ENDED && h->n_refs == 0);
+        assert(h->table->n_ended > 0);
         h->remembered = false;
         TAILQ_REMOVE(&h->table->ended, h, in_ended);
         h->table->n_ended--;
@@ -412,6 +420,7 @@ void lease_ref(struct lease *h)
 
 void lease_unref(struct lease *h)
 {
+    assert(h->n_refs > 0);
     h->n_refs--;
     if (h->n_refs == 0 && h->state == LEASE_ENDED)
         lease_retire(h);
