@@ -19,21 +19,21 @@ static bool begins_with(ProtobufCBinaryData path, const char *prefix)
 
 static void on_event(void *arg, const Hf__Event *event)
 {
-    struct subscription *f = arg;
+    struct cli_subscription *f = arg;
     if (f->begun && (begins_with(event->path, f->prefix) || begins_with(event->path2, f->prefix)))
         f->on_event(f->arg, event);
 }
 
 static void on_gap(void *arg)
 {
-    struct subscription *f = arg;
+    struct cli_subscription *f = arg;
     if (f->begun)
         f->on_gap(f->arg);
 }
 
 static void on_watch(void *arg, uint64_t version, uint64_t index)
 {
-    struct subscription *f = arg;
+    struct cli_subscription *f = arg;
     (void)version; /* The watch is set only once. */
     f->index = index;
     f->begun = true;
@@ -46,7 +46,7 @@ static void on_watch(void *arg, uint64_t version, uint64_t index)
 /* Tell an interactive user that the cluster has not responded yet.  Logs get only the outcome. */
 static void on_notice_timer(uv_timer_t *timer)
 {
-    const struct subscription *f = timer->data;
+    const struct cli_subscription *f = timer->data;
     char why[CLIENT_REASON_BYTES];
     client_reason(f->cli->client, why, sizeof why);
     if (isatty(STDERR_FILENO) == 1)
@@ -55,7 +55,7 @@ static void on_notice_timer(uv_timer_t *timer)
 }
 
 /* Watch the directory part of the prefix.  on_event() filters by the rest. */
-static void subscribe(struct subscription *f)
+static void subscribe(struct cli_subscription *f)
 {
     char *directory = xstrdup(f->prefix), *slash = strrchr(directory, '/');
     const char *prefixes[] = {directory};
@@ -65,7 +65,7 @@ static void subscribe(struct subscription *f)
 }
 
 /* Check that the user may read the prefix. */
-static int check(struct subscription *f, const char *what)
+static int check(struct cli_subscription *f, const char *what)
 {
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__LIST_PREFIX;
@@ -80,7 +80,7 @@ static int check(struct subscription *f, const char *what)
 }
 
 /* Subscribe and wait for confirmation.  Return: an exit code; errors are printed. */
-static int begin(struct subscription *f, const char *what)
+static int begin(struct cli_subscription *f, const char *what)
 {
     struct cli *cli = f->cli;
     int code = check(f, what);
@@ -101,7 +101,8 @@ static int begin(struct subscription *f, const char *what)
     return cli_fail_status(cli, cli->interrupted ? -EINTR : -ETIMEDOUT, what, "");
 }
 
-int subscribe_begin(struct subscription *f, struct cli *cli, const char *what, int n, char **words)
+int subscribe_begin(
+    struct cli_subscription *f, struct cli *cli, const char *what, int n, char **words)
 {
     f->cli = cli;
     cli->by_mount = true;
@@ -126,7 +127,7 @@ int subscribe_begin(struct subscription *f, struct cli *cli, const char *what, i
     return code;
 }
 
-void subscribe_deinit(struct subscription *f)
+void subscribe_deinit(struct cli_subscription *f)
 {
     free(f->prefix);
     f->prefix = NULL;

@@ -9,7 +9,7 @@
 #include "tools/cli/core/cli.h"
 
 /* An event subscription.  It must stay valid until cli_disconnect(). */
-struct subscription {
+struct cli_subscription {
     struct cli *cli;
     char *prefix;            /* Owned. */
     uint64_t index;          /* All events after this log index are delivered. */
@@ -28,8 +28,9 @@ struct subscription {
  * @f: has its callbacks set.  Call subscribe_deinit() on it even if this function fails.
  * @what: name of the subcommand, for error messages.
  * Return: EXIT_DONE, or another exit code after printing an error. */
-int subscribe_begin(struct subscription *f, struct cli *cli, const char *what, int n, char **words);
+int subscribe_begin(
+    struct cli_subscription *f, struct cli *cli, const char *what, int n, char **words);
 
-void subscribe_deinit(struct subscription *f);
+void subscribe_deinit(struct cli_subscription *f);
 
 #endif

@@ -17,7 +17,7 @@
 
 struct event_stream {
     struct cli *cli;
-    struct subscription subscription;
+    struct cli_subscription subscription;
     struct async_stdout out;
     uv_timer_t timer;
     uint64_t silent_ms; /* Loop time at which contact was lost; 0 while connected. */

@@ -26,7 +26,7 @@
 
 struct top {
     struct cli *cli;
-    struct subscription subscription;
+    struct cli_subscription subscription;
     struct top_model model;
     struct top_view view;
     struct terminal terminal;
