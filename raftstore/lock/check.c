@@ -19,7 +19,7 @@ static const char *check_around(const struct path_node *n, const struct hold *h)
     if (!is_exempt && around_holds_conflict(&above, &c))
         return "a tree lock and a lock below it conflict";
     if (node_is_tree_lock(n) && !tree_claim_valid(&c, (enum lock_kind)h->kind))
-        return "a tree lock has a part, a limit, or a kind that it can't have";
+        return "a tree lock has an invalid range, limit or kind";
     return NULL;
 }
 
@@ -34,13 +34,13 @@ static const char *check_hold(struct tally *y, const struct path_node *n, const 
     if (h->follows ? node_file_id(n) == 0 : node_is_removed(n))
         return "a hold that follows a file is not at a file, or the reverse";
     if (h->token == 0 || h->token >= t->next_token)
-        return "a hold's token was never given out";
+        return "a hold's token was never issued";
     if (hold_start(h) > hold_end(h))
         return "a hold's range is empty";
     if ((s == NULL) != (h->ttl_ms != 0) || (h->ttl_ms != 0) != (h->heap_index != 0))
-        return "a hold is neither a lease nor a session's, or has no deadline";
+        return "a hold is neither a lease nor a session hold, or has no deadline";
     if (s != NULL && (session_find(t, s->id) != s || s->id != h->session_id))
-        return "a hold hangs on a session that is not there";
+        return "a hold refers to a session that does not exist";
     if (h->next != NULL && (hold_order(h, h->next) >= 0 || h->next->prev != h))
         return "the holds of a lock are out of order";
     const char *why = check_around(n, h);
@@ -77,7 +77,7 @@ static const char *check_semaphores(const struct path_node *n)
         if (!h->exclusive || !hold_is_whole(h) || kind_is_posix((enum lock_kind)h->kind))
             return "a semaphore is not whole and exclusive";
         if (n_semaphores > hold_limit(h))
-            return "more hold a semaphore than it allows";
+            return "a semaphore has more holders than its limit";
     }
     if (n->contention != NULL && n->contention->n_semaphores != n_semaphores)
         return "a lock's count of semaphores is wrong";
@@ -93,7 +93,7 @@ static const char *check_queue(struct tally *y, const struct path_node *n, bool 
         const struct waiter *w = l->waiter;
         y->n_links++;
         if (l->node != n || front != ((w->flags & WAITER_F_FRONT) != 0))
-            return "a waiter stands in a queue that is not its own";
+            return "a waiter is in the wrong queue";
         if (w->queue_number <= last)
             return "a queue is out of order";
         last = w->queue_number;
@@ -142,16 +142,16 @@ static const char *check_contention(struct tally *y, const struct path_node *n)
     size_t n_ranges = 0;
     const char *why = c->index == NULL ? NULL : ranges_check(c->index->ranges, &n_ranges);
     if (why != NULL || (c->index != NULL && n_ranges != n_holds))
-        return why != NULL ? why : "a crowd's tree of ranges lacks a hold";
+        return why != NULL ? why : "a lock's index of ranges lacks a hold";
     if (c->dirty_start <= c->dirty_end)
         return "a lock was touched and not settled";
     if (c->delay_until_ns != 0) {
         y->n_delays++;
         if (c->delay_until_ns <= y->t->stamp_ns && !table_is_fair(y->t))
-            return "a lock-delay is over and still there";
+            return "an expired lock-delay was not removed";
     }
     if (c->n_holds < 2 && c->n_links == 0 && c->delay_until_ns == 0 && c->name == NULL)
-        return "a lock is called busy and is not";
+        return "a lock is marked busy but is not";
     why = check_queue(y, n, true);
     return why != NULL ? why : check_queue(y, n, false);
 }
@@ -160,9 +160,9 @@ static const char *check_lock(struct tally *y, const struct path_node *n)
 {
     const char *why = NULL;
     if (n->holds == NULL && n->contention == NULL)
-        return "a lock stands there that nothing keeps";
+        return "an unused lock was not freed";
     if (n->contention == NULL && n->holds->next != NULL)
-        return "a lock with several holds is not called busy";
+        return "a lock with several holds is not marked busy";
     for (const struct hold *h = n->holds; h != NULL && why == NULL; h = h->next)
         why = check_hold(y, n, h);
     if (why == NULL && y->thorough)
@@ -199,7 +199,7 @@ static const char *check_node(struct tally *y, const struct path_node *n)
             return "an implicit directory is empty";
         const struct path_node *lock = directory_lock(n);
         if (lock != NULL && memcmp(lock->name, n->name, n->name_size) != 0)
-            return "a directory's own lock can't take its place";
+            return "a directory's own lock has a different name";
     }
     if (n->parent != NULL && directory_find(y->t, n->directory->id) != n)
         return "a directory is not found by its id";
@@ -207,7 +207,7 @@ static const char *check_node(struct tally *y, const struct path_node *n)
         return "an abandoned directory is explicit";
     if (n->directory->id >= y->t->next_directory_id &&
         (n->directory->id & LOCK_LEASE_DIRECTORY) == 0)
-        return "a directory's id was never given out";
+        return "a directory's id was never issued";
     why = entry_tree_check(n);
     return why != NULL ? why : check_entries(y, n->entries);
 }
@@ -222,7 +222,7 @@ static const char *check_session(const struct session *s)
         if (hold_session(h) != s || (next != NULL && hold_order(h, next) >= 0))
             return "a session's holds are out of order";
         if (s->lapsed && hold_is_awaited(h)) /* A waiter would have ended the session. */
-            return "somebody waits for what a lapsed session holds";
+            return "a waiter is blocked by a hold of a lapsed session";
     }
     const struct waiter *w;
     TAILQ_FOREACH(w, &s->waiters, session_entry)
@@ -230,7 +230,7 @@ static const char *check_session(const struct session *s)
         n_waiters++;
         reserved += waiter_need(w);
         if (w->session != s || waiter_find(s, w->seq) != w)
-            return "a session does not find its waiter";
+            return "a waiter is missing from its session's index";
     }
     if (n_holds != s->n_holds || n_waiters != s->n_waiters || reserved != s->n_reserved)
         return "a session's counts are wrong";
@@ -241,7 +241,7 @@ static const char *check_session(const struct session *s)
         if (k->seq <= (i == 0 ? s->ack_seq : k[-1].seq))
             return "a session's results are out of order";
         if (k->code == LOCK_QUEUED && waiter_find(s, k->seq) == NULL)
-            return "a result says queued, but nobody waits";
+            return "a queued result has no waiter";
     }
     return NULL;
 }
@@ -260,7 +260,7 @@ static const char *check_waiters(struct tally *y)
             return "the queue numbers are out of order";
         last = w->queue_number;
         if ((w->deadline_ns != LOCK_DEADLINE_NEVER) != (w->heap_index != 0))
-            return "a waiter's limit is not in the heap";
+            return "a waiter's timeout is not in the heap";
         if (session_find(t, w->session->id) != w->session || w->session->lapsed)
             return "a waiter's session is not alive";
         if (!waiter_patience_valid(w))
@@ -268,7 +268,7 @@ static const char *check_waiters(struct tally *y)
         if (!limit_valid(w->limit, w->exclusive ? LOCK_EXCLUSIVE : LOCK_SHARED, w->kind, w->start,
                          w->end) ||
             (w->limit != 0 && w->convert_token != 0))
-            return "somebody waits for a slot that can't be one";
+            return "a waiter requests an invalid semaphore slot";
     }
     if (n != t->n_waiters || links != y->n_links || reserved != t->n_reserved)
         return "the counts of waiters are wrong";
@@ -332,9 +332,9 @@ static const char *check(const struct lock_table *t, bool thorough)
         return "the totals are wrong";
     /* A snapshot does not record that its last entry left a backlog of deadlines. */
     if (!table_is_fair(t) && lock_next_deadline_ns(t) <= t->stamp_ns)
-        return "a deadline is over and nothing happened";
+        return "an expired deadline was not processed";
     if (thorough && !t->mute && digest_sum(t) != t->digest)
-        return "the digest is not that of the state";
+        return "the digest does not match the state";
     return NULL;
 }
 

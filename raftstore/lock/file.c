@@ -81,12 +81,12 @@ const char *file_check(const struct lock_table *t, const struct hold *h)
         at = tokens_find(&t->tokens, hold_twin(at));
         if (at == NULL || n++ == LOCK_LINKS_MAX || hold_twin(at) == 0 ||
             file_token(at) != file_token(h))
-            return "the names of a file do not name each other";
+            return "the ring of a file's linked holds is inconsistent";
     }
     if (hold_twin(h) == h->token || file_token(h) >= t->next_token)
-        return "a hold is linked with itself, or its file was never made";
+        return "a hold is linked to itself, or its file id was never issued";
     if (hold_twin(h) != 0 &&
         (h->ttl_ms == 0 || !hold_is_whole(h) || kind_is_posix((enum lock_kind)h->kind)))
-        return "a hold is linked that can't be";
+        return "a linked hold is not a whole-range, non-POSIX lease";
     return NULL;
 }

@@ -182,9 +182,9 @@ const char *heap_check(const struct lock_table *t)
 {
     for (size_t i = 1; i <= t->n_heap; i++) {
         if (*index_of(t->heap[i].item) != i)
-            return "a deadline does not know its place in the heap";
+            return "a deadline has the wrong heap index";
         if (t->heap[i].at_ns != deadline_of(t->heap[i].item))
-            return "a deadline was changed and the heap not told";
+            return "a deadline changed without a heap update";
         if (i > 1 && before(&t->heap[i], &t->heap[parent_of(i)]))
             return "the heap of deadlines is out of order";
     }

@@ -184,10 +184,10 @@ void small_file_write(struct lock_table *t, struct small_file *f, struct file_te
 static const char *check_name(const struct lock_table *t, const struct file_name *name)
 {
     if (node_name_of_file(name->node) != name || name->node->name_size == 0)
-        return "a file's name is not where it stands";
+        return "a file's name is not attached to its node";
     const struct hold *h = tokens_find(&t->tokens, name->hold_token);
     if (name->hold_token != 0 && (h == NULL || h->node != name->node || h->ttl_ms == 0))
-        return "a file's name ends with a lease that is not there";
+        return "a file's name is bound to a lease that does not exist";
     return NULL;
 }
 
@@ -202,14 +202,15 @@ const char *small_files_check(const struct lock_table *t)
         RB_FOREACH(name, file_name_tree, &f->names)
         {
             n++;
-            const char *why = name->file == f ? check_name(t, name) : "a name has another file";
+            const char *why =
+                name->file == f ? check_name(t, name) : "a file's name points to a different file";
             if (why != NULL)
                 return why;
         }
         if (n == 0 || n != f->n_names)
             return "a file's count of names is wrong";
         if (f->id == 0 || f->id >= t->next_token || f->size > LOCK_FILE_BYTES_MAX)
-            return "a file's number was never given out, or it is too long";
+            return "a file's id was never issued, or the file is too large";
         n_names += n;
         n_bytes += f->size;
     }

@@ -308,7 +308,7 @@ static size_t count_awaited(const struct path_node *directory, const char **ret_
         n++;
         if (at->is_directory ? at->parent != directory || LIST_EMPTY(&at->directory->awaited_in)
                              : node_covering(at) != directory || at->contention->n_links == 0)
-            *ret_why = "a lock is called awaited and is not";
+            *ret_why = "a lock without waiters is listed as awaited";
     }
     return n;
 }
@@ -334,7 +334,7 @@ static struct sums sum_directory(const struct path_node *directory)
         s.n_tree_locks += is_tree_lock;
         add(is_tree_lock || n->name_size == 0 ? &s.own_locks : &s.inside, &c);
         if (is_tree_lock != node_is_tree_lock(n))
-            s.why = "a directory does not know its tree lock";
+            s.why = "a directory's tree lock pointer is wrong";
         bool waits =
             n->contention != NULL && n->contention->n_links > 0 && node_covering(n) != NULL;
         if (n->contention != NULL && (n->contention->awaited.node == n) != waits)

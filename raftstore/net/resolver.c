@@ -72,16 +72,16 @@ const char *names_error_text(int status)
 {
     switch (status) {
     case UV_EAI_AGAIN:
-        return "its name can't be resolved: no name server answers";
+        return "cannot resolve the host name: no response from the DNS server";
     case UV_EAI_NONAME:
-        return "its name can't be resolved: there is no such host (is it misspelt?)";
+        return "cannot resolve the host name: no such host (check the spelling)";
     case UV_EAI_FAIL:
     case UV_EAI_MEMORY:
-        return "its name can't be resolved";
+        return "cannot resolve the host name";
     case UV_ECONNREFUSED:
-        return "connection refused (does the node run, and is that its port?)";
+        return "connection refused (is the node running on that port?)";
     case UV_ETIMEDOUT:
-        return "no answer to the connection attempt";
+        return "connection timed out";
     default:
         return uv_strerror(status);
     }

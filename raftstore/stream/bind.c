@@ -135,11 +135,12 @@ static int listen_list(struct bind_set *set,
         if (i->ai_family != AF_INET && i->ai_family != AF_INET6)
             continue;
         if (!insecure && !is_loopback(i->ai_addr))
-            return fail(ret_message, -EPERM,
-                        "%s is reachable from other machines and connections are not encrypted: "
-                        "give certificates with --tls ('holdfast cert' makes them), use a loopback "
-                        "address, or allow plain TCP with --insecure",
-                        text);
+            return fail(
+                ret_message, -EPERM,
+                "cannot listen on %s: plaintext connections from other hosts are not allowed; "
+                "enable TLS with --tls (see 'holdfast cert'), use a loopback "
+                "address, or allow plaintext with --insecure",
+                text);
         int rv = listen_one(set, loop, i->ai_addr, strchr(address->host, ':') == NULL,
                             on_connection, arg);
         if (rv == 0)

@@ -17,7 +17,7 @@ void quota_message(const Hf__Result *result, char out[QUOTA_MESSAGE_BYTES])
     }
     if (result->exceeded_limit == 0)
         (void)snprintf(out, QUOTA_MESSAGE_BYTES,
-                       "a limit of the cluster is reached (see holdfast status)");
+                       "a cluster limit was reached (see holdfast status)");
     else if (user[0] == '\0')
         (void)snprintf(out, QUOTA_MESSAGE_BYTES,
                        "the limit of %" PRIu64 " %s for all users is reached; "
