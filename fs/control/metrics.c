@@ -34,24 +34,22 @@ static void add_operation(struct prometheus *p, uint32_t opcode, int error, uint
  * starting value. */
 static void add_operations(const struct fuse_stats *t, struct buf *out)
 {
-    struct prometheus p =
-        prometheus_begin(out, "holdfast_mount_operations_total", "counter",
-                         "Requests of the kernel, by kind and by what they were answered.");
+    struct prometheus p = prometheus_begin(out, "holdfast_mount_operations_total", "counter",
+                                           "FUSE requests, by operation and result.");
     for (uint32_t i = 0; i < FUSE_STATS_OPCODES; i++) {
         for (uint32_t e = 0; t->kinds[i] != NULL && e < FUSE_STATS_ERRNOS; e++)
             if (t->kinds[i]->counts[e] > 0 || e == 0)
                 add_operation(&p, i, (int)e, t->kinds[i]->counts[e]);
     }
-    p = prometheus_begin(
-        out, "holdfast_mount_operation_duration_seconds", "histogram",
-        "From a request of the kernel to its answer, waiting for a lock included.");
+    p = prometheus_begin(out, "holdfast_mount_operation_duration_seconds", "histogram",
+                         "Time from a FUSE request to its reply, including any wait for a lock.");
     for (uint32_t i = 0; i < FUSE_STATS_OPCODES; i++) {
         const struct prometheus_label labels[] = {{"operation", fuse_stats_name(i)}, {0}};
         if (t->kinds[i] != NULL)
             prometheus_buckets(&p, labels, &t->kinds[i]->took);
     }
     prometheus_single(out, "holdfast_mount_operations_pending", "gauge",
-                      "Requests of the kernel without an answer.", t->n_pending);
+                      "FUSE requests that await a reply.", t->n_pending);
 }
 
 /* ---- Session and holds ------------------------------------------------------------------ */
@@ -65,15 +63,15 @@ static void add_session(const struct control *c, const struct client_info *info,
     };
     unsigned state = control_session_state(info);
     struct prometheus p = prometheus_begin(out, "holdfast_mount_session_state", "gauge",
-                                           "1 for the state that the session is in.");
+                                           "1 for the current session state, 0 for the others.");
     for (unsigned i = 0; i < 4; i++)
         prometheus_labelled(&p, "state", control_session_states[i], i == state);
     p = prometheus_begin(out, "holdfast_mount_session_events_total", "counter",
-                         "What became of sessions.");
+                         "Session state changes, by event.");
     for (unsigned i = CLIENT_SESSION_OPENED; i < CONTROL_SESSION_EVENTS; i++)
         prometheus_labelled(&p, "event", events[i], c->n_session_events[i]);
     prometheus_single_seconds(out, "holdfast_mount_session_remaining_seconds", "gauge",
-                              "Until the session is lost, unless it is kept.",
+                              "Time until the session is lost unless it is renewed.",
                               control_left_ns(info->session_deadline_boot_ns));
 }
 
@@ -81,16 +79,17 @@ static void add_holds(struct fs *fs, struct buf *out)
 {
     const struct control *c = fs->control;
     struct control_counts n = control_count(fs);
-    struct prometheus p =
-        prometheus_begin(out, "holdfast_mount_holds", "gauge", "Held through this mount.");
+    struct prometheus p = prometheus_begin(out, "holdfast_mount_holds", "gauge",
+                                           "Locks held through this mount, by kind.");
     prometheus_labelled(&p, "kind", "lease", n.leases);
     prometheus_labelled(&p, "kind", "flock", n.locks[LOCKER_FLOCK]);
     prometheus_labelled(&p, "kind", "fcntl", n.locks[LOCKER_FCNTL]);
     prometheus_single(out, "holdfast_mount_rate_limited_total", "counter",
                       "Lock requests delayed or refused by rate=.", user_rate_n_limited(fs->rate));
-    prometheus_single(out, "holdfast_mount_waiters", "gauge", "Lock calls that wait.", n.waiting);
+    prometheus_single(out, "holdfast_mount_waiters", "gauge",
+                      "Blocking lock calls that are waiting.", n.waiting);
     p = prometheus_begin(out, "holdfast_mount_lost_holds_total", "counter",
-                         "Holds lost: not renewed in time, or broken.");
+                         "Holds lost because they expired or were broken.");
     prometheus_labelled(&p, "kind", "lease", c->n_leases_lost);
     prometheus_labelled(&p, "kind", "flock", c->n_locks_lost[LOCKER_FLOCK]);
     prometheus_labelled(&p, "kind", "fcntl", c->n_locks_lost[LOCKER_FCNTL]);
@@ -99,16 +98,17 @@ static void add_holds(struct fs *fs, struct buf *out)
 static void add_events(const struct control_events *e, struct buf *out)
 {
     prometheus_single(out, "holdfast_mount_event_lines_total", "counter",
-                      "Lines written to the event file.", e->n_lines);
-    prometheus_single(out, "holdfast_mount_event_readers", "gauge", "Open files of the event file.",
-                      e->n_open);
+                      "Lines written to .holdfast/events.", e->n_lines);
+    prometheus_single(out, "holdfast_mount_event_readers", "gauge",
+                      "Open handles on .holdfast/events.", e->n_open);
 }
 
 /* ---- All metrics ---- */
 
 static void add_info(const struct fs *fs, struct buf *out)
 {
-    struct prometheus p = prometheus_begin(out, "holdfast_mount_info", "gauge", "This mount.");
+    struct prometheus p = prometheus_begin(out, "holdfast_mount_info", "gauge",
+                                           "Version, source, mount point and host of this mount.");
     prometheus_sample(&p, "");
     prometheus_label(&p, "version", bytes_str(version_text()));
     prometheus_label(&p, "source", bytes_str(fs->options->source));

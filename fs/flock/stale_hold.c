@@ -18,7 +18,7 @@ static void release(struct fs *fs, const Hf__Node *node, const Hf__Hold *h)
 {
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = node->path;
-    LOG_INFO("a lock that nobody has is released", "path=%s token=%" PRIu64,
+    LOG_INFO("releasing a stale lock that no process holds", "path=%s token=%" PRIu64,
              log_quote(pack_bytes(node->path)), h->token);
     command.op = WIRE_OP_RELEASE;
     command.paths = &path;

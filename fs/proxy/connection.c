@@ -60,8 +60,8 @@ void proxy_connection_close(struct proxy_connection *l)
 
 static void refuse(struct proxy_connection *l, Hf__Failure__Code code, const char *text)
 {
-    LOG_DEBUG("relay refuses", "uid=%u pid=%u why=%s", (unsigned)l->user.uid, l->user.pid,
-              log_quote(bytes_str(text)));
+    LOG_DEBUG("proxy rejected a connection", "uid=%u pid=%u why=%s", (unsigned)l->user.uid,
+              l->user.pid, log_quote(bytes_str(text)));
     proxy_fail(l, 0, code, text);
     proxy_connection_close(l);
 }
@@ -149,10 +149,11 @@ static const char *check_node(const struct proxy_connection *l, const Hf__NodeFr
 {
     const struct identity *identity = stream_identity(l->far);
     if (frame == NULL || frame->body_case != HF__NODE_FRAME__BODY_HELLO)
-        return "it does not greet as a node";
+        return "invalid handshake from the server; check that the address is the client port of a "
+               "node";
     if (identity != NULL &&
         (identity->kind != IDENTITY_NODE || identity->node_id != frame->hello->node_id))
-        return "its certificate is not that of this node";
+        return "the node's certificate does not match its node ID";
     return NULL;
 }
 
@@ -239,9 +240,9 @@ static void dial_next(struct proxy_connection *l, const char *why)
         return;
     }
     char text[400];
-    const char *last = l->n_tried > 0 ? l->nodes[l->n_tried - 1].address : "no node";
-    (void)snprintf(text, sizeof text, "the mount can't reach %s: %s", last,
-                   why != NULL ? why : "none is known");
+    const char *last = l->n_tried > 0 ? l->nodes[l->n_tried - 1].address : "a node";
+    (void)snprintf(text, sizeof text, "the mount cannot connect to %s: %s", last,
+                   why != NULL ? why : "no valid address is known");
     refuse(l, HF__FAILURE__CODE__UNKNOWN, text);
 }
 
@@ -291,7 +292,7 @@ static void find_node(struct proxy_connection *l, const char *member)
     else
         choose(l, member, known, n);
     if (l->n_nodes == 0)
-        refuse(l, HF__FAILURE__CODE__UNKNOWN, "the cluster has no node of this address");
+        refuse(l, HF__FAILURE__CODE__UNKNOWN, "no cluster member has this address");
     else
         dial_next(l, NULL);
 }
@@ -315,7 +316,8 @@ static void on_hello(struct proxy_connection *l, const Hf__ClientHello *h)
     Hf__ClientHello hello = HF__CLIENT_HELLO__INIT;
     bool has_key = is_key(h->relay_key, r->fs->socket_key);
     if (!has_key && !proxy_legacy_admits(l, h)) {
-        refuse(l, HF__FAILURE__CODE__DENIED, "this socket is for those who can use the mount");
+        refuse(l, HF__FAILURE__CODE__DENIED,
+               "invalid key for the mount's socket; connecting requires access to the mount");
         return;
     }
     /* A client without the key cannot ask for another node later, so it must get the leader. */
@@ -422,7 +424,8 @@ void proxy_connection_accept(struct relay *r, uv_stream_t *server)
     if (status < 0)
         proxy_connection_close(l);
     else if (!r->fs->options->allow_other && l->user.uid != geteuid())
-        refuse(l, HF__FAILURE__CODE__DENIED, "only who mounted it may use this mount");
+        refuse(l, HF__FAILURE__CODE__DENIED,
+               "the mount belongs to another user and was mounted without allow_other");
     else
         admit(l);
 }

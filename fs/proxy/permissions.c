@@ -10,7 +10,7 @@
 
 #define NO_OWNER "-" /* An owner text that matches no hold: generated ones are longer. */
 
-static const char no_search_permission[] = "a directory above it is closed to you";
+static const char no_search_permission[] = "no search permission on a parent directory";
 
 /* ---- Modes -------------------------------------------------------------------------------- */
 
@@ -130,7 +130,7 @@ static enum relay_verdict check_facts(const struct relay_facts *facts, const cha
     enum relay_verdict verdict = RELAY_YES;
     for (size_t i = 0; i < facts->n; i++) {
         if (facts->list[i].status == -EACCES) {
-            *ret_why = "the cluster does not let this mount see it";
+            *ret_why = "the cluster's access policy denies this mount access to the path";
             return RELAY_NO;
         }
         if (facts->list[i].status != 0)
@@ -178,7 +178,7 @@ static bool authorize_path(const struct relay_user *u,
     }
     bool tree = whole && lock_name_is_tree(path);
     if (tree && (directory->perm & S_ISVTX) != 0 && u->uid != 0 && u->uid != directory->uid) {
-        *ret_why = "its directory has the sticky bit: only the owner can lock its tree";
+        *ret_why = "the directory has the sticky bit, so only its owner can lock the tree";
         return false;
     }
     if (relay_user_may(u, directory->uid, directory->gid, directory->perm, RELAY_WRITE))
@@ -187,7 +187,7 @@ static bool authorize_path(const struct relay_user *u,
                  (relay_user_may(u, file->uid, file->gid, file->perm, RELAY_READ) ||
                   relay_user_may(u, file->uid, file->gid, file->perm, RELAY_WRITE));
     if (!opens)
-        *ret_why = "its directory is not writable for you";
+        *ret_why = "the parent directory is not writable";
     return opens;
 }
 
@@ -204,7 +204,8 @@ static bool authorize_acquire(const struct relay_user *u,
         if (!authorize_path(u, facts, c, path, ret_why))
             return false;
         if (owner != NULL && owner->is_there && !owner->is_own) {
-            *ret_why = "another user holds it, or waits for it, under this owner's name";
+            *ret_why = "another user holds or waits for the lock under the same owner name; choose "
+                       "a different name";
             return false;
         }
     }
@@ -223,7 +224,7 @@ static bool authorize_hold(const struct relay_facts *facts, Hf__Command *c, cons
         const struct relay_fact *f = &facts->list[i];
         none = none && !f->is_there;
         if (f->is_there && !f->is_own) {
-            *ret_why = "another user holds it";
+            *ret_why = "another user holds the lock";
             return false;
         }
     }
@@ -264,7 +265,7 @@ bool relay_offers(const Hf__Command *c, const char **ret_why)
     size_t n_paths_max = (c->flags & WIRE_F_ANY) != 0 ? WIRE_POOL_MAX : WIRE_PATHS_MAX;
     bool known = c->base.n_unknown_fields == 0 && (c->flags & ~flags) == 0 && names_only_paths(c) &&
                  c->subject.len == 0;
-    *ret_why = "only root can do that through a mount";
+    *ret_why = "this request requires root when it is sent through a mount";
     switch (c->op) {
     case WIRE_OP_SESSION_OPEN:
     case WIRE_OP_SESSION_KEEPALIVE:
@@ -314,7 +315,7 @@ enum relay_verdict proxy_authorize_query(const struct relay_user *u,
     itself = q->what == HF__QUERY__WHAT__LIST ? fact_of(facts, PROXY_LOOKUP_PATH, path) : NULL;
     if (itself != NULL && itself->type == WIRE_NODE_DIRECTORY &&
         !relay_user_may(u, itself->uid, itself->gid, itself->perm, RELAY_READ | RELAY_EXECUTE)) {
-        *ret_why = "the directory is not readable for you";
+        *ret_why = "the directory is not readable";
         return RELAY_NO;
     }
     return RELAY_YES;

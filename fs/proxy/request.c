@@ -11,7 +11,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-static const char refused[] = "only root can do that through a mount";
+static const char refused[] = "this request requires root when it is sent through a mount";
 static const char too_many[] = "too many requests are in flight on this connection";
 
 static void forward(struct proxy_connection *l, struct bytes body)
@@ -99,10 +99,10 @@ static void settle(struct proxy_connection *l,
         proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, why);
     else if (verdict == RELAY_UNKNOWN && c == NULL)
         proxy_fail(l, frame->id, HF__FAILURE__CODE__NO_QUORUM,
-                   "the mount has no answer from the cluster");
+                   "the mount cannot check permissions: no response from the cluster; retry later");
     else if (verdict == RELAY_UNKNOWN)
         proxy_fail(l, frame->id, HF__FAILURE__CODE__BUSY,
-                   "the mount has no answer from the cluster");
+                   "the mount cannot check permissions: no response from the cluster; retry later");
     else if (c != NULL)
         forward_command(l, frame, c);
     else if (frame->body_case == HF__CLIENT_FRAME__BODY_SUBSCRIBE)
@@ -227,7 +227,8 @@ on_command(struct proxy_connection *l, Hf__ClientFrame *frame, Hf__Command *c, s
         return;
     }
     if (c->op == WIRE_OP_ACQUIRE && !user_rate_allows(fs->rate, l->user.uid)) {
-        proxy_fail(l, frame->id, HF__FAILURE__CODE__BUSY, "you ask for locks too often");
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__BUSY,
+                   "lock requests exceed the mount's rate= limit; retry later");
         return;
     }
     if (c->op == WIRE_OP_ACQUIRE && l->relay->read_only) {
@@ -286,7 +287,7 @@ on_subscribe(struct proxy_connection *l, const Hf__ClientFrame *frame, struct by
 {
     const Hf__Subscribe *s = frame->subscribe;
     if (s->session_id != 0 && !proxy_session_is_own(l->relay, s->session_id, l->user.uid))
-        proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, "the session is another user's");
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, "the session belongs to another user");
     else if (s->n_prefixes > 0)
         enqueue(l, body);
     else

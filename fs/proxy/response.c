@@ -160,11 +160,11 @@ filter(const struct relay_user *u, enum proxy_awaited_what what, Hf__QueryReply 
     for (size_t i = 0; i < q->n_nodes; i++) {
         Hf__Node *node = q->nodes[i];
         if (what == PROXY_TOKEN && (node->n_holds == 0 || node->holds[0]->uid != u->uid))
-            return "the hold with this token is another user's";
+            return "the hold with this token belongs to another user";
         if (proxy_user_may_read(u, node))
             continue;
         if (what == PROXY_SHOW && node->type != WIRE_NODE_DIRECTORY)
-            return "the lock is not readable for you";
+            return "the lock is not readable";
         if (what == PROXY_LIST)
             blank(node);
     }
@@ -179,7 +179,7 @@ bool proxy_intercept_response(struct proxy_connection *l, struct bytes body)
         return false;
     arena_init(&arena);
     Hf__NodeFrame *frame = (Hf__NodeFrame *)pack_parse(&arena, &hf__node_frame__descriptor, body);
-    const char *why = frame == NULL ? "the node's answer can't be read" : NULL;
+    const char *why = frame == NULL ? "invalid response from the node" : NULL;
     bool is_result = frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_RESULT;
     if (is_result && awaited.what == PROXY_KEEPALIVE)
         proxy_connection_set_ttl(l, frame->result->ttl_ms);

@@ -252,8 +252,8 @@ void inotify_dir_on_subscription(struct follower *f, enum path_events_news news,
     struct tracked_path *c, *next;
     (void)index;
     if (news == PATH_EVENTS_GAP)
-        LOG_WARN("events were missed: directory watchers were not told of all", "paths=%u",
-                 (unsigned)HASH_COUNT(w->tracked_paths));
+        LOG_WARN("cluster events were missed, so inotify directory events may be incomplete",
+                 "paths=%u", (unsigned)HASH_COUNT(w->tracked_paths));
     HASH_ITER(hh, w->tracked_paths, c, next)
     {
         if (news == PATH_EVENTS_GAP || c->failed)

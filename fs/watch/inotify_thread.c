@@ -314,8 +314,8 @@ static void on_wake(uv_poll_t *poll, int status, int events)
     while ((n = TAILQ_FIRST(&list)) != NULL) {
         TAILQ_REMOVE(&list, n, link);
         t->stats.done++;
-        LOG_DEBUG("told the kernel", "path=%s type=%d error=%d", log_quote(bytes_str(n->path)),
-                  (int)n->type, n->error);
+        LOG_DEBUG("replayed a change for inotify", "path=%s type=%d error=%d",
+                  log_quote(bytes_str(n->path)), (int)n->type, n->error);
         if (t->on_done != NULL && !t->closed)
             t->on_done(t->arg, n);
         notice_free(n);
@@ -371,7 +371,8 @@ static bool start(struct notifier *t)
         t->closed = false;
         return true;
     }
-    LOG_WARN("no thread for inotify", "error=%d", r);
+    LOG_WARN("cannot start the inotify thread, so remote changes generate no events", "error=%d",
+             r);
     uv_close((uv_handle_t *)&t->wake, NULL);
     return false;
 }
@@ -416,7 +417,7 @@ static void add(struct notifier *t, struct notice *n)
     (void)pthread_mutex_unlock(&t->mutex);
     t->stats.coalesced += over ? 2 : 0;
     if (full && t->stats.dropped++ % 1024 == 0)
-        LOG_WARN("inotify events dropped: more than the kernel takes", "n=%" PRIu64,
+        LOG_WARN("inotify events dropped: the replay queue is full", "n=%" PRIu64,
                  t->stats.dropped);
     if (over || full)
         notice_free(n);
