@@ -58,7 +58,7 @@ static enum access_answer by_kind(const struct identity *identity,
     if (c->op == LOCK_OP_BREAK)
         return never(ret_denial, "only a certificate of kind client may break locks");
     if (c->op == LOCK_OP_SESSION_OPEN && speaks_for_another(identity, c))
-        return never(ret_denial, "the certificate speaks for another host");
+        return never(ret_denial, "the certificate was issued for another host");
     return ACCESS_YES;
 }
 
@@ -95,9 +95,9 @@ static enum access_answer authorize_open(const struct access *a,
                                          struct access_denial *ret_denial)
 {
     if (!policy_rights_any(a->rights->rules))
-        return never(ret_denial, "the policy allows this certificate nothing");
+        return never(ret_denial, "the policy grants this certificate no rights");
     if (speaks_for_another(a->identity, c))
-        return never(ret_denial, "the certificate speaks for another host");
+        return never(ret_denial, "the certificate was issued for another host");
     if (a->rights->host[0] == '\0')
         return never(ret_denial, "the name in the certificate is too long for a session");
     return a->identity->kind == IDENTITY_MOUNT ? ACCESS_YES : ACCESS_YES_HOST;
@@ -116,7 +116,7 @@ static enum access_answer authorize_session(struct access *a,
     *ret_denial = (struct access_denial){0};
     if (!lock_find_session(state->table, c->session_id, &view))
         return state->ready ? ACCESS_NO_SESSION : ACCESS_LATER;
-    ret_denial->why = "the session is another certificate's";
+    ret_denial->why = "the session belongs to another certificate";
     return ACCESS_NO_SESSION;
 }
 
@@ -272,7 +272,7 @@ static enum access_answer authorize_resolved(struct access *a,
         return (c->flags & LOCK_F_FILE) != 0 ? authorize_file(a, state, c, hint, ret_denial)
                                              : authorize_hold(a, state, c, hint, ret_denial);
     default: /* Operations that only nodes may propose. */
-        return never(ret_denial, "it is no command of clients");
+        return never(ret_denial, "clients may not send this command");
     }
 }
 
@@ -394,7 +394,7 @@ add_denial_message(const struct access *a, const struct access_denial *d, struct
     if (d->verb == POLICY_ADMIN)
         buf_printf(out, "run the cluster (admin on '/')");
     else if (d->is_secret)
-        buf_printf(out, "%s where the hold with this token stands", policy_verb_name(d->verb));
+        buf_printf(out, "%s at the path of the hold with this token", policy_verb_name(d->verb));
     else if (d->is_resolved)
         buf_printf(out, "%s the target at its current path", policy_verb_name(d->verb));
     else if (d->path.size == 0)

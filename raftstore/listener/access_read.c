@@ -76,7 +76,7 @@ static enum access_answer authorize_session(const struct access *a,
     if (table == NULL || !lock_find_session(table, session_id, &view) ||
         access_sees_session(a, &view))
         return ACCESS_YES;
-    *ret_denial = (struct access_denial){.why = "the session is another certificate's"};
+    *ret_denial = (struct access_denial){.why = "the session belongs to another certificate"};
     return ACCESS_NO;
 }
 

@@ -133,8 +133,8 @@ static void conn_flushing(void *arg)
         conn_count(c);
         return;
     }
-    LOG_WARN_LIMITED("client disconnected: it does not read what it asked for",
-                     "client=%s bytes=%zu", stream_peer_name(c->stream, name, sizeof name),
+    LOG_WARN_LIMITED("client disconnected: too much unread output", "client=%s bytes=%zu",
+                     stream_peer_name(c->stream, name, sizeof name),
                      stream_pending_bytes(c->stream));
     c->listener->stats.dropped_slow++;
     conn_close(c);
@@ -175,9 +175,8 @@ static void conn_ended(void *arg, int status)
     while ((q = scheduler_take(&c->listener->schedulers[LANE_COMMANDS], &c->flows[LANE_COMMANDS])))
         conn_dequeued(q, FRAME_EVICTED);
     if (status == -EMSGSIZE || status == -EPROTO)
-        LOG_WARN_LIMITED("client disconnected: it breaks the protocol", "why=%s",
-                         status == -EMSGSIZE ? "\"a frame is over its bound\""
-                                             : "\"malformed frame\"");
+        LOG_WARN_LIMITED("client disconnected: protocol violation", "why=%s",
+                         status == -EMSGSIZE ? "\"frame too large\"" : "\"malformed frame\"");
     else
         LOG_DEBUG("client gone", "why=%s", log_quote(bytes_str(uv_strerror(status))));
     c->stream = NULL;

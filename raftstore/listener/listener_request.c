@@ -54,7 +54,7 @@ fail_status(struct conn *c, uint64_t frame_id, enum replica_status status, const
         [REPLICA_OK] = {HF__FAILURE__CODE__UNKNOWN, "internal error"},
         [REPLICA_NOT_LEADER] = {HF__FAILURE__CODE__NOT_LEADER, "this node is not the leader"},
         [REPLICA_UNKNOWN] = {HF__FAILURE__CODE__UNKNOWN,
-                             "leadership was lost: the outcome is unknown, ask again"},
+                             "leadership was lost: the outcome is unknown; retry the request"},
         [REPLICA_BUSY] = {HF__FAILURE__CODE__BUSY, "too many requests are waiting"},
         [REPLICA_NO_QUORUM] = {HF__FAILURE__CODE__NO_QUORUM,
                                "no majority of the nodes answered in time"},
@@ -88,7 +88,8 @@ static int on_hello(struct conn *c, const Hf__ClientHello *h)
     struct listener *l = c->listener;
     char agent[VERSION_AGENT_BYTES];
     if (h->version < WIRE_VERSION_MIN || h->version_min > WIRE_VERSION) {
-        fail(c, 0, HF__FAILURE__CODE__VERSION, "no protocol version that both sides speak");
+        fail(c, 0, HF__FAILURE__CODE__VERSION,
+             "client and node have no protocol version in common");
         conn_close(c); /* Closing flushes the response. */
         return 0;
     }

@@ -124,9 +124,8 @@ static void add_result(struct prometheus *p, unsigned what, const char *result, 
 
 static void add_requests(const struct request_stats *s, struct buf *out)
 {
-    struct prometheus p =
-        prometheus_begin(out, "holdfast_node_requests_total", "counter",
-                         "Requests of clients, by kind and by what they were answered.");
+    struct prometheus p = prometheus_begin(out, "holdfast_node_requests_total", "counter",
+                                           "Client requests by kind and result.");
     for (unsigned what = 0; what < REQUEST_WHATS; what++) {
         if (!is_shown(s, what))
             continue;
@@ -142,7 +141,7 @@ static void add_requests(const struct request_stats *s, struct buf *out)
 static void add_failures(const struct request_stats *s, struct buf *out)
 {
     struct prometheus p = prometheus_begin(out, "holdfast_node_request_failures_total", "counter",
-                                           "Requests of clients that were not done.");
+                                           "Client requests that failed.");
     for (unsigned i = 0; i < REQUEST_FAILURES; i++) {
         uint64_t n = 0;
         for (unsigned what = 0; what < REQUEST_WHATS; what++)
@@ -157,8 +156,8 @@ void request_stats_write(const struct request_stats *s, struct buf *out)
     add_failures(s, out);
     struct prometheus p =
         prometheus_begin(out, "holdfast_node_request_duration_seconds", "histogram",
-                         "From a request's arrival to its answer, of those that were done; one "
-                         "that waits for a lock: to being queued.");
+                         "Time from arrival to response of completed requests; for a waiter, "
+                         "until it is queued.");
     for (unsigned i = 0; i < REQUEST_CLASSES; i++) {
         const struct prometheus_label labels[] = {{"class", class_names[i]}, {0}};
         prometheus_buckets(&p, labels, &s->took[i]);

@@ -39,7 +39,7 @@ static enum replica_status member_addresses(
 static enum replica_status compact(struct node *n, uint64_t id, const char **ret_text)
 {
     if (n->n_compacts >= NODE_COMPACTS_MAX) {
-        *ret_text = "many of these wait already";
+        *ret_text = "too many compaction requests are pending; retry later";
         return REPLICA_BUSY;
     }
     n->compacts[n->n_compacts].request_id = id;
@@ -51,8 +51,8 @@ static enum replica_status compact(struct node *n, uint64_t id, const char **ret
 void admin_compacted(struct node *n, uint64_t index)
 {
     for (unsigned i = 0; i < n->n_compacts; i++)
-        listener_admin_done(n->listener, n->compacts[i].request_id, REPLICA_OK, "the log was cut",
-                            index);
+        listener_admin_done(n->listener, n->compacts[i].request_id, REPLICA_OK,
+                            "the log was compacted", index);
     n->n_compacts = 0;
 }
 
@@ -166,7 +166,7 @@ static void export_write(struct node *n)
     struct raft_buffer conf;
     struct replica_view v = replica_view(n->replica);
     if (raft_configuration_encode(replica_members(n->replica), &conf) != 0) {
-        export_fail(n, "the configuration can't be encoded");
+        export_fail(n, "cannot encode the Raft configuration");
         return;
     }
     struct replica_image image = {.index = v.applied_index,
@@ -247,8 +247,8 @@ static enum replica_status level_hold(struct node *n, uint64_t id, bool held, co
     enum replica_status status = node_level_hold(n, held, ret_text);
     if (status == REPLICA_OK)
         listener_admin_done(n->listener, id, REPLICA_OK,
-                            held ? "this node keeps the cluster's level as it is"
-                                 : "as far as this node is concerned the level may rise",
+                            held ? "this node now holds the cluster's feature level"
+                                 : "this node no longer holds the cluster's feature level",
                             0);
     return status;
 }
@@ -261,8 +261,7 @@ enum replica_status admin_begin(
     struct node *n = arg;
     if (!node_is_alive(n))
         return REPLICA_STOPPED;
-    LOG_INFO("operator's request", "what=%d node=%llu", (int)a->what,
-             (unsigned long long)a->node_id);
+    LOG_INFO("admin request", "what=%d node=%llu", (int)a->what, (unsigned long long)a->node_id);
     switch (a->what) {
     case HF__ADMIN__WHAT__MEMBER_ADD:
     case HF__ADMIN__WHAT__MEMBER_MOVE:

@@ -61,7 +61,7 @@ static void check_data(const struct node_config *c)
         return;
     option_reader_go_to("data", 0);
     if (stat(c->data, &st) == 0 && !S_ISDIR(st.st_mode))
-        (void)option_refuse("--data: %s is no directory", c->data);
+        (void)option_refuse("--data: %s is not a directory", c->data);
     meta = xasprintf("%s/meta.db", c->data);
     bool is_there = stat(meta, &st) == 0, is_fresh = !is_there && errno == ENOENT;
     free(meta);
@@ -74,8 +74,8 @@ static void check_data(const struct node_config *c)
     }
     option_reader_go_to("found", 0);
     if (is_there && c->found)
-        option_doubt("--found has done its work: take it away, or this node founds another cluster "
-                     "if its disk is ever lost");
+        option_doubt("--found is no longer needed: remove it, or this node will bootstrap "
+                     "a second cluster if its disk is lost");
 }
 
 static void check_telemetry(const struct node_config *c, const struct options_telemetry *t)

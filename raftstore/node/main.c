@@ -58,7 +58,7 @@ static void reload(struct daemon *d)
     if (d->node == NULL || d->stopping)
         return;
     if (node_reload_tls(d->node, &message) < 0)
-        LOG_ERROR("certificates not reloaded, the old ones stay", "why=%s",
+        LOG_ERROR("certificates not reloaded; keeping the old ones", "why=%s",
                   log_quote(bytes_str(message)));
     free(message);
     node_reload_policy(d->node);
@@ -73,7 +73,7 @@ static void on_signal(uv_signal_t *signal, int number)
         return;
     }
     if (d->stopping) { /* Second signal. Raft and the leases recover as after a crash. */
-        LOG_WARN("stopping at once", "signal=%d", number);
+        LOG_WARN("stopping immediately", "signal=%d", number);
         _exit(d->exit_code);
     }
     stop(d);

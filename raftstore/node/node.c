@@ -25,7 +25,7 @@ void node_fail(struct node *n, const char *format, ...)
     va_start(args, format);
     n->failure = xvasprintf(format, args);
     va_end(args);
-    LOG_ERROR("this node can't go on", "why=%s", log_quote(bytes_str(n->failure)));
+    LOG_ERROR("fatal error, stopping this node", "why=%s", log_quote(bytes_str(n->failure)));
     if (n->started && !n->closing)
         node_wake(n);
 }
@@ -228,8 +228,8 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
     if (rv == 0) {
         rv = replica_new(&config, &stored, clock_mono_ns(clock_system()), &n->replica);
         if (rv < 0)
-            *ret_message = xasprintf("what is stored in %s contradicts itself: remove this member "
-                                     "and add it again under a new id",
+            *ret_message = xasprintf("the data in %s is inconsistent: remove this member and add "
+                                     "it again under a new id",
                                      n->data);
         rv = rv == -EINVAL ? -EBADMSG : rv;
     }

@@ -45,13 +45,30 @@ static int bootstrap_entry(const struct node_config *config, struct bytes *ret_d
     return rv;
 }
 
+/* Return a malloc()ed message that explains why the initial members are invalid. */
+static char *invalid_members_message(const struct node_config *config)
+{
+    char a[NODE_ADDRESS_BYTES], b[NODE_ADDRESS_BYTES];
+
+    for (unsigned i = 0; i < config->n_members; i++) {
+        node_member_text(&config->members[i], a, sizeof a);
+        for (unsigned j = i + 1; j < config->n_members; j++) {
+            node_member_text(&config->members[j], b, sizeof b);
+            if (strcmp(a, b) == 0)
+                return xasprintf("members %llu and %llu have the same addresses, %s",
+                                 (unsigned long long)config->members[i].id,
+                                 (unsigned long long)config->members[j].id, a);
+        }
+    }
+    return xasprintf("a cluster starts with 1, 3, 5 or 7 members with distinct ids (%u were given)",
+                     config->n_members);
+}
+
 int node_first_members(const struct node_config *config, struct bytes *ret_data, char **ret_message)
 {
     if (bootstrap_entry(config, ret_data) == 0)
         return 0;
-    *ret_message = xasprintf("a cluster starts with 1, 3, 5 or 7 members whose ids and "
-                             "addresses all differ (%u were given)",
-                             config->n_members);
+    *ret_message = invalid_members_message(config);
     return -EINVAL;
 }
 
@@ -104,7 +121,7 @@ void node_plan_again(struct node *n, struct store_loaded *l, struct replica_entr
     free(message);
     if (same)
         return; /* Unchanged or invalid options keep the stored entry. */
-    LOG_INFO("the members of the new cluster are others than before", "cluster=%016llx members=%u",
+    LOG_INFO("initial members of the new cluster changed", "cluster=%016llx members=%u",
              (unsigned long long)cluster_id, n->config.n_members);
     struct replica_write w = {.truncate_from = 1, .entries = first, .n_entries = 1};
     store_write(n->store, &w);

@@ -14,20 +14,20 @@ const char *node_unready(const struct node *n)
     if (n->failure != NULL)
         return "this node has failed";
     if (n->stopping || n->closing)
-        return "this node stops";
+        return "this node is stopping";
     if (n->replica == NULL)
-        return "this node starts";
+        return "this node is starting";
     if (n->install.installing)
-        return "an image of the leader's is being installed";
+        return "installing a snapshot from the leader";
     struct replica_view v = replica_view(n->replica);
     if (node_removed_by(n) != 0)
-        return "it is no member any more";
+        return "this node is no longer a member";
     if (v.leader_id == 0)
         return "no leader is known";
     if (v.state == RAFT_LEADER && !v.ready)
-        return "as the leader it has not applied its first entry yet";
+        return "this leader has not applied its first entry yet";
     if (v.leader_commit_index > v.applied_index + READY_LAG_MAX)
-        return "it has not applied what the leader has committed";
+        return "this node is catching up with the leader";
     return NULL;
 }
 

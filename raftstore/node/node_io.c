@@ -103,12 +103,12 @@ static void io_send_image(void *arg, uint64_t to, uint64_t term)
     if (n->peers != NULL && store_snapshot(n->store, &image, &path))
         rv = peers_send_image(n->peers, to, term, &image, path);
     if (rv < 0) {
-        LOG_WARN("image can't be sent", "peer=%llu why=%s", (unsigned long long)to,
+        LOG_WARN("cannot send snapshot", "peer=%llu why=%s", (unsigned long long)to,
                  log_quote(bytes_str(uv_strerror(rv))));
         /* Index 0 would mean a link state change, so use at least 1. */
         defer(n, (struct node_deferred){.peer = to, .index = image.index > 0 ? image.index : 1});
     } else {
-        LOG_INFO("sending an image", "peer=%llu index=%llu", (unsigned long long)to,
+        LOG_INFO("sending snapshot", "peer=%llu index=%llu", (unsigned long long)to,
                  (unsigned long long)image.index);
     }
 }
@@ -320,7 +320,7 @@ static void peer_snapshot_received(
     image_set(&i->image, image);
     (void)snprintf(i->path, sizeof i->path, "%s", path);
     if (!replica_receive_image(n->replica, now(), from, term, &i->image) && !i->installing) {
-        LOG_INFO("image not needed", "index=%llu", (unsigned long long)image->index);
+        LOG_INFO("received snapshot not needed", "index=%llu", (unsigned long long)image->index);
         (void)unlink(path); /* If this fails, the next startup removes the file. */
         install_clear(n);
     }
@@ -334,7 +334,7 @@ static void install_committed(void *arg, int status)
     if (!node_is_alive(n))
         return;
     if (status < 0 || !store_snapshot(n->store, &image, &path))
-        node_fail(n, "the image from the leader can't be stored: %s", uv_strerror(status));
+        node_fail(n, "cannot store the snapshot from the leader: %s", uv_strerror(status));
     else
         shadow_load(n->shadow, path);
 }
@@ -361,7 +361,7 @@ void node_on_loaded(void *arg, struct lock_table *table, int status, const char 
     }
     uint64_t index = n->install.image.index;
     n->n_snapshots_installed++;
-    LOG_INFO("image installed", "index=%llu", (unsigned long long)index);
+    LOG_INFO("snapshot installed", "index=%llu", (unsigned long long)index);
     events_lost(n->events, index);
     install_clear(n);
     /* The replica forgets a local snapshot with an unreported failure. */

@@ -42,9 +42,9 @@ enum replica_status node_level_hold(struct node *n, bool held, const char **ret_
 {
     int rv = held == n->level_held ? 0 : node_mark_set(n, MARK, held);
     if (rv < 0) {
-        LOG_ERROR("the level can't be held or released", "why=%s",
+        LOG_ERROR("cannot hold or release the feature level", "why=%s",
                   log_quote(bytes_str(uv_strerror(rv))));
-        *ret_text = "the node can't write into its data directory; its log says why";
+        *ret_text = "the node cannot write to its data directory; see its log";
         return REPLICA_REFUSED;
     }
     n->level_held = held;

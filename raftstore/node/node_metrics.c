@@ -45,13 +45,14 @@ static void add_role(const struct node *n, const struct replica_view *v, struct 
     for (unsigned i = 0; i < sizeof states / sizeof states[0]; i++)
         prometheus_labelled(&p, "state", states[i].name, v->state == states[i].state);
     gauge(out, "holdfast_node_id", "Number of this node.", n->config.id);
-    gauge(out, "holdfast_node_ready", "Is it ready, as /readyz says?", node_unready(n) == NULL);
+    gauge(out, "holdfast_node_ready", "1 if the node is ready, as reported by /readyz.",
+          node_unready(n) == NULL);
     gauge(out, "holdfast_node_leader_id", "The leader as this node knows it; 0: none.",
           v->leader_id);
     gauge(out, "holdfast_node_term", "Raft term.", v->term);
-    counter(out, "holdfast_node_leader_changes_total", "How often another leader became known.",
+    counter(out, "holdfast_node_leader_changes_total", "Leader changes seen by this node.",
             n->n_leader_changes);
-    counter(out, "holdfast_node_elections_started_total", "How often this node stood for election.",
+    counter(out, "holdfast_node_elections_started_total", "Elections started by this node.",
             v->elections);
     counter(out, "holdfast_node_elections_won_total", "How often this node became the leader.",
             replica_figures(n->replica)->elections_won);
@@ -74,36 +75,36 @@ static void add_log(const struct node *n, const struct replica_view *v, struct b
           v->leader_commit_index - v->applied_index);
     counter(out, "holdfast_node_entries_proposed_total", "Log entries proposed as the leader.",
             v->entries);
-    counter(out, "holdfast_node_commands_proposed_total", "Commands in them.", v->commands);
+    counter(out, "holdfast_node_commands_proposed_total", "Commands in the proposed log entries.",
+            v->commands);
     gauge(out, "holdfast_node_commands_queued", "Commands that wait to be proposed.", v->n_queued);
-    gauge(out, "holdfast_node_commands_queued_bytes", "Their size.", q.queued_bytes);
+    gauge(out, "holdfast_node_commands_queued_bytes",
+          "Size of the commands that wait to be proposed.", q.queued_bytes);
     gauge(out, "holdfast_node_entries_in_flight", "Entries proposed and not yet applied.",
           v->n_inflight);
     histogram(out, "holdfast_node_commit_duration_seconds",
-              "As the leader: a log entry from its proposal until a majority has it on disk.",
+              "Leader only: time from proposing a log entry until a quorum has stored it.",
               &f->commit);
-    counter(out, "holdfast_node_reads_total", "Linearizable reads that were asked for.", v->reads);
+    counter(out, "holdfast_node_reads_total", "Linearizable reads requested.", v->reads);
     gauge(out, "holdfast_node_reads_waiting", "Reads that wait for their index.", q.reads);
     counter(out, "holdfast_node_read_rounds_total", "Rounds begun to confirm a read index.",
             v->read_rounds);
-    histogram(out, "holdfast_node_read_round_duration_seconds",
-              "From the question to the index at which reads may be served.", &f->read_round);
+    histogram(out, "holdfast_node_read_round_duration_seconds", "Time to confirm a read index.",
+              &f->read_round);
 }
 
 /* ---- Feature level --------------------------------------------------------------------- */
 
 static void add_level(const struct node *n, struct buf *out)
 {
-    gauge(out, "holdfast_node_level",
-          "The cluster's level, as far as this node has applied: what all its nodes know.",
+    gauge(out, "holdfast_node_level", "Feature level of the cluster, as applied by this node.",
           lock_level(replica_table(n->replica)));
-    gauge(out, "holdfast_node_level_newest", "The newest level that this node knows.",
+    gauge(out, "holdfast_node_level_newest", "Highest feature level that this node supports.",
           LEVEL_NEWEST);
-    gauge(out, "holdfast_node_level_held", "Does this node keep the level, as an operator wished?",
-          n->level_held);
+    gauge(out, "holdfast_node_level_held",
+          "1 if an operator has put the feature level on hold at this node.", n->level_held);
     counter(out, "holdfast_node_tables_differ_total",
-            "How often another node told another digest of the lock table at the same log index: "
-            "that must never be.",
+            "Lock table digest mismatches with another node at the same log index; must be 0.",
             replica_figures(n->replica)->tables_differ);
 }
 
@@ -147,7 +148,7 @@ add_followers(const struct peer_sample *list, unsigned n, uint64_t last, struct 
 {
     struct prometheus p =
         prometheus_begin(out, "holdfast_node_peer_silence_seconds", "gauge",
-                         "As the leader: since when nothing was heard of the node.");
+                         "Leader only: time since the last message from the peer.");
     for (unsigned i = 0; i < n; i++) {
         peer_sample(&p, list[i].id);
         prometheus_seconds(&p, list[i].silent_ms * NS_PER_MS);
@@ -181,12 +182,12 @@ static void add_peers(const struct node *n, const struct replica_view *v, struct
         in_touch -= list[i].voter && list[i].silent_ms > fresh_ms;
     gauge(out, "holdfast_node_voters", "Voters of the cluster.", voters);
     if (v->state == RAFT_LEADER)
-        gauge(out, "holdfast_node_voters_in_touch", "As the leader: voters heard of lately.",
-              in_touch);
+        gauge(out, "holdfast_node_voters_in_touch",
+              "Leader only: voters that have responded recently.", in_touch);
     if (n_peers == 0)
         return;
     struct prometheus p = prometheus_begin(out, "holdfast_node_peer_connected", "gauge",
-                                           "Is the connection to the node up?");
+                                           "1 if the connection to the peer is up.");
     for (unsigned i = 0; i < n_peers; i++) {
         peer_sample(&p, list[i].id);
         prometheus_u64(&p, list[i].up);
@@ -194,7 +195,7 @@ static void add_peers(const struct node *n, const struct replica_view *v, struct
     if (v->state == RAFT_LEADER)
         add_followers(list, n_peers, v->last_index, out);
     counter(out, "holdfast_node_peer_messages_dropped_total",
-            "Messages of nodes that were impossible, out of place or a stranger's.", v->dropped);
+            "Peer messages dropped as invalid, unexpected or from a non-member.", v->dropped);
 }
 
 /* ---- Disk and snapshots ---------------------------------------------------------------- */
@@ -206,10 +207,11 @@ static void add_store(const struct node *n, struct buf *out)
     histogram(out, "holdfast_node_store_write_duration_seconds",
               "One transaction of the log, its fdatasync included.", &f.commit);
     counter(out, "holdfast_node_store_loop_commits_total",
-            "Transactions for which the loop stood still, as the disk was fast.", f.by_loop);
+            "Transactions committed on the event loop because the disk was fast.", f.by_loop);
     counter(out, "holdfast_node_store_writes_total", "Writes of the log; a transaction has many.",
             f.writes);
-    counter(out, "holdfast_node_store_written_bytes_total", "Entries' data in them.", f.bytes);
+    counter(out, "holdfast_node_store_written_bytes_total",
+            "Bytes of entry data written to the log.", f.bytes);
     gauge(out, "holdfast_node_store_writes_pending", "Writes that are not durable yet.",
           replica_queues(n->replica).writes);
 }
@@ -221,13 +223,14 @@ static void add_snapshots(const struct node *n, const struct replica_view *v, st
                                            "Snapshots of the lock table.");
     prometheus_labelled(&p, "result", "ok", s->n);
     prometheus_labelled(&p, "result", "failed", s->n_failed);
-    histogram(out, "holdfast_node_snapshot_duration_seconds", "A snapshot, made in the background.",
-              &s->took);
-    gauge(out, "holdfast_node_snapshot_running", "Is one being made (or did it just fail)?",
-          s->active);
-    gauge(out, "holdfast_node_snapshot_index", "Log index of the newest one.", v->snapshot_index);
+    histogram(out, "holdfast_node_snapshot_duration_seconds",
+              "Time to take a snapshot in the background.", &s->took);
+    gauge(out, "holdfast_node_snapshot_running",
+          "1 if a snapshot is in progress or has just failed.", s->active);
+    gauge(out, "holdfast_node_snapshot_index", "Log index of the latest snapshot.",
+          v->snapshot_index);
     gauge(out, "holdfast_node_snapshot_backlog_bytes",
-          "Entries that the table which snapshots are made of has not applied yet.",
+          "Bytes of log entries not yet applied to the snapshot copy of the lock table.",
           shadow_backlog_bytes(n->shadow));
     p = prometheus_begin(out, "holdfast_node_images_sent_total", "counter",
                          "Snapshots sent to other nodes.");
@@ -243,13 +246,14 @@ static void add_loop(const struct node *n, struct buf *out)
 {
     const struct node_stall *s = &n->stall;
     histogram(out, "holdfast_node_loop_turn_duration_seconds",
-              "How long the event loop was busy at a stretch.", &s->turns);
+              "Busy time of each event loop iteration.", &s->turns);
     prometheus_single_seconds(out, "holdfast_node_loop_turn_max_seconds", "gauge",
-                              "The longest such turn.", s->max_ns);
+                              "Longest event loop iteration.", s->max_ns);
     prometheus_single_seconds(out, "holdfast_node_loop_turn_cpu_max_seconds", "gauge",
-                              "Most CPU time of one turn.", s->cpu_max_ns);
+                              "Highest CPU time of one event loop iteration.", s->cpu_max_ns);
     prometheus_single_seconds(out, "holdfast_node_loop_turn_snapshot_max_seconds", "gauge",
-                              "The longest turn while a snapshot was taken.", s->snapshot_max_ns);
+                              "Longest event loop iteration during a snapshot.",
+                              s->snapshot_max_ns);
 }
 
 /* ---- Locks and clients ----------------------------------------------------------------- */
@@ -257,7 +261,7 @@ static void add_loop(const struct node *n, struct buf *out)
 static void add_limits(const struct lock_limits *l, struct buf *out)
 {
     struct prometheus p =
-        prometheus_begin(out, "holdfast_node_limit", "gauge", "Bounds of the lock table.");
+        prometheus_begin(out, "holdfast_node_limit", "gauge", "Limits of the lock table.");
     prometheus_labelled(&p, "of", "holds", l->holds_max);
     prometheus_labelled(&p, "of", "waiters", l->waiters_max);
     prometheus_labelled(&p, "of", "sessions", l->sessions_max);
@@ -298,11 +302,12 @@ static void add_table(const struct node *n, struct buf *out)
     gauge(out, "holdfast_node_holds", "Holds in the cluster.", c.holds);
     gauge(out, "holdfast_node_waiters", "Requests that wait for a lock.", c.waiters);
     gauge(out, "holdfast_node_sessions", "Sessions, lapsed ones included.", c.sessions);
-    gauge(out, "holdfast_node_sessions_lapsed", "Sessions that ran out and may be resumed.",
+    gauge(out, "holdfast_node_sessions_lapsed", "Sessions that expired and may be resumed.",
           c.lapsed);
     gauge(out, "holdfast_node_directories", "Directories.", c.directories);
     gauge(out, "holdfast_node_files", "Names of small files.", c.files);
-    gauge(out, "holdfast_node_file_bytes", "Their texts, each counted once.", c.file_bytes);
+    gauge(out, "holdfast_node_file_bytes", "Total size of small files, counting hard links once.",
+          c.file_bytes);
     gauge(out, "holdfast_node_lock_delays", "Locks that are free and not grantable yet.", c.delays);
     add_limits(&c.limits, out);
     add_quotas(replica_table(n->replica), out);
@@ -313,7 +318,7 @@ static void add_events(const struct node *n, struct buf *out)
     struct events_counts e = events_counts(n->events);
     struct prometheus p = prometheus_begin(
         out, "holdfast_node_lock_events_total", "counter",
-        "What became of locks, as applied by this node: the same on every node of the cluster.");
+        "Lock events applied by this node; the same on every node of the cluster.");
     prometheus_labelled(&p, "event", "granted", e.grants);
     prometheus_labelled(&p, "event", "waiting", e.waits);
     prometheus_labelled(&p, "event", "refused", e.refusals);
@@ -331,18 +336,17 @@ static void add_clients(const struct node *n, struct buf *out)
 {
     struct listener_stats l = listener_basic_stats(n->listener);
     request_stats_write(listener_counts(n->listener), out);
-    gauge(out, "holdfast_node_requests_in_flight", "Requests of clients without an answer.",
-          l.requests);
+    gauge(out, "holdfast_node_requests_in_flight", "Client requests in flight.", l.requests);
     gauge(out, "holdfast_node_connections", "Connections of clients.", l.connections);
-    gauge(out, "holdfast_node_connections_max", "So many there may be.",
+    gauge(out, "holdfast_node_connections_max", "Maximum number of client connections.",
           listener_connections_max(n->listener));
     counter(out, "holdfast_node_connections_accepted_total", "Connections of clients accepted.",
             l.accepted);
     counter(out, "holdfast_node_clients_dropped_total",
             "Connections closed because the client did not read.", l.dropped_slow);
-    gauge(out, "holdfast_node_clients_output_bytes", "Answers not taken by clients yet.",
+    gauge(out, "holdfast_node_clients_output_bytes", "Output that clients have not read yet.",
           l.output_bytes);
-    gauge(out, "holdfast_node_subscribers", "Clients that are told of events.", l.subscribers);
+    gauge(out, "holdfast_node_subscribers", "Clients subscribed to events.", l.subscribers);
 }
 
 static void add_certificate(const struct node *n, struct buf *out)

@@ -38,7 +38,7 @@ static void take_over(struct node *n)
 {
     const char *file = log_quote(bytes_str(n->config.policy));
     if (n->policy_read == NULL) {
-        LOG_ERROR("policy not reloaded, the old one stays", "file=%s why=%s", file,
+        LOG_ERROR("policy not reloaded; keeping the old one", "file=%s why=%s", file,
                   log_quote(bytes_str(n->policy_message)));
         node_audit_policy(&n->audit, "refused", n->config.policy, n->policy_message);
         return;
@@ -78,7 +78,7 @@ void node_reload_policy(struct node *n)
     n->policy_work.data = n;
     int rv = uv_queue_work(n->config.loop, &n->policy_work, read_job, read_done);
     if (rv < 0) {
-        LOG_ERROR("policy not reloaded, the old one stays", "file=%s why=%s",
+        LOG_ERROR("policy not reloaded; keeping the old one", "file=%s why=%s",
                   log_quote(bytes_str(n->config.policy)), log_quote(bytes_str(uv_strerror(rv))));
         return;
     }

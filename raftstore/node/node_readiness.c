@@ -45,7 +45,7 @@ static void add_node(const struct node *n, const struct raft_server *s, struct n
     struct peers_diagnosis trouble = {.why = ""};
     if (n->peers != NULL)
         trouble = peers_diagnosis(n->peers, s->id);
-    const char *why = hangs(n, s->id) ? "connected, but says nothing: restart it" : trouble.why;
+    const char *why = hangs(n, s->id) ? "connected but unresponsive: restart it" : trouble.why;
     /* Omit the peer's own hint; one remedy follows for all peers. */
     int why_size = (int)strcspn(why, "(");
     while (why_size > 0 && why[why_size - 1] == ' ')
@@ -63,8 +63,8 @@ static bool add_rejection_remedy(struct node_readiness *r)
 {
     if (r->refused)
         (void)snprintf(r->remedy, sizeof r->remedy,
-                       "do the --member options, the data directory and the certificate belong to "
-                       "one cluster, on both nodes?");
+                       "check that the --member options, data directories and certificates "
+                       "of both nodes belong to one cluster");
     return r->refused;
 }
 
@@ -81,8 +81,10 @@ static bool is_bootstrapping(const struct node *n, struct node_readiness *r)
     if (add_rejection_remedy(r))
         return true;
     (void)snprintf(r->remedy, sizeof r->remedy,
-                   "all %u first members found a cluster together: start them; if this cluster is "
-                   "not new, this node's data is missing: see Replace a damaged node in the manual",
+                   "a new cluster starts only when all %u initial members can reach each "
+                   "other: start them, and check that their names do not resolve to "
+                   "loopback (/etc/hosts); if this cluster is not new, this node's data "
+                   "is missing: see Replace a damaged node in the manual",
                    replica_members(n->replica)->n);
     return true;
 }
@@ -105,7 +107,7 @@ static bool is_removed(const struct node *n, struct node_readiness *r)
     if (by == 0)
         return false;
     r->kind = NODE_READINESS_REMOVED;
-    (void)snprintf(r->why, sizeof r->why, "node %llu says that this node is no member any more",
+    (void)snprintf(r->why, sizeof r->why, "node %llu reports that this node is no longer a member",
                    (unsigned long long)by);
     (void)snprintf(r->remedy, sizeof r->remedy,
                    "stop it; to use the machine again, give it a new id, an empty directory and "
@@ -119,8 +121,9 @@ static bool has_wrong_address(const struct node *n, struct node_readiness *r)
     if (s == NULL || strcmp(s->address, n->address) == 0)
         return false;
     r->kind = NODE_READINESS_WRONG_ADDRESS;
-    (void)snprintf(r->why, sizeof r->why, "the others look for this node at %.100s, not at %.100s",
-                   s->address, n->address);
+    (void)snprintf(r->why, sizeof r->why,
+                   "the cluster has this node's address as %.100s, not %.100s", s->address,
+                   n->address);
     (void)snprintf(r->remedy, sizeof r->remedy, "holdfast member move %llu=%.200s",
                    (unsigned long long)n->config.id, n->address);
     return true;
@@ -132,7 +135,7 @@ static void explain_no_leader(const struct node *n, struct node_readiness *r)
     const struct raft_configuration *c = replica_members(n->replica);
     unsigned voters = 0, reachable = 0, one_way = 0;
     r->kind = NODE_READINESS_NO_LEADER;
-    (void)snprintf(r->why, sizeof r->why, "no leader is known; out of reach: ");
+    (void)snprintf(r->why, sizeof r->why, "no leader is known; unreachable: ");
     for (unsigned i = 0; i < c->n; i++) {
         const struct raft_server *s = &c->servers[i];
         bool up = s->id == n->config.id ||
@@ -158,7 +161,7 @@ static void explain_no_leader(const struct node *n, struct node_readiness *r)
                        one_way);
         (void)snprintf(r->remedy, sizeof r->remedy, "can they reach %.200s?", n->raft_address);
     } else {
-        (void)snprintf(r->why, sizeof r->why, "no leader is known: an election is under way");
+        (void)snprintf(r->why, sizeof r->why, "no leader is known: an election is in progress");
     }
 }
 
@@ -201,7 +204,7 @@ static void compare_options(const struct node *n)
         node_member_text(m, text, sizeof text);
         if (s == NULL || strcmp(s->address, text) == 0)
             continue;
-        LOG_WARN("--member is not what the cluster has recorded, which counts",
+        LOG_WARN("--member differs from the cluster's configuration, which takes precedence",
                  "node=%llu option=%s recorded=%s remedy=\"holdfast member move, or the option\"",
                  (unsigned long long)m->id, log_quote(bytes_str(text)),
                  log_quote(bytes_str(s->address)));
@@ -258,9 +261,9 @@ void node_readiness_sweep(struct node *n)
         (strcmp(r.why, n->reason_logged.why) == 0 || now_ms - n->reason_logged_ms < LOG_AGAIN_MS))
         return;
     if (r.kind == NODE_READINESS_READY)
-        LOG_WARN("this node works again", "node=%llu", (unsigned long long)n->config.id);
+        LOG_WARN("this node is ready again", "node=%llu", (unsigned long long)n->config.id);
     else
-        LOG_WARN("this node can't work", "why=%s remedy=%s", log_quote(bytes_str(r.why)),
+        LOG_WARN("this node is not ready", "why=%s remedy=%s", log_quote(bytes_str(r.why)),
                  log_quote(bytes_str(r.remedy)));
     n->reason_logged = r;
     n->reason_logged_ms = now_ms;

@@ -165,7 +165,7 @@ static void wait_for_clients(const struct recovered *r, uint64_t wait_ms)
     char until[32] = "";
     if (gmtime_r(&until_s, &tm) != NULL)
         (void)strftime(until, sizeof until, "%Y-%m-%dT%H:%M:%SZ", &tm);
-    LOG_INFO("waiting until nobody can believe any more in a lock that the backup does not know",
+    LOG_INFO("waiting for locks granted after the backup to expire",
              "seconds=%" PRIu64 " until=%s remedy=\"if the old cluster has been down for so long "
              "already: %s 0\"",
              (wait_ms + 999) / 1000, until,

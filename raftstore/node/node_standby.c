@@ -23,6 +23,6 @@ void node_note_role(struct node *n, const struct raft_configuration *members)
         return;
     int rv = n->votes && !node_mark_is_set(n, MARK) ? 0 : node_mark_set(n, MARK, !n->votes);
     if (rv < 0)
-        LOG_WARN("can't remember that this node was demoted", "why=%s",
+        LOG_WARN("cannot record that this node was demoted", "why=%s",
                  log_quote(bytes_str(uv_strerror(rv))));
 }

@@ -29,7 +29,7 @@ void node_taken_over(void *arg, uint64_t by)
             address = node_client_address(c->servers[i].address);
     int rv = node_mark_set(n, MARK, true);
     if (rv < 0)
-        LOG_ERROR("can't remember that another cluster has taken over", "why=%s",
+        LOG_ERROR("cannot record that another cluster has taken over", "why=%s",
                   log_quote(bytes_str(uv_strerror(rv))));
     node_fail(n,
               "the cluster of node %llu at %s has taken over from this one, which ends: "

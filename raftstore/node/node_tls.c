@@ -70,7 +70,7 @@ static void on_renewed(void *arg)
     struct node *n = arg;
     char *message = NULL;
     if (node_reload_tls(n, &message) < 0)
-        LOG_ERROR("the new certificate can't be used, the old one stays", "why=%s",
+        LOG_ERROR("cannot use the new certificate; keeping the old one", "why=%s",
                   log_quote(bytes_str(message)));
     free(message);
 }
@@ -89,9 +89,10 @@ void node_tls_sweep(struct node *n)
         return;
     n->tls_warned_s = now_s;
     if (left_s >= 0)
-        LOG_WARN("the certificate ends soon", "days=%lld remedy=\"put a new one there\"",
+        LOG_WARN("the certificate expires soon",
+                 "days=%lld remedy=\"renew the certificate in the --tls directory\"",
                  (long long)(left_s / 86400));
     else
         LOG_ERROR("the certificate has expired: new connections are refused",
-                  "remedy=\"put a new one there\"");
+                  "remedy=\"renew the certificate in the --tls directory\"");
 }

@@ -27,17 +27,17 @@ static const char help_head[] =
 
 static const char help_tail[] =
     "\n"
-    "It runs in the foreground, logs to standard error, and tells systemd when it\n"
-    "serves.  SIGTERM or SIGINT: hand leadership over and stop; a second one: stop\n"
-    "at once.\n"
+    "holdfastd runs in the foreground, logs to standard error, and notifies systemd\n"
+    "when it is ready.  SIGTERM or SIGINT transfers leadership and stops the node;\n"
+    "a second signal stops it immediately.\n"
     "\n"
     "Exit status: 0 stopped on request, or restored; 1 could not start or restore\n"
-    "(address, permission, a directory that is in use or has a cluster); 2 wrong\n"
-    "options; 3 the data directory is damaged or another node's (the message names\n"
+    "(address, permission, a directory that is in use or has a cluster); 2 invalid\n"
+    "options; 3 the data directory is corrupt or another node's (the message names\n"
     "the file and says how to reseed the node); 4 stopped because of a failure while\n"
     "running (disk full, I/O error, diverged state, refused by the cluster).\n"
     "\n"
-    "holdfastd(8) has more.\n";
+    "See holdfastd(8) for details.\n";
 
 enum {
     OPT_ID = OPTION_ID_FIRST,
@@ -75,39 +75,38 @@ enum {
 };
 
 static const struct option_row rows[] = {
-    {OPT_CONFIG, "config", "FILE", "read options from FILE, one a line; those here win",
-     OPTION_TYPED},
-    {OPT_CHECK, "check", NULL, "say what is wrong with them and their files; end", OPTION_TYPED},
-    {OPT_ID, "id", "N", "this node's number, 1 or above"},
-    {OPT_DATA, "data", "DIR", "directory of its data, made if missing"},
-    {OPT_MEMBER, "member", "ID=RAFT,CLIENT", "a member's addresses; once for each, itself too",
+    {OPT_CONFIG, "config", "FILE", "read options from FILE; the command line wins", OPTION_TYPED},
+    {OPT_CHECK, "check", NULL, "validate the configuration and exit", OPTION_TYPED},
+    {OPT_ID, "id", "N", "set this node's id, 1 or higher"},
+    {OPT_DATA, "data", "DIR", "store data in DIR, created if missing"},
+    {OPT_MEMBER, "member", "ID=RAFT,CLIENT", "define a member; repeat for all, this node too",
      OPTION_LIST},
-    {OPT_LISTEN, "listen", "RAFT,CLIENT", "listen here instead of at its own addresses"},
+    {OPT_LISTEN, "listen", "RAFT,CLIENT", "bind these instead of the member addresses"},
     {OPT_JOIN, "join", NULL, "wait to be added by 'holdfast member add'"},
-    {OPT_FOUND, "found", NULL, "found a new cluster without waiting for all members"},
-    {OPT_STANDBY, "standby", NULL, "'holdfast cluster join' gives it no vote"},
-    {OPT_RESTORE, "restore", "SOURCE", "make the data of a new cluster from a backup; end",
+    {OPT_FOUND, "found", NULL, "bootstrap without waiting for all members"},
+    {OPT_STANDBY, "standby", NULL, "stay a non-voter in 'holdfast cluster join'"},
+    {OPT_RESTORE, "restore", "SOURCE", "restore a backup as a new cluster and exit", OPTION_TYPED},
+    {OPT_RESTORE_WAIT, "restore-wait", "DURATION", "wait this long for the old locks to expire",
      OPTION_TYPED},
-    {OPT_RESTORE_WAIT, "restore-wait", "DURATION",
-     "how long that waits for the old cluster's clients", OPTION_TYPED},
-    {OPT_TAKE_OVER, "take-over", NULL, "with --restore: the old cluster may come back",
+    {OPT_TAKE_OVER, "take-over", NULL, "with --restore: supersede an unreachable cluster",
      OPTION_TYPED},
-    {OPT_TLS, "tls", "DIR", "speak TLS 1.3 with the certificates in DIR"},
-    {OPT_POLICY, "policy", "FILE", "what certificates may do, see holdfast-policy(5)"},
-    {OPT_INSECURE, "insecure", NULL, "allow plain TCP beyond loopback"},
-    {OPT_HTTP, "http", "HOST:PORT", "serve /metrics, /healthz and /readyz, in the clear"},
-    {OPT_HTTP_INSECURE, "http-insecure", NULL, "allow that beyond loopback"},
+    {OPT_TLS, "tls", "DIR", "use TLS 1.3 with the certificates in DIR"},
+    {OPT_POLICY, "policy", "FILE", "authorize clients, see holdfast-policy(5)"},
+    {OPT_INSECURE, "insecure", NULL, "allow plaintext TCP beyond loopback"},
+    {OPT_HTTP, "http", "HOST:PORT", "serve /metrics, /healthz and /readyz in plaintext"},
+    {OPT_HTTP_INSECURE, "http-insecure", NULL, "allow --http on non-loopback addresses"},
     {OPT_AUDIT, "audit", "FILE", "append a line for each grant, denial, break, ..."},
     {OPT_OTLP, "otlp", "URL", "send spans to this collector (OTLP/HTTP, JSON)"},
-    {OPT_OTLP_CA, "otlp-ca", "FILE", "certificates to trust for it (the system's)"},
-    {OPT_OTLP_HEADERS, "otlp-headers", "FILE", "headers to send along, such as Authorization"},
-    {OPT_TRACE_RATIO, "trace-ratio", "N", "share of new traces to record, 0 to 1 (0)"},
+    {OPT_OTLP_CA, "otlp-ca", "FILE", "trust these CAs for the collector (system CAs)"},
+    {OPT_OTLP_HEADERS, "otlp-headers", "FILE", "send the HTTP headers in FILE to the collector"},
+    {OPT_TRACE_RATIO, "trace-ratio", "N", "sample this fraction of new traces, 0 to 1 (0)"},
     {OPT_LOG_LEVEL, "log-level", "LEVEL", "error, warn, info or debug (info)"},
-    {OPT_ELECTION, "election-timeout-ms", "N", "how long a follower waits for its leader (250)"},
-    {OPT_HEARTBEAT, "heartbeat-ms", "N", "how often a leader is heard (10)"},
-    {OPT_SNAPSHOT_BYTES, "snapshot-log-bytes", "N", "take a snapshot after so much log (33554432)"},
-    {OPT_SNAPSHOT_ENTRIES, "snapshot-log-entries", "N", "or after so many entries (100000)"},
-    {OPT_LEVEL_WAIT, "level-wait", "DURATION", "after an upgrade, keep the way back open (10m)"},
+    {OPT_ELECTION, "election-timeout-ms", "N", "set the election timeout (250)"},
+    {OPT_HEARTBEAT, "heartbeat-ms", "N", "set the leader's heartbeat interval (10)"},
+    {OPT_SNAPSHOT_BYTES, "snapshot-log-bytes", "N", "take a snapshot after N log bytes (33554432)"},
+    {OPT_SNAPSHOT_ENTRIES, "snapshot-log-entries", "N",
+     "take a snapshot after N log entries (100000)"},
+    {OPT_LEVEL_WAIT, "level-wait", "DURATION", "allow rollback this long after an upgrade (10m)"},
     {OPT_QUOTA, "quota", "NAME=N", "set a quota of each user; may be repeated", OPTION_LIST},
     {OPT_VERSION, "version", NULL, "print the version", OPTION_TYPED},
     {OPT_HELP, "help", NULL, "print this text", OPTION_TYPED},
@@ -166,7 +165,7 @@ static int member(const char *text, struct node_config *c)
     memcpy(id, text, (size_t)(equals - text));
     id[equals - text] = '\0';
     if (!number(id, INT64_MAX, &m->id))
-        return option_refuse("--member %s: the id must be a number from 1 on", text);
+        return option_refuse("--member %s: the id must be a positive number", text);
     if (!address_pair(equals + 1, &m->raft, &m->client))
         return option_refuse("--member %s: must be ID=RAFTHOST:PORT,CLIENTHOST:PORT", text);
     for (unsigned i = 0; i < c->n_members; i++)
@@ -327,23 +326,23 @@ static int rule_telemetry(const struct parsed *p)
         return option_refuse_url("otlp", t->otlp, wrong);
     if (t->otlp == NULL && !otel_wants_spans() &&
         (t->otlp_ca != NULL || t->otlp_headers != NULL || t->trace_ratio > 0))
-        return option_refuse("--otlp-ca, --otlp-headers and --trace-ratio belong to --otlp");
+        return option_refuse("--otlp-ca, --otlp-headers and --trace-ratio require --otlp");
     return -1;
 }
 
 static int rule_restore(const struct parsed *p)
 {
     if (p->restore->source == NULL && p->restore->wait_ms != NODE_RESTORE_WAIT_AUTO)
-        return option_refuse("--restore-wait belongs to --restore");
+        return option_refuse("--restore-wait requires --restore");
     if (p->restore->source == NULL && p->restore->take_over)
-        return option_refuse("--take-over belongs to --restore");
+        return option_refuse("--take-over requires --restore");
     return -1;
 }
 
 static int rule_bootstrap(const struct parsed *p)
 {
     if (p->config->found && p->config->join)
-        return option_refuse("--found founds a cluster, --join does not: they exclude each other");
+        return option_refuse("--found and --join are mutually exclusive");
     return -1;
 }
 
@@ -381,14 +380,14 @@ static int rule_member_addresses(const struct parsed *p)
 static int rule_tls(const struct parsed *p)
 {
     if (p->config->tls != NULL && p->config->insecure)
-        return option_refuse("--tls and --insecure exclude each other");
+        return option_refuse("--tls and --insecure are mutually exclusive");
     return -1;
 }
 
 static int rule_policy(const struct parsed *p)
 {
     if (p->config->policy != NULL && p->config->tls == NULL)
-        return option_refuse("--policy needs --tls: it judges clients by their certificates");
+        return option_refuse("--policy needs --tls: clients are authorized by their certificates");
     return -1;
 }
 

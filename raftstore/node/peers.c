@@ -84,7 +84,7 @@ static const Hf__PeerFrame *frame_read(struct peers *p, uint64_t from, struct by
 static const char *link_error_message(const struct peers *p, int status)
 {
     if (status == UV_ECONNABORTED && p->config.hub->tls != NULL)
-        return "the TLS handshake failed: the log says why";
+        return "the TLS handshake failed: see the log";
     return status == UV_EOF ? "it closed the connection" : uv_strerror(status);
 }
 
@@ -135,7 +135,7 @@ static void link_failed(struct outlink *l, const char *what, const char *why, bo
     l->logged = true;
     if (!l->has_rejection) /* Otherwise `why` already has the handshake error. */
         (void)snprintf(l->why, sizeof l->why, "%s",
-                       slow ? "a certificate is refused: the log says why" : why);
+                       slow ? "a certificate is refused: see the log" : why);
     l->has_rejection = false;
     l->refused = slow;
     /* Redial a stable peer immediately and then rapidly, to detect that it exited: an exiting
@@ -186,7 +186,7 @@ static int link_frame(void *arg, struct bytes body)
         return rv < 0 ? rv : -ECANCELED;
     (void)uv_timer_stop(&l->timer);
     if (stranger && !peers_logged_recently(p, l->id, 0))
-        LOG_WARN("this node is no member of the cluster",
+        LOG_WARN("this node is not a member of the cluster",
                  "known_by=%llu node=%llu "
                  "remedy=\"stop it if it was removed\"",
                  (unsigned long long)l->id, (unsigned long long)p->config.id);
@@ -424,8 +424,8 @@ static void learn_link(struct peers *p, const Hf__PeerHello *h)
     if (peers_link(p, h->node_id) != NULL || peers_n_nonmembers_linked(p) >= PEERS_NONMEMBER_LINKS)
         return;
     if (address_parse(h->raft_address, &address) < 0 || address.is_unix || address.port == 0) {
-        LOG_WARN("node told no usable address", "peer=%llu addr=%s", (unsigned long long)h->node_id,
-                 log_quote(bytes_str(h->raft_address)));
+        LOG_WARN("peer advertised an invalid address", "peer=%llu addr=%s",
+                 (unsigned long long)h->node_id, log_quote(bytes_str(h->raft_address)));
         return;
     }
     LOG_INFO("node that is not a member connected", "peer=%llu addr=%s",
@@ -520,10 +520,9 @@ static void inlink_ended(void *arg, int status)
 {
     struct inlink *in = arg;
     if (status == -EMSGSIZE || status == -EPROTO)
-        LOG_WARN_LIMITED("connection of a node closed: it breaks the protocol", "peer=%llu why=%s",
+        LOG_WARN_LIMITED("peer connection closed: protocol violation", "peer=%llu why=%s",
                          (unsigned long long)in->id,
-                         status == -EMSGSIZE ? "\"a frame is over its bound\""
-                                             : "\"unexpected frame\"");
+                         status == -EMSGSIZE ? "\"frame too large\"" : "\"unexpected frame\"");
     else
         LOG_DEBUG("connection of a node ended", "peer=%llu why=%s", (unsigned long long)in->id,
                   log_quote(bytes_str(uv_strerror(status))));

@@ -76,7 +76,7 @@ uint32_t peers_hello_validate(
         return PEERS_REFUSED_CLUSTER;
     }
     if (h->node_id == 0 || h->node_id == p->config.id || h->incarnation == 0) {
-        (void)snprintf(out, size, "node id %llu can't be another node than %llu",
+        (void)snprintf(out, size, "peer id %llu is invalid or duplicates that of node %llu",
                        (unsigned long long)h->node_id, (unsigned long long)p->config.id);
         return PEERS_REFUSED_NODE;
     }
@@ -89,7 +89,7 @@ uint32_t peers_hello_validate(
         return PEERS_REFUSED_WIPED;
     }
     if (known == 0 && !peers_is_member(p, h->node_id) && p->n_strangers >= PEERS_NONMEMBERS_MAX) {
-        (void)snprintf(out, size, "node %llu has seen too many nodes that are no members",
+        (void)snprintf(out, size, "node %llu has seen too many non-member nodes",
                        (unsigned long long)p->config.id);
         return PEERS_REFUSED_NODE;
     }

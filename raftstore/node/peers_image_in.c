@@ -104,7 +104,7 @@ static void job_write(uv_work_t *job)
 
 static void in_log_failure(const struct snapshot_in *i)
 {
-    LOG_ERROR("receiving an image failed", "peer=%llu index=%llu file=%s why=%s",
+    LOG_ERROR("receiving a snapshot failed", "peer=%llu index=%llu file=%s why=%s",
               (unsigned long long)i->from, (unsigned long long)i->image.index,
               log_quote(bytes_str(i->path)),
               log_quote(bytes_str(i->message != NULL      ? i->message
@@ -154,7 +154,7 @@ static void job_write_done(uv_work_t *job, int status)
         i->inlink = NULL;
         stream_resume(in->stream); /* May close `in`; otherwise the sender closes it. */
     }
-    LOG_INFO("image received", "peer=%llu index=%llu bytes=%llu", (unsigned long long)i->from,
+    LOG_INFO("snapshot received", "peer=%llu index=%llu bytes=%llu", (unsigned long long)i->from,
              (unsigned long long)i->image.index, (unsigned long long)i->size);
     p->config.image_received(p->config.arg, i->from, i->term, &i->image, i->path);
     in_free(i, true);

@@ -70,10 +70,10 @@ static void out_end(struct snapshot_out *o, const char *why)
         return;
     o->over = true;
     if (why == NULL)
-        LOG_INFO("image delivered", "peer=%llu index=%llu bytes=%llu", (unsigned long long)o->to,
+        LOG_INFO("snapshot delivered", "peer=%llu index=%llu bytes=%llu", (unsigned long long)o->to,
                  (unsigned long long)o->image.index, (unsigned long long)o->size);
     else
-        LOG_WARN("image not delivered", "peer=%llu index=%llu sent=%llu bytes=%llu why=%s",
+        LOG_WARN("snapshot not delivered", "peer=%llu index=%llu sent=%llu bytes=%llu why=%s",
                  (unsigned long long)o->to, (unsigned long long)o->image.index,
                  (unsigned long long)o->offset, (unsigned long long)o->size,
                  log_quote(bytes_str(why)));
@@ -276,7 +276,7 @@ void peers_snapshot_out_cancel(struct peers *p, uint64_t id)
     LIST_FOREACH(o, &p->snapshots_out, entry)
     {
         if (o->to == id) {
-            out_end(o, "the node is no member any more");
+            out_end(o, "the node is no longer a member");
             return;
         }
     }

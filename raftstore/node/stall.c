@@ -28,7 +28,7 @@ static void note(struct node *n, uint64_t now_ns, uint64_t busy_ns, uint64_t cpu
         s->snapshot_max_ns = busy_ns;
     if (busy_ns > NODE_STALL_LOG_NS && (s->logged_ns == 0 || now_ns - s->logged_ns > NS_PER_S)) {
         s->logged_ns = now_ns;
-        LOG_WARN("the loop was busy for long", "ms=%llu cpu_ms=%llu snapshot=%d",
+        LOG_WARN("event loop stalled", "ms=%llu cpu_ms=%llu snapshot=%d",
                  (unsigned long long)(busy_ns / NS_PER_MS),
                  (unsigned long long)(cpu_ns / NS_PER_MS), n->snapshot.active);
     }

@@ -117,9 +117,8 @@ static void open_again(struct audit *a)
     if (a->file == NULL)
         return;
     if (fd < 0) {
-        LOG_ERROR("the audit file can't be opened again, the old one stays in use",
-                  "file=%s why=%s", log_quote(bytes_str(a->file)),
-                  log_quote(bytes_str(strerror(-fd))));
+        LOG_ERROR("cannot reopen the audit file; keeping the old one", "file=%s why=%s",
+                  log_quote(bytes_str(a->file)), log_quote(bytes_str(strerror(-fd))));
         return;
     }
     (void)close(a->fd); /* No data is buffered for the old file. */
@@ -160,7 +159,7 @@ static uint64_t write_lines(struct audit *a, const struct buf *b)
     size_t done = a->torn ? 0 : put(a->fd, b->data, b->size);
     bool bad = done < b->size;
     if (bad && !a->write_bad)
-        LOG_ERROR("the audit can't be written, lines are lost", "file=%s why=%s",
+        LOG_ERROR("cannot write the audit log; lines are lost", "file=%s why=%s",
                   log_quote(bytes_str(a->file != NULL ? a->file : "-")),
                   log_quote(bytes_str(strerror(errno))));
     a->write_bad = bad;

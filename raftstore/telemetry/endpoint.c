@@ -252,12 +252,11 @@ static enum MHD_Result begin(struct http_conn *c, const char *url, const char *m
 {
     c->state = BEGUN;
     if (strcmp(url, "/metrics") != 0 && strcmp(url, "/healthz") != 0 && strcmp(url, "/readyz") != 0)
-        return respond_line(c, MHD_HTTP_NOT_FOUND,
-                            "not found: there are /metrics, /healthz and /readyz");
+        return respond_line(c, MHD_HTTP_NOT_FOUND, "not found: use /metrics, /healthz or /readyz");
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
         return respond_line(c, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD are allowed");
     if (has_body(c->mhd))
-        return respond_line(c, MHD_HTTP_CONTENT_TOO_LARGE, "a request here has no body");
+        return respond_line(c, MHD_HTTP_CONTENT_TOO_LARGE, "a request body is not allowed");
     return MHD_YES;
 }
 

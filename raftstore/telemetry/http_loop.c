@@ -91,10 +91,9 @@ int http_listen(const struct address *address,
     if (fd >= 0)
         address_bound(fd, address, ret_address);
     else if (fd == -EPERM && !insecure)
-        *ret_message =
-            xasprintf("%s is reachable from other machines, and what is said there is not "
-                      "encrypted: use a loopback address, or allow it with %s",
-                      ret_address, remedy);
+        *ret_message = xasprintf("%s is reachable from other machines, and its traffic is not "
+                                 "encrypted: use a loopback address, or allow it with %s",
+                                 ret_address, remedy);
     else
         *ret_message = xasprintf("can't listen at %s: %s", ret_address, strerror(-fd));
     return fd;

@@ -25,7 +25,7 @@ void observe_metrics(struct buf *out,
     struct audit_counts a = audit_counts(audit);
     struct spans_counts s = spans_counts(spans);
     single(out, component, "log_dropped_total", "counter",
-           "Log lines lost: nobody read them, or the disk was full.", log_dropped());
+           "Log lines lost because the reader was slow or the disk was full.", log_dropped());
     if (audit != NULL) {
         single(out, component, "audit_lines_total", "counter", "Audit lines written.", a.lines);
         single(out, component, "audit_dropped_total", "counter",
@@ -34,9 +34,10 @@ void observe_metrics(struct buf *out,
     if (spans == NULL)
         return;
     single(out, component, "spans_total", "counter", "Spans recorded.", s.ended);
-    single(out, component, "spans_exported_total", "counter", "Spans that the collector took.",
+    single(out, component, "spans_exported_total", "counter", "Spans that the collector accepted.",
            s.exported);
     single(out, component, "spans_dropped_total", "counter",
-           "Spans lost: the collector was away, slow, or refused them.", s.dropped);
+           "Spans lost because the collector was unreachable or slow, or rejected them.",
+           s.dropped);
     single(out, component, "spans_waiting", "gauge", "Spans that wait to be sent.", s.waiting);
 }

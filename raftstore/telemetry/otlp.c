@@ -189,7 +189,7 @@ int otlp_start(const struct otlp_config *config,
     init_sync(o);
     int rv = otlp_settings_read(config, &o->settings, ret_message);
     for (unsigned i = 0; i < o->settings.n_warnings; i++)
-        LOG_WARN("a variable is not used as it stands", "why=%s",
+        LOG_WARN("invalid OpenTelemetry variable", "why=%s",
                  log_quote(bytes_str(o->settings.warnings[i])));
     if (rv < 0 || o->settings.off) {
         otlp_free(o);
@@ -204,7 +204,7 @@ int otlp_start(const struct otlp_config *config,
     rv = -pthread_create(&o->thread, NULL, run, o);
     (void)pthread_sigmask(SIG_SETMASK, &old, NULL);
     if (rv < 0) {
-        *ret_message = xasprintf("no thread to send spans with: %s", strerror(-rv));
+        *ret_message = xasprintf("cannot start the span exporter thread: %s", strerror(-rv));
         otlp_free(o);
         return rv;
     }

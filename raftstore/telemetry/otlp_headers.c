@@ -70,7 +70,7 @@ int otlp_headers_read(const char *file, struct pairs *ret, char **ret_message)
     }
     if (rv < 0)
         *ret_message =
-            xasprintf("%s: line %u is no header: it must be 'Name: value'", file, number);
+            xasprintf("%s: line %u is not a valid header: expected 'Name: value'", file, number);
     buf_deinit(&content);
     return rv;
 }

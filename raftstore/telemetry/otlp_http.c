@@ -190,7 +190,7 @@ static void parse_response(struct otlp_http *h)
         free(text);
         return;
     }
-    LOG_WARN(h->n_rejected > 0 ? "the collector refuses spans" : "the collector has a remark",
+    LOG_WARN(h->n_rejected > 0 ? "the collector refuses spans" : "the collector sent a warning",
              "url=%s why=%s rejected=%llu", shown_url(h, &url), log_quote(bytes_str(text)),
              (unsigned long long)h->n_rejected);
     free(url);

@@ -73,7 +73,7 @@ static enum exporter exporter(struct otlp_settings *s)
         rest += n;
     }
     if (found == EXPORTER_UNSET)
-        warn(s, name, "spans go by otlp, or with none nowhere; it is ignored");
+        warn(s, name, "ignored: expected otlp or none");
     return found;
 }
 
@@ -129,7 +129,7 @@ static void read_timeout(struct otlp_settings *s)
     errno = 0;
     unsigned long long ms = strtoull(value, &end, 10);
     if (errno != 0 || value[0] < '0' || value[0] > '9' || *end != '\0' || ms > INT32_MAX)
-        warn(s, name, "not a number of milliseconds; it is 10000");
+        warn(s, name, "not a number of milliseconds; using 10000");
     else
         s->timeout_ms = ms;
 }
@@ -145,8 +145,8 @@ static void read_transport(struct otlp_settings *s)
     s->binary = value != NULL && strcasecmp(value, "http/protobuf") == 0;
     if (value != NULL && !s->binary && strcasecmp(value, "http/json") != 0)
         warn(s, name,
-             "spans go by http/json or http/protobuf, never by grpc: name the collector's "
-             "port for HTTP, which is often 4318");
+             "expected http/json or http/protobuf; grpc is not supported: use the "
+             "collector's HTTP port, usually 4318");
     s->certificate_file = copy(otel_exporter_variable("CLIENT_CERTIFICATE", name));
     s->key_file = copy(otel_exporter_variable("CLIENT_KEY", name));
 }
@@ -185,7 +185,7 @@ static void read_sampler(struct otlp_settings *s, const struct otlp_config *conf
         s->heeds_parent = samplers[i].heeds_parent;
         s->ratio = samplers[i].ratio;
         if (samplers[i].has_ratio && argument != NULL && trace_ratio_parse(argument, &s->ratio) < 0)
-            warn(s, argument_name, "not a number from 0 to 1; it is 1");
+            warn(s, argument_name, "not a number from 0 to 1; using 1");
         return;
     }
     warn(s, name,

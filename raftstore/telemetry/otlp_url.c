@@ -30,8 +30,8 @@ static const char *wrong_with(CURLU *url, const char *text, bool insecure)
     else if (strcmp(scheme, "http") != 0 && strcmp(scheme, "https") != 0)
         wrong = "neither http nor https";
     else if (strcmp(scheme, "http") == 0 && !insecure && !host_is_loopback(url))
-        wrong = "spans name locks: beyond this machine they must go by https, or, on a network "
-                "that is trusted, with OTEL_EXPORTER_OTLP_INSECURE=true in the environment";
+        wrong = "spans contain lock names, so a remote collector requires https; on a "
+                "trusted network, set OTEL_EXPORTER_OTLP_INSECURE=true";
     curl_free(scheme);
     return wrong;
 }

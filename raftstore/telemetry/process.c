@@ -121,15 +121,15 @@ void certificates_write(const struct certificate_end *list, unsigned n, struct b
             continue;
         if (p.out == NULL)
             p = prometheus_begin(out, "holdfast_certificate_expiry_timestamp_seconds", "gauge",
-                                 "When the program's own certificate ends, since 1970.");
+                                 "Expiry time of the program's own certificate, in Unix time.");
         prometheus_labelled(&p, "certificate", list[i].name, (uint64_t)list[i].expires_s);
     }
 }
 
 void build_info_write(const char *component, struct buf *out)
 {
-    struct prometheus p =
-        prometheus_begin(out, "holdfast_build_info", "gauge", "Which program this is; always 1.");
+    struct prometheus p = prometheus_begin(out, "holdfast_build_info", "gauge",
+                                           "Component and version of this program; always 1.");
     prometheus_sample(&p, "");
     prometheus_label(&p, "component", bytes_str(component));
     prometheus_label(&p, "version", bytes_str(version_text()));
