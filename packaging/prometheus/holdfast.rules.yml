@@ -1,7 +1,7 @@
-# Alerts for a Holdfast cluster.  They want the jobs and the label `cluster` of prometheus.yml.
+# Alerts for a Holdfast cluster.  They require the jobs and the `cluster` label of prometheus.yml.
 #
-# severity: page     somebody must look now: locks can't be taken, or soon can't
-#           warning  somebody must look today
+# severity: page     act now: locks cannot be acquired, or soon will not be
+#           warning  act today
 #
 # runbook_url names a section of this version's manual.  If your copy of it has an address, put that in front:
 #     sed -i 's,runbook_url: docs/,runbook_url: https://git.example.com/holdfast/docs/,' holdfast.rules.yml
@@ -14,8 +14,8 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.cluster }}: no node leads"
-          description: No lock can be taken or renewed. Are a majority of the nodes up, and do they reach one another?
+          summary: "{{ $labels.cluster }}: the cluster has no leader"
+          description: No lock can be acquired or renewed. Check that a quorum of the nodes is running and that they can reach each other.
           runbook_url: docs/alerts.md#holdfastnoleader
 
       - alert: HoldfastNodeDown
@@ -23,8 +23,8 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }}: the node does not answer"
-          description: It is down, or its event loop stands still. See its log; docs/operate.md#replace-a-damaged-node tells how to replace a damaged one.
+          summary: "{{ $labels.instance }}: the node is not responding"
+          description: The node is down or its event loop has stalled. Check its log. To replace a damaged node, see docs/operate.md#replace-a-damaged-node for the steps.
           runbook_url: docs/alerts.md#holdfastnodedown
 
       - alert: HoldfastNoMajoritySoon
@@ -32,8 +32,8 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.cluster }}: one more failure and there is no majority"
-          description: A voter is down or cut off. Repair it, or replace it.
+          summary: "{{ $labels.cluster }}: one more failure will lose the quorum"
+          description: A voter is down or partitioned. Repair or replace it.
           runbook_url: docs/alerts.md#holdfastnomajoritysoon
 
       - alert: HoldfastNodeNotReady
@@ -42,7 +42,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: not ready"
-          description: It knows no leader, or has not caught up. Its /readyz says which.
+          description: The node knows no leader or has not caught up. Its /readyz endpoint gives the reason.
           runbook_url: docs/alerts.md#holdfastnodenotready
 
       - alert: HoldfastTablesDiffer
@@ -50,7 +50,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }}: another node has a different lock table"
-          description: A node that a majority contradicts stops, and its log says so. docs/operate.md#replace-a-damaged-node tells how to replace it.
+          description: A node whose lock table differs from that of the majority stops and logs the error. See docs/operate.md#replace-a-damaged-node to replace it.
           runbook_url: docs/alerts.md#holdfasttablesdiffer
 
       - alert: HoldfastVersionsDiffer
@@ -58,8 +58,8 @@ groups:
         for: 1d
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: its nodes run {{ $value }} versions for a day"
-          description: An upgrade was not finished. Until it is, the cluster does not use what is new; docs/upgrading.md tells how to go on, or back.
+          summary: "{{ $labels.cluster }}: the nodes have run {{ $value }} versions for a day"
+          description: An upgrade is incomplete, so new features remain disabled. See docs/upgrading.md to finish it or roll it back.
           runbook_url: docs/alerts.md#holdfastversionsdiffer
 
       - alert: HoldfastNodeLags
@@ -68,15 +68,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster }}: a node lags {{ $value }} log entries behind"
-          description: A slow disk or network, or too little CPU.
+          description: Check the node for a slow disk, a slow network or insufficient CPU.
           runbook_url: docs/alerts.md#holdfastnodelags
 
       - alert: HoldfastLeaderChanges
         expr: max by (cluster) (increase(holdfast_node_leader_changes_total[15m])) > 3
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: the leader changes again and again"
-          description: Each change costs clients some hundred milliseconds. Look for stalls, slow disks and a bad network.
+          summary: "{{ $labels.cluster }}: the leader changes frequently"
+          description: Each leader change delays clients by a few hundred milliseconds. Check for stalls, slow disks and network faults.
           runbook_url: docs/alerts.md#holdfastleaderchanges
 
       - alert: HoldfastCommitSlow
@@ -84,7 +84,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: 1 % of the commits take {{ $value | humanizeDuration }} and more"
+          summary: "{{ $labels.cluster }}: 1 % of the commits take {{ $value | humanizeDuration }} or more"
           description: Compare store writes (disk) and read rounds (network) on the dashboard.
           runbook_url: docs/alerts.md#holdfastcommitslow
 
@@ -93,16 +93,16 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: 1 % of the log's writes take {{ $value | humanizeDuration }} and more"
-          description: The disk is slow or shared with something that writes much.
+          summary: "{{ $labels.instance }}: 1 % of the log's writes take {{ $value | humanizeDuration }} or more"
+          description: The disk is slow or is shared with a write-heavy workload.
           runbook_url: docs/alerts.md#holdfastdiskslow
 
       - alert: HoldfastLoopStalls
         expr: increase(holdfast_node_loop_turn_duration_seconds_count[10m]) - ignoring (le) increase(holdfast_node_loop_turn_duration_seconds_bucket{le="0.131072"}[10m]) > 0.5
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: the event loop was busy for more than 131 ms at a stretch"
-          description: Such a node misses heartbeats and may lose leadership. Too little CPU, or very many leases that ended at once.
+          summary: "{{ $labels.instance }}: the event loop stalled for more than 131 ms"
+          description: A stalled node misses heartbeats and may lose leadership. Check for insufficient CPU or for many leases that expire together.
           runbook_url: docs/alerts.md#holdfastloopstalls
 
       - alert: HoldfastSnapshotsFail
@@ -110,7 +110,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: a snapshot failed"
-          description: The log grows until one succeeds. The node's log says why; often the disk is full.
+          description: The Raft log grows until a snapshot succeeds. Check the node's log for the cause, which is often a full disk.
           runbook_url: docs/alerts.md#holdfastsnapshotsfail
 
       - alert: HoldfastLockTableFull
@@ -123,8 +123,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: a bound of the lock table is used to {{ $value | humanizePercentage }}"
-          description: Beyond the bound requests are refused (ENOSPC, "limit"). Are locks left behind that nobody releases?
+          summary: "{{ $labels.cluster }}: usage of a lock table limit is at {{ $value | humanizePercentage }}"
+          description: At the limit, requests are rejected (ENOSPC, "limit"). Check for locks that are never released.
           runbook_url: docs/alerts.md#holdfastlocktablefull
 
       - alert: HoldfastFilesFull
@@ -135,8 +135,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: the room for small files is used to {{ $value | humanizePercentage }}"
-          description: Beyond it no file can be made or get longer (ENOSPC). "holdfast ls" lists those that nobody holds; remove what nobody needs.
+          summary: "{{ $labels.cluster }}: usage of the small file limit is at {{ $value | humanizePercentage }}"
+          description: At the limit, small files cannot be created or extended (ENOSPC). List them with "holdfast ls" and remove those that are not needed.
           runbook_url: docs/alerts.md#holdfastfilesfull
 
       - alert: HoldfastBusy
@@ -144,8 +144,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: refuses {{ $value | humanize }} requests a second as too many"
-          description: Queues are full; more load comes than the cluster can do.
+          summary: "{{ $labels.instance }}: rejects {{ $value | humanize }} requests a second due to overload"
+          description: The request queues are full because the load exceeds the capacity of the cluster.
           runbook_url: docs/alerts.md#holdfastbusy
 
       - alert: HoldfastConnectionsFull
@@ -154,7 +154,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of its client connections are in use"
-          description: When all are in use, new mounts, gateways and commands are refused. Look for programs that open many.
+          description: At the limit, the node rejects new mounts, gateways and commands. Check for programs that open many connections.
           runbook_url: docs/alerts.md#holdfastconnectionsfull
 
   - name: holdfast-clients
@@ -164,8 +164,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: the mount's daemon does not answer"
-          description: Programs on that machine take no locks there, and those that the mount held end with its session. See its log, and mount it again.
+          summary: "{{ $labels.instance }}: the mount's daemon is not responding"
+          description: Programs on this host cannot acquire locks, and the mount's locks expire with its session. Check its log and mount it again.
           runbook_url: docs/alerts.md#holdfastmountdown
 
       - alert: HoldfastGatewayDown
@@ -173,8 +173,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: the gateway does not answer"
-          description: Clients that know only this gateway take no locks. See its log; exit status 2 means wrong options.
+          summary: "{{ $labels.instance }}: the gateway is not responding"
+          description: Clients that use only this gateway cannot acquire locks. Check its log; exit status 2 means invalid options.
           runbook_url: docs/alerts.md#holdfastgatewaydown
 
       - alert: HoldfastClientCutOff
@@ -182,8 +182,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: no leader answers it"
-          description: A mount or gateway that does not reach the cluster takes no locks, and loses those it has. Other instances well? Then look at its network and certificate.
+          summary: "{{ $labels.instance }}: cannot reach the leader"
+          description: A mount or gateway that cannot reach the cluster cannot acquire locks and loses those it holds. If other instances are healthy, check its network and certificate.
           runbook_url: docs/alerts.md#holdfastclientcutoff
 
       - alert: HoldfastGatewayNotReady
@@ -192,7 +192,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: not ready"
-          description: No majority answers it, or it has no keys for tokens. Its /readyz says which.
+          description: The gateway cannot reach a quorum or has no keys to verify access tokens. Its /readyz endpoint gives the reason.
           runbook_url: docs/alerts.md#holdfastgatewaynotready
 
       - alert: HoldfastGatewayKeysOld
@@ -200,7 +200,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the keys for access tokens can't be refreshed"
-          description: After 24 hours without a refresh it accepts no token any more. Its log says why the key server (--jwks) gives none.
+          description: After 24 hours without a refresh, the gateway rejects all access tokens. Check its log for errors from the key server (--jwks).
           runbook_url: docs/alerts.md#holdfastgatewaykeysold
 
       - alert: HoldfastLostHolds
@@ -208,7 +208,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }}: lost {{ $value | printf `%.0f` }} locks ({{ $labels.kind }}) that its processes held"
-          description: They were told (ESTALE, lost=). Not renewed in time, cut off from the cluster, or broken by an operator.
+          description: The locks were not renewed in time, the mount was partitioned, or an operator broke them. The processes were notified (ESTALE, lost=).
           runbook_url: docs/alerts.md#holdfastlostholds
 
       - alert: HoldfastJeopardy
@@ -216,7 +216,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: '{{ $labels.instance }}: its session is {{ if eq $labels.state "lost" }}lost{{ else }}in jeopardy{{ end }}'
-          description: The mount does not reach the cluster, and loses, or has lost, the locks that hang on its session.
+          description: The mount cannot reach the cluster, and will lose or has lost the locks of its session.
           runbook_url: docs/alerts.md#holdfastjeopardy
 
       - alert: HoldfastRateLimited
@@ -226,8 +226,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: refuses {{ $value | humanize }} requests a second for their rate"
-          description: Somebody asks more often than the limits allow (rate=, --rate-subject, --rate-owner). The log names him.
+          summary: "{{ $labels.instance }}: rejects {{ $value | humanize }} requests a second due to rate limits"
+          description: A client exceeds a rate limit (rate=, --rate-subject, --rate-owner). The log identifies the client.
           runbook_url: docs/alerts.md#holdfastratelimited
 
       - alert: HoldfastDenied
@@ -236,8 +236,8 @@ groups:
             or sum by (cluster, instance) (increase(holdfast_node_request_failures_total{reason="denied"}[5m])) > 50
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: {{ $value | printf `%.0f` }} requests in 5 minutes were not allowed"
-          description: A wrong policy or expired tokens, or somebody tries what he may not do. The log names him.
+          summary: "{{ $labels.instance }}: {{ $value | printf `%.0f` }} requests in 5 minutes were denied"
+          description: The policy is wrong, access tokens have expired, or a client is attempting unauthorized operations. The log identifies the client.
           runbook_url: docs/alerts.md#holdfastdenied
 
       - alert: HoldfastGatewayErrors
@@ -247,8 +247,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of its answers are errors"
-          description: They are no fault of the callers. Has the cluster an alert, too? Else the gateway's log says what failed.
+          summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of its responses are errors"
+          description: These are server errors, not client errors. Check for cluster alerts, then check the gateway's log.
           runbook_url: docs/alerts.md#holdfastgatewayerrors
 
       - alert: HoldfastAuditLost
@@ -257,8 +257,8 @@ groups:
             or increase(holdfast_gateway_audit_dropped_total[15m]) > 0.5
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: {{ $value | printf `%.0f` }} lines of the audit are lost"
-          description: The file can't be written (is its disk full?), or lines come faster than it takes them. What was granted, ended or denied meanwhile is not told.
+          summary: "{{ $labels.instance }}: {{ $value | printf `%.0f` }} audit log lines were lost"
+          description: The audit file cannot be written (check for a full disk) or cannot keep up. Grants, releases and denials from this period are missing.
           runbook_url: docs/alerts.md#holdfastauditlost
 
   - name: holdfast-machines
@@ -267,16 +267,16 @@ groups:
         expr: holdfast_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: its certificate ({{ $labels.certificate }}) {{ if gt $value 0.0 }}ends in {{ $value | humanizeDuration }}{{ else }}has ended{{ end }}"
-          description: Put a new one in its place and send SIGHUP. With a certificate that has ended nobody lets it in.
+          summary: "{{ $labels.instance }}: its certificate ({{ $labels.certificate }}) {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
+          description: Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.
           runbook_url: docs/alerts.md#holdfastcertificateends
 
       - alert: HoldfastCertificateEndsNow
         expr: holdfast_certificate_expiry_timestamp_seconds - time() < 2 * 86400
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }}: its certificate ({{ $labels.certificate }}) {{ if gt $value 0.0 }}ends in {{ $value | humanizeDuration }}{{ else }}has ended{{ end }}"
-          description: Put a new one in its place and send SIGHUP. With a certificate that has ended nobody lets it in.
+          summary: "{{ $labels.instance }}: its certificate ({{ $labels.certificate }}) {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
+          description: Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.
           runbook_url: docs/alerts.md#holdfastcertificateends
 
       - alert: HoldfastDiskFull
@@ -284,7 +284,7 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }}: little room is left for its data"
+          summary: "{{ $labels.instance }}: the data disk is almost full"
           description: A node whose disk is full stops.
           runbook_url: docs/alerts.md#holdfastdiskfull
 
@@ -294,13 +294,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of its descriptors are open"
-          description: Without descriptors it takes no new connection. Raise LimitNOFILE= in its unit, or look for what opens so many.
+          description: A process without free descriptors accepts no connections. Raise LimitNOFILE= in its unit, or find out what uses them.
           runbook_url: docs/alerts.md#holdfastdescriptors
 
       - alert: HoldfastRestarts
         expr: changes(process_start_time_seconds{job=~"holdfast-.*"}[30m]) > 2
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: restarts again and again"
-          description: It ends again and again. Its log says why.
+          summary: "{{ $labels.instance }}: restarts repeatedly"
+          description: The process keeps exiting. Check its log for the cause.
           runbook_url: docs/alerts.md#holdfastrestarts

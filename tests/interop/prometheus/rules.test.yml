@@ -19,8 +19,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, cluster: main}
             exp_annotations:
-              summary: "main: no node leads"
-              description: No lock can be taken or renewed. Are a majority of the nodes up, and do they reach one another?
+              summary: "main: the cluster has no leader"
+              description: No lock can be acquired or renewed. Check that a quorum of the nodes is running and that they can reach each other.
               runbook_url: docs/alerts.md#holdfastnoleader
 
   - name: an election between two scrapes is no outage
@@ -46,8 +46,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, cluster: main}
             exp_annotations:
-              summary: "main: no node leads"
-              description: No lock can be taken or renewed. Are a majority of the nodes up, and do they reach one another?
+              summary: "main: the cluster has no leader"
+              description: No lock can be acquired or renewed. Check that a quorum of the nodes is running and that they can reach each other.
               runbook_url: docs/alerts.md#holdfastnoleader
 
   - name: a node down; the majority is at its edge
@@ -70,16 +70,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, cluster: main, instance: c, job: holdfast-node}
             exp_annotations:
-              summary: "c: the node does not answer"
-              description: It is down, or its event loop stands still. See its log; docs/operate.md#replace-a-damaged-node tells how to replace a damaged one.
+              summary: "c: the node is not responding"
+              description: The node is down or its event loop has stalled. Check its log. To replace a damaged node, see docs/operate.md#replace-a-damaged-node for the steps.
               runbook_url: docs/alerts.md#holdfastnodedown
       - eval_time: 2m30s
         alertname: HoldfastNoMajoritySoon
         exp_alerts:
           - exp_labels: {severity: page, cluster: main, instance: a}
             exp_annotations:
-              summary: "main: one more failure and there is no majority"
-              description: A voter is down or cut off. Repair it, or replace it.
+              summary: "main: one more failure will lose the quorum"
+              description: A voter is down or partitioned. Repair or replace it.
               runbook_url: docs/alerts.md#holdfastnomajoritysoon
 
   - name: slow commits
@@ -96,7 +96,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main}
             exp_annotations:
-              summary: "main: 1 % of the commits take 840.5ms and more"
+              summary: "main: 1 % of the commits take 840.5ms or more"
               description: Compare store writes (disk) and read rounds (network) on the dashboard.
               runbook_url: docs/alerts.md#holdfastcommitslow
 
@@ -114,8 +114,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main, instance: a}
             exp_annotations:
-              summary: "a: the event loop was busy for more than 131 ms at a stretch"
-              description: Such a node misses heartbeats and may lose leadership. Too little CPU, or very many leases that ended at once.
+              summary: "a: the event loop stalled for more than 131 ms"
+              description: A stalled node misses heartbeats and may lose leadership. Check for insufficient CPU or for many leases that expire together.
               runbook_url: docs/alerts.md#holdfastloopstalls
       - {eval_time: 18m, alertname: HoldfastLoopStalls} # It is over.
 
@@ -132,7 +132,7 @@ tests:
           - exp_labels: {severity: warning, cluster: main, instance: a, result: failed}
             exp_annotations:
               summary: "a: a snapshot failed"
-              description: The log grows until one succeeds. The node's log says why; often the disk is full.
+              description: The Raft log grows until a snapshot succeeds. Check the node's log for the cause, which is often a full disk.
               runbook_url: docs/alerts.md#holdfastsnapshotsfail
 
   - name: a mount in jeopardy loses two locks
@@ -151,7 +151,7 @@ tests:
           - exp_labels: {severity: page, cluster: main, instance: w, state: jeopardy}
             exp_annotations:
               summary: "w: its session is in jeopardy"
-              description: The mount does not reach the cluster, and loses, or has lost, the locks that hang on its session.
+              description: The mount cannot reach the cluster, and will lose or has lost the locks of its session.
               runbook_url: docs/alerts.md#holdfastjeopardy
       - eval_time: 3m30s
         alertname: HoldfastJeopardy
@@ -159,7 +159,7 @@ tests:
           - exp_labels: {severity: page, cluster: main, instance: w, state: lost}
             exp_annotations:
               summary: "w: its session is lost"
-              description: The mount does not reach the cluster, and loses, or has lost, the locks that hang on its session.
+              description: The mount cannot reach the cluster, and will lose or has lost the locks of its session.
               runbook_url: docs/alerts.md#holdfastjeopardy
       - {eval_time: 4m, alertname: HoldfastJeopardy}
       - {eval_time: 2m15s, alertname: HoldfastLostHolds}
@@ -169,7 +169,7 @@ tests:
           - exp_labels: {severity: page, cluster: main, instance: w, kind: flock}
             exp_annotations:
               summary: "w: lost 2 locks (flock) that its processes held"
-              description: They were told (ESTALE, lost=). Not renewed in time, cut off from the cluster, or broken by an operator.
+              description: The locks were not renewed in time, the mount was partitioned, or an operator broke them. The processes were notified (ESTALE, lost=).
               runbook_url: docs/alerts.md#holdfastlostholds
 
   - name: what Prometheus extrapolates is told in whole numbers
@@ -183,7 +183,7 @@ tests:
           - exp_labels: {severity: page, cluster: main, instance: w, kind: flock}
             exp_annotations:
               summary: "w: lost 2 locks (flock) that its processes held"
-              description: They were told (ESTALE, lost=). Not renewed in time, cut off from the cluster, or broken by an operator.
+              description: The locks were not renewed in time, the mount was partitioned, or an operator broke them. The processes were notified (ESTALE, lost=).
               runbook_url: docs/alerts.md#holdfastlostholds
 
   - name: certificates end (the clock begins at 0)
@@ -198,8 +198,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, certificate: https, cluster: main, instance: g}
             exp_annotations:
-              summary: "g: its certificate (https) ends in 2d 0h 10m 0s"
-              description: Put a new one in its place and send SIGHUP. With a certificate that has ended nobody lets it in.
+              summary: "g: its certificate (https) expires in 2d 0h 10m 0s"
+              description: Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.
               runbook_url: docs/alerts.md#holdfastcertificateends
       - {eval_time: 50m, alertname: HoldfastCertificateEndsNow}
       - eval_time: 2h
@@ -207,21 +207,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, certificate: cluster, cluster: main, instance: a}
             exp_annotations:
-              summary: "a: its certificate (cluster) ends in 13d 23h 0m 0s"
-              description: Put a new one in its place and send SIGHUP. With a certificate that has ended nobody lets it in.
+              summary: "a: its certificate (cluster) expires in 13d 23h 0m 0s"
+              description: Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.
               runbook_url: docs/alerts.md#holdfastcertificateends
           - exp_labels: {severity: warning, certificate: https, cluster: main, instance: g}
             exp_annotations:
-              summary: "g: its certificate (https) ends in 1d 23h 0m 0s"
-              description: Put a new one in its place and send SIGHUP. With a certificate that has ended nobody lets it in.
+              summary: "g: its certificate (https) expires in 1d 23h 0m 0s"
+              description: Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.
               runbook_url: docs/alerts.md#holdfastcertificateends
       - eval_time: 2h
         alertname: HoldfastCertificateEndsNow
         exp_alerts:
           - exp_labels: {severity: page, certificate: https, cluster: main, instance: g}
             exp_annotations:
-              summary: "g: its certificate (https) ends in 1d 23h 0m 0s"
-              description: Put a new one in its place and send SIGHUP. With a certificate that has ended nobody lets it in.
+              summary: "g: its certificate (https) expires in 1d 23h 0m 0s"
+              description: Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.
               runbook_url: docs/alerts.md#holdfastcertificateends
 
   - name: a certificate has ended
@@ -234,8 +234,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, certificate: cluster, cluster: main, instance: a}
             exp_annotations:
-              summary: "a: its certificate (cluster) has ended"
-              description: Put a new one in its place and send SIGHUP. With a certificate that has ended nobody lets it in.
+              summary: "a: its certificate (cluster) has expired"
+              description: Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.
               runbook_url: docs/alerts.md#holdfastcertificateends
 
   - name: disks and the lock table fill up
@@ -257,22 +257,22 @@ tests:
         alertname: HoldfastDiskFull
         exp_alerts:
           - exp_labels: {severity: page, cluster: main, instance: b}
-            exp_annotations: {summary: "b: little room is left for its data", description: A node whose disk is full stops., runbook_url: docs/alerts.md#holdfastdiskfull}
+            exp_annotations: {summary: "b: the data disk is almost full", description: A node whose disk is full stops., runbook_url: docs/alerts.md#holdfastdiskfull}
       - eval_time: 16m
         alertname: HoldfastDiskFull
         exp_alerts:
           - exp_labels: {severity: page, cluster: main, instance: a}
-            exp_annotations: {summary: "a: little room is left for its data", description: A node whose disk is full stops., runbook_url: docs/alerts.md#holdfastdiskfull}
+            exp_annotations: {summary: "a: the data disk is almost full", description: A node whose disk is full stops., runbook_url: docs/alerts.md#holdfastdiskfull}
           - exp_labels: {severity: page, cluster: main, instance: b}
-            exp_annotations: {summary: "b: little room is left for its data", description: A node whose disk is full stops., runbook_url: docs/alerts.md#holdfastdiskfull}
+            exp_annotations: {summary: "b: the data disk is almost full", description: A node whose disk is full stops., runbook_url: docs/alerts.md#holdfastdiskfull}
       - {eval_time: 8m, alertname: HoldfastLockTableFull}
       - eval_time: 12m
         alertname: HoldfastLockTableFull
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main, instance: a}
             exp_annotations:
-              summary: "main: a bound of the lock table is used to 90%"
-              description: Beyond the bound requests are refused (ENOSPC, "limit"). Are locks left behind that nobody releases?
+              summary: "main: usage of a lock table limit is at 90%"
+              description: At the limit, requests are rejected (ENOSPC, "limit"). Check for locks that are never released.
               runbook_url: docs/alerts.md#holdfastlocktablefull
       - {eval_time: 8m, alertname: HoldfastFilesFull}
       - eval_time: 12m
@@ -280,8 +280,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main, instance: a}
             exp_annotations:
-              summary: "main: the room for small files is used to 95%"
-              description: Beyond it no file can be made or get longer (ENOSPC). "holdfast ls" lists those that nobody holds; remove what nobody needs.
+              summary: "main: usage of the small file limit is at 95%"
+              description: At the limit, small files cannot be created or extended (ENOSPC). List them with "holdfast ls" and remove those that are not needed.
               runbook_url: docs/alerts.md#holdfastfilesfull
 
   - name: refused, denied, limited
@@ -299,8 +299,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main, instance: a}
             exp_annotations:
-              summary: "a: refuses 10 requests a second as too many"
-              description: Queues are full; more load comes than the cluster can do.
+              summary: "a: rejects 10 requests a second due to overload"
+              description: The request queues are full because the load exceeds the capacity of the cluster.
               runbook_url: docs/alerts.md#holdfastbusy
       - {eval_time: 10m, alertname: HoldfastDenied}
       - eval_time: 16m
@@ -308,16 +308,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main, instance: a}
             exp_annotations:
-              summary: "a: 200 requests in 5 minutes were not allowed"
-              description: A wrong policy or expired tokens, or somebody tries what he may not do. The log names him.
+              summary: "a: 200 requests in 5 minutes were denied"
+              description: The policy is wrong, access tokens have expired, or a client is attempting unauthorized operations. The log identifies the client.
               runbook_url: docs/alerts.md#holdfastdenied
       - eval_time: 10m
         alertname: HoldfastRateLimited
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main, instance: g}
             exp_annotations:
-              summary: "g: refuses 2 requests a second for their rate"
-              description: Somebody asks more often than the limits allow (rate=, --rate-subject, --rate-owner). The log names him.
+              summary: "g: rejects 2 requests a second due to rate limits"
+              description: A client exceeds a rate limit (rate=, --rate-subject, --rate-owner). The log identifies the client.
               runbook_url: docs/alerts.md#holdfastratelimited
 
   - name: lines of the audit are lost
@@ -333,13 +333,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main, instance: a, job: holdfast-node}
             exp_annotations:
-              summary: "a: 40 lines of the audit are lost"
-              description: The file can't be written (is its disk full?), or lines come faster than it takes them. What was granted, ended or denied meanwhile is not told.
+              summary: "a: 40 audit log lines were lost"
+              description: The audit file cannot be written (check for a full disk) or cannot keep up. Grants, releases and denials from this period are missing.
               runbook_url: docs/alerts.md#holdfastauditlost
           - exp_labels: {severity: warning, cluster: main, instance: g, job: holdfast-gateway}
             exp_annotations:
-              summary: "g: 10 lines of the audit are lost"
-              description: The file can't be written (is its disk full?), or lines come faster than it takes them. What was granted, ended or denied meanwhile is not told.
+              summary: "g: 10 audit log lines were lost"
+              description: The audit file cannot be written (check for a full disk) or cannot keep up. Grants, releases and denials from this period are missing.
               runbook_url: docs/alerts.md#holdfastauditlost
       - {eval_time: 29m, alertname: HoldfastAuditLost}
 
@@ -357,7 +357,7 @@ tests:
           - exp_labels: {severity: page, cluster: main, instance: a, job: holdfast-node}
             exp_annotations:
               summary: "a: another node has a different lock table"
-              description: A node that a majority contradicts stops, and its log says so. docs/operate.md#replace-a-damaged-node tells how to replace it.
+              description: A node whose lock table differs from that of the majority stops and logs the error. See docs/operate.md#replace-a-damaged-node to replace it.
               runbook_url: docs/alerts.md#holdfasttablesdiffer
       - {eval_time: 25m, alertname: HoldfastTablesDiffer}
 
@@ -374,5 +374,5 @@ tests:
           - exp_labels: {severity: warning, instance: g}
             exp_annotations:
               summary: "g: the keys for access tokens can't be refreshed"
-              description: After 24 hours without a refresh it accepts no token any more. Its log says why the key server (--jwks) gives none.
+              description: After 24 hours without a refresh, the gateway rejects all access tokens. Check its log for errors from the key server (--jwks).
               runbook_url: docs/alerts.md#holdfastgatewaykeysold

@@ -21,6 +21,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: main}
             exp_annotations:
-              summary: "main: its nodes run 2 versions for a day"
-              description: An upgrade was not finished. Until it is, the cluster does not use what is new; docs/upgrading.md tells how to go on, or back.
+              summary: "main: the nodes have run 2 versions for a day"
+              description: An upgrade is incomplete, so new features remain disabled. See docs/upgrading.md to finish it or roll it back.
               runbook_url: docs/alerts.md#holdfastversionsdiffer
