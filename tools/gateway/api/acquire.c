@@ -115,7 +115,8 @@ void acquire_stop_all(struct gateway *gw)
         if (a->request == NULL || a->wait_end_ns == 0)
             continue;
         problem_respond(detach_request(a), &PROBLEM_STOPPING,
-                        "this gateway stops; the request does not wait any more: ask another one");
+                        "the wait was cancelled because the gateway is shutting down: retry on "
+                        "another gateway");
         abandon(a);
     }
 }
@@ -240,12 +241,14 @@ static bool names_tree(const struct request_body *f)
 bool acquire_check(struct call *request, const struct request_body *f)
 {
     if (f->limit != 0 && f->mode != WIRE_MODE_EXCLUSIVE)
-        problem_respond(request, &PROBLEM_BAD_REQUEST, "limit goes with mode exclusive only");
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "limit requires mode exclusive");
     else if (f->limit != 0 && names_tree(f))
         problem_respond(request, &PROBLEM_BAD_REQUEST,
-                        "the lock of a whole directory is no semaphore: leave out limit");
+                        "a tree lock cannot be a semaphore: omit limit");
     else if (f->wait_ms != 0 && request->gw->draining)
-        problem_respond(request, &PROBLEM_STOPPING, "this gateway stops; ask another one to wait");
+        problem_respond(
+            request, &PROBLEM_STOPPING,
+            "cannot wait because the gateway is shutting down: retry on another gateway");
     else
         return true;
     return false;
@@ -395,20 +398,19 @@ static const char *refusal_message(uint32_t code)
 {
     switch (code) {
     case WIRE_CODE_DELAYED:
-        return "it is free, but in the lock-delay of a hold that expired";
+        return "the lock is free, but the lock-delay of an expired hold has not elapsed";
     case WIRE_CODE_IS_DIR:
-        return "there are locks below this name: it can't be one itself, but NAME/.holdfast "
-               "locks them all";
+        return "cannot acquire: there are locks below this name; use NAME/.holdfast to lock "
+               "them all";
     case WIRE_CODE_NOT_DIR:
-        return "a part of this name is a lock: there can't be one below it";
+        return "cannot lock this name because a parent component is a lock, not a directory";
     case WIRE_CODE_EXISTS:
-        return "this owner holds it already with another limit: release it first";
+        return "this owner already holds the lock with another limit: release it first";
     case WIRE_CODE_NOT_OWNER:
         return "a local user holds it under the same owner name: choose another owner_id";
     case WIRE_CODE_DEADLOCK:
-        return "this owner shares the lock and wants it for itself, and so does another one: "
-               "neither "
-               "can have it before the other releases it";
+        return "deadlock: this owner and another both hold the lock shared and want it exclusive: "
+               "release the shared hold first";
     default:
         return NULL;
     }
@@ -432,9 +434,8 @@ respond_refused(struct call *request, uint32_t code, struct bytes lock_id, bool 
  * expected cause is a tree lock at too low a feature level. */
 static const char *invalid_message(struct bytes lock_id)
 {
-    return lock_name_is_tree(lock_id) ? "the locks of whole directories need level 3 of the "
-                                        "cluster: upgrade all nodes first"
-                                      : "the cluster calls it malformed";
+    return lock_name_is_tree(lock_id) ? "tree locks need feature level 3: upgrade all nodes first"
+                                      : "the cluster rejected the request as malformed";
 }
 
 void acquire_respond_code(struct call *request,
@@ -461,8 +462,8 @@ void acquire_respond_code(struct call *request,
         problem_respond_errno(request, -ETIMEDOUT);
         break;
     default:
-        LOG_ERROR("unexpected answer to an acquire", "code=%s", wire_code_name(code));
-        problem_respond(request, &PROBLEM_INTERNAL, "unexpected answer of the cluster: %s",
+        LOG_ERROR("unexpected response to an acquire", "code=%s", wire_code_name(code));
+        problem_respond(request, &PROBLEM_INTERNAL, "unexpected response from the cluster: %s",
                         wire_code_name(code));
         break;
     }

@@ -153,7 +153,8 @@ void acquire_any_stop_all(struct gateway *gw)
         if (a->request == NULL || a->wait_end_ns == 0 || a->granted != NULL)
             continue;
         problem_respond(detach_request(a), &PROBLEM_STOPPING,
-                        "this gateway stops; the request does not wait any more: ask another one");
+                        "the wait was cancelled because the gateway is shutting down: retry on "
+                        "another gateway");
         abandon(a);
     }
 }

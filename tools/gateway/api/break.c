@@ -112,15 +112,15 @@ static void respond_failure(struct break_op *b)
             b->request, &PROBLEM_FORBIDDEN,
             "the nodes do not let this gateway break locks: its certificate needs the verb "
             "'break' in the policy that they were started with (holdfastd --policy)%s%s",
-            b->why[0] != '\0' ? "; they say: " : "", b->why);
+            b->why[0] != '\0' ? "; node error: " : "", b->why);
     else
         problem_respond_errno(b->request, b->status);
 }
 
 static void respond_unexpected(struct break_op *b)
 {
-    LOG_ERROR("unexpected answer to a break", "code=%s", wire_code_name(b->code));
-    problem_respond(b->request, &PROBLEM_INTERNAL, "unexpected answer of the cluster: %s",
+    LOG_ERROR("unexpected response to a break", "code=%s", wire_code_name(b->code));
+    problem_respond(b->request, &PROBLEM_INTERNAL, "unexpected response from the cluster: %s",
                     wire_code_name(b->code));
 }
 
@@ -133,9 +133,10 @@ static void respond(struct break_op *b)
     else if (b->n_broken > 0)
         respond_broken(b);
     else if (b->code == WIRE_CODE_NOT_HELD)
-        refuse(b, &PROBLEM_FREE, "nobody holds it");
+        refuse(b, &PROBLEM_FREE, "the lock is not held");
     else if (b->code == WIRE_CODE_NOT_OWNER)
-        refuse(b, &PROBLEM_NOT_HELD, "it is held, but not with this token: nothing was broken");
+        refuse(b, &PROBLEM_NOT_HELD,
+               "the lock is held, but not with this token: nothing was broken");
     else
         respond_unexpected(b);
     break_op_free(b);

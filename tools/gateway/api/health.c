@@ -25,13 +25,13 @@ void handle_health(struct call *request)
  */
 static const struct problem *unready(const struct gateway *gw, const char **ret_detail)
 {
-    *ret_detail = "this gateway stops";
+    *ret_detail = "the gateway is shutting down";
     if (gw->draining)
         return &PROBLEM_STOPPING;
     *ret_detail = "";
     if (!guard_is_ready(gw->guard))
         return &PROBLEM_NO_KEYS;
-    *ret_detail = "no majority of the nodes answers";
+    *ret_detail = "no majority of the nodes is responding";
     return client_session_live(gw->client) ? NULL : &PROBLEM_NO_MAJORITY;
 }
 
@@ -82,10 +82,10 @@ static void write_keys(const struct gateway *gw, struct buf *out)
     /* Without access tokens, a key count of 0 would trigger a false alert. */
     if (gw->options->jwks != NULL)
         prometheus_single(out, "holdfast_gateway_token_keys", "gauge",
-                          "Keys that access tokens can be checked with.", keys.n_usable);
-    prometheus_single_seconds(out, "holdfast_gateway_token_keys_age_seconds", "gauge",
-                              "Since the keys for access tokens were last read; 0 without tokens.",
-                              keys.age_ns);
+                          "Keys available to verify access tokens.", keys.n_usable);
+    prometheus_single_seconds(
+        out, "holdfast_gateway_token_keys_age_seconds", "gauge",
+        "Time since the access token keys were loaded; 0 if tokens are not used.", keys.age_ns);
 }
 
 static void respond_metrics(struct call *request, const struct process_stats *process)
@@ -102,8 +102,8 @@ static void respond_metrics(struct call *request, const struct process_stats *pr
     metrics_write(gw->metrics, &out);
     observe_metrics(&out, "gateway", gw->audit, gw->spans);
     client_metrics(gw->client, &out);
-    prometheus_single(&out, "holdfast_gateway_ready", "gauge", "Is it ready, as /readyz says?",
-                      unready(gw, &detail) == NULL);
+    prometheus_single(&out, "holdfast_gateway_ready", "gauge",
+                      "1 if /readyz reports ready, otherwise 0.", unready(gw, &detail) == NULL);
     write_keys(gw, &out);
     certificates_write(ends, 2, &out);
     process_stats_write(process, &out);

@@ -128,8 +128,9 @@ static void on_page(void *arg, const struct client_reply *reply)
     if (rv < 0)
         problem_respond_errno(l->request, rv);
     else if (more && n == 0)
-        problem_respond(l->request, &PROBLEM_BUSY,
-                        "too many locks come before the first that you may read: give a prefix");
+        problem_respond(
+            l->request, &PROBLEM_BUSY,
+            "the listing timed out before reaching a lock that you may read: specify a prefix");
     else
         respond_list(l, more);
     list_free(l);

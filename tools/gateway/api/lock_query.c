@@ -67,10 +67,9 @@ uint64_t wait_left_ms(uint64_t end_boot_ns)
 
 void respond_lease_expired(struct call *request)
 {
-    problem_respond(
-        request, &PROBLEM_NO_MAJORITY,
-        "the cluster's answer came when the lease that it tells of could be over: repeat "
-        "it, perhaps with a longer ttl");
+    problem_respond(request, &PROBLEM_NO_MAJORITY,
+                    "the lease may have expired before the cluster's response arrived: retry, "
+                    "possibly with a longer ttl");
 }
 
 static int show(const struct call *request,

@@ -109,8 +109,8 @@ static struct failure classify_failure(const struct hold_op *x, const Hf__Node *
     return (struct failure){
         .problem = x->renew ? &PROBLEM_NOT_HELD : &PROBLEM_NO_LOCK,
         .holder = n != NULL ? n->holds[0] : NULL,
-        .why =
-            n != NULL ? "it is held, but not by this owner or with this token" : "nobody holds it",
+        .why = n != NULL ? "it is held, but not by this owner or with this token"
+                         : "the lock is not held",
     };
 }
 
@@ -224,15 +224,15 @@ static void respond_code(struct hold_op *x, uint32_t code)
     switch (code) {
     case WIRE_CODE_INVALID: /* The gateway has ruled out every other cause. */
         problem_respond(x->request, &PROBLEM_NOT_HELD,
-                        "this hold hangs on a session, not on a lease: it can't be renewed");
+                        "cannot renew this hold: it is bound to a session and has no lease");
         break;
     case WIRE_CODE_NO_SESSION:
     case WIRE_CODE_SESSION_ENDED:
         problem_respond_errno(x->request, -ETIMEDOUT);
         break;
     default:
-        LOG_ERROR("unexpected answer to a release or renewal", "code=%s", wire_code_name(code));
-        problem_respond(x->request, &PROBLEM_INTERNAL, "unexpected answer of the cluster: %s",
+        LOG_ERROR("unexpected response to a release or renewal", "code=%s", wire_code_name(code));
+        problem_respond(x->request, &PROBLEM_INTERNAL, "unexpected response from the cluster: %s",
                         wire_code_name(code));
         break;
     }

@@ -103,7 +103,7 @@ parse_lock_id(const struct json_member *v, struct bytes *ret, char *error_buf, s
     const char *error = parse_string(v, 1, WIRE_PATH_BYTES_MAX, ret, error_buf, n);
     if (error != NULL || lockid_problem(*ret) == NULL)
         return error;
-    (void)snprintf(error_buf, n, "can't be taken: %s", lockid_problem(*ret));
+    (void)snprintf(error_buf, n, "is invalid: %s", lockid_problem(*ret));
     return error_buf;
 }
 
@@ -123,9 +123,9 @@ parse_lock_ids(const struct json_member *v, struct request_body *f, char *error_
         const char *error = parse_lock_id(&one, &f->lock_ids[i], item_error, sizeof item_error);
         for (unsigned k = 0; k < i && error == NULL; k++)
             if (bytes_equal(f->lock_ids[i], f->lock_ids[k]))
-                error = "is there twice";
+                error = "is a duplicate";
         if (error != NULL) {
-            (void)snprintf(error_buf, n, "has something wrong: number %u %s", i + 1, error);
+            (void)snprintf(error_buf, n, "has an invalid entry: number %u %s", i + 1, error);
             return error_buf;
         }
     }
@@ -190,10 +190,11 @@ static bool parse_member(struct call *request,
     while (i < FIELDS &&
            ((allowed & FIELD_BIT(i)) == 0 || !bytes_equal(m->name, bytes_str(names[i]))))
         i++;
-    const char *error = i == FIELDS
-                            ? "is no member of this request"
-                            : parse_value(f, (enum field)i, m, request->gw->options->wait_max_ms,
-                                          error_buf, sizeof error_buf);
+    const char *error =
+        i == FIELDS
+            ? "is not a known field of this request: check the spelling against /openapi.json"
+            : parse_value(f, (enum field)i, m, request->gw->options->wait_max_ms, error_buf,
+                          sizeof error_buf);
     if (error != NULL) {
         refuse(request, m->name, error);
         return false;
@@ -226,8 +227,8 @@ static bool parse_object(struct call *request, unsigned allowed, struct request_
                          JSON_REJECT_DUPLICATES, &error);
     if (f->root == NULL) {
         problem_respond(request, &PROBLEM_BAD_REQUEST,
-                        "the body is no JSON: line %d, column %d: %s", error.line, error.column,
-                        error.text);
+                        "the body is not valid JSON: line %d, column %d: %s", error.line,
+                        error.column, error.text);
         return false;
     }
     if (!json_is_object(f->root)) {
@@ -269,7 +270,8 @@ bool request_body_parse(struct call *request,
 {
     struct request_body f = {.mode = WIRE_MODE_EXCLUSIVE};
     if (request->body.size == 0) {
-        problem_respond(request, &PROBLEM_BAD_REQUEST, "there is no body: a JSON object is wanted");
+        problem_respond(request, &PROBLEM_BAD_REQUEST,
+                        "the body is missing: expected a JSON object");
         return false;
     }
     /* Bodies often come from files, so normalize what text editors add. */

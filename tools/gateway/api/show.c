@@ -106,9 +106,10 @@ static void on_gone(struct call *request)
  * @blocker: another held lock that conflicts with this one, or empty. */
 static void respond_free(const struct show *s, struct call *request, struct bytes blocker)
 {
-    struct buf o = problem_begin(
-        &PROBLEM_FREE, "%s",
-        blocker.size == 0 ? "nobody holds it" : "nobody holds it, but another lock is in its way");
+    struct buf o =
+        problem_begin(&PROBLEM_FREE, "%s",
+                      blocker.size == 0 ? "the lock is not held"
+                                        : "the lock is not held, but another lock blocks it");
     blocker_add(&o, request, buf_bytes(&s->path), blocker);
     if (s->file.size > 0)
         json_add_raw(&o, "file", buf_bytes(&s->file));

@@ -63,8 +63,7 @@ void handle_ui(struct call *request)
     }
     struct bytes file = type != NULL ? embedded_file(name) : bytes_of(NULL, 0);
     if (file.data == NULL) {
-        problem_respond(request, &PROBLEM_NOT_FOUND,
-                        "there is nothing at this path; the page is at /ui");
+        problem_respond(request, &PROBLEM_NOT_FOUND, "unknown path: the web UI is at /ui");
         return;
     }
     add_security_headers(request);

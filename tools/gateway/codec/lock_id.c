@@ -10,21 +10,21 @@
 #define PART_BYTES_MAX  TEXT(LOCK_COMPONENT_BYTES_MAX)
 
 static const char reserved_component[] =
-    "'.' and '..' are no parts of a lock_id, and '" LOCK_COMPONENT_RESERVED
-    "' is only the last one, of the lock of a whole directory";
+    "a lock_id must not have the component '.' or '..', and '" LOCK_COMPONENT_RESERVED
+    "' is allowed only as the last component of a tree lock";
 
 static const char *const messages[] = {
     [LOCK_NAME_FINE] = NULL,
     [LOCK_NAME_EMPTY] = "a lock_id must not be empty",
-    [LOCK_NAME_TOO_LONG] = "a lock_id has " BYTES_MAX " bytes at most",
-    [LOCK_NAME_HAS_NUL] = "a lock_id has no NUL byte",
+    [LOCK_NAME_TOO_LONG] = "a lock_id may have " BYTES_MAX " bytes at most",
+    [LOCK_NAME_HAS_NUL] = "a lock_id must not contain a NUL byte",
     [LOCK_NAME_COMPONENT_EMPTY] =
-        "a lock_id has no slash at its beginning or end, and no two in a row",
+        "a lock_id must not start or end with a slash or contain consecutive slashes",
     [LOCK_NAME_COMPONENT_TOO_LONG] =
-        "a part of a lock_id between slashes has " PART_BYTES_MAX " bytes at most",
+        "a component of a lock_id may have " PART_BYTES_MAX " bytes at most",
     [LOCK_NAME_COMPONENT_DOTS] = reserved_component,
     [LOCK_NAME_COMPONENT_RESERVED] = reserved_component,
-    [LOCK_NAME_TOO_DEEP] = "a lock_id has " PARTS_MAX " parts between slashes at most",
+    [LOCK_NAME_TOO_DEEP] = "a lock_id may have " PARTS_MAX " components at most",
 };
 
 const char *lockid_problem(struct bytes id)

@@ -89,12 +89,12 @@ static const char *parse_parameter(struct list_query *q, struct bytes name, stru
     if (bytes_equal(name, bytes_str("prefix"))) {
         q->prefix.size = 0;
         buf_add(&q->prefix, value.data, value.size);
-        return q->prefix.size > WIRE_PATH_BYTES_MAX ? "a prefix has 1023 bytes at most" : NULL;
+        return q->prefix.size > WIRE_PATH_BYTES_MAX ? "prefix must not exceed 1023 bytes" : NULL;
     }
     if (bytes_equal(name, bytes_str("cursor"))) {
         q->after.size = 0;
         return cursor_read(value, &q->after) < 0 || q->after.size > WIRE_PATH_BYTES_MAX
-                   ? "this is no cursor: give the one of the page before as it is"
+                   ? "invalid cursor: pass the cursor from the previous page unchanged"
                    : NULL;
     }
     if (bytes_equal(name, bytes_str("limit")))
@@ -103,7 +103,7 @@ static const char *parse_parameter(struct list_query *q, struct bytes name, stru
                    : NULL;
     if (bytes_equal(name, bytes_str("files")))
         return parse_files(value, &q->files);
-    return "known parameters are prefix, limit, cursor and files";
+    return "unknown query parameter: expected prefix, limit, cursor or files";
 }
 
 /* Parse one query parameter, "name=value" or "name".  Returns NULL or an error message. */
@@ -113,10 +113,11 @@ static const char *parse_pair(struct list_query *q, struct bytes pair)
     const char *p = pair.data, *equals = memchr(p, '=', pair.size);
     size_t n_name = equals != NULL ? (size_t)(equals - p) : pair.size;
     size_t n_value = equals != NULL ? pair.size - n_name - 1 : 0;
-    const char *error = form_decode(bytes_of(p, n_name), &name) < 0 ||
-                                form_decode(bytes_of(p + pair.size - n_value, n_value), &value) < 0
-                            ? "a '%' without two hexadecimal digits behind it"
-                            : parse_parameter(q, content(&name), content(&value));
+    const char *error =
+        form_decode(bytes_of(p, n_name), &name) < 0 ||
+                form_decode(bytes_of(p + pair.size - n_value, n_value), &value) < 0
+            ? "invalid percent-encoding: '%' must be followed by two hexadecimal digits"
+            : parse_parameter(q, content(&name), content(&value));
     buf_deinit(&name);
     buf_deinit(&value);
     return error;

@@ -32,10 +32,8 @@ static bool read_machine(struct call *request, struct fleet_body *ret)
     const char *header =
         MHD_lookup_connection_value(request->mhd, MHD_HEADER_KIND, "fleet-lock-protocol");
     if (header == NULL || strcasecmp(header, "true") != 0) {
-        problem_respond(
-            request, &PROBLEM_BAD_REQUEST,
-            "the header 'fleet-lock-protocol: true' is missing: was this request meant for "
-            "somebody else?");
+        problem_respond(request, &PROBLEM_BAD_REQUEST,
+                        "the required header 'fleet-lock-protocol: true' is missing");
         return false;
     }
     const char *error = fleet_body_read(&request->body, ret);
@@ -46,11 +44,10 @@ static bool read_machine(struct call *request, struct fleet_body *ret)
     buf_add(&request->lock_id, LOCKS, strlen(LOCKS));
     buf_add(&request->lock_id, ret->group.data, ret->group.size);
     error = lock_name_is_tree(buf_bytes(&request->lock_id))
-                ? "that is the lock of all groups"
+                ? "the name is reserved for the tree lock of all groups"
                 : lockid_problem(buf_bytes(&request->lock_id));
     if (error != NULL)
-        problem_respond(request, &PROBLEM_BAD_LOCK_ID,
-                        "the group can't be a part of a lock's name: %s", error);
+        problem_respond(request, &PROBLEM_BAD_LOCK_ID, "invalid group name: %s", error);
     bool may = error == NULL && auth_require_change(request, buf_bytes(&request->lock_id), ret->id);
     if (!may)
         fleet_body_deinit(ret);
@@ -65,10 +62,9 @@ static void refuse_slot(struct call *request, const Hf__Hold *holder, const char
     if (why != NULL)
         problem_respond(request, &PROBLEM_HELD, "%s", why);
     else if (holder == NULL)
-        problem_respond(
-            request, &PROBLEM_HELD,
-            "no slot of this group is free: somebody waits for it, or for all groups, or had "
-            "it a moment ago");
+        problem_respond(request, &PROBLEM_HELD,
+                        "no slot of this group is free: another client waits for it or for all "
+                        "groups, or has just released it");
     else
         problem_respond(request, &PROBLEM_HELD, "all slots of this group are taken, one by %.*s",
                         (int)machine.size, (const char *)machine.data);

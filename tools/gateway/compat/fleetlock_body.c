@@ -16,15 +16,15 @@ static const char *parse_params(struct fleet_body *b)
 {
     const json_t *machine = json_object_get(b->root, "client_params");
     if (b->root == NULL)
-        return "the body is no JSON";
+        return "the body is not valid JSON";
     if (!json_is_object(machine))
         return "the body must be {\"client_params\": {\"id\": ..., \"group\": ...}}";
     b->id = text_of(machine, "id");
     b->group = text_of(machine, "group");
     if (b->id.size == 0 || b->id.size > FLEETLOCK_ID_BYTES_MAX)
-        return "client_params.id must be a text of 1 to 1024 bytes";
+        return "client_params.id must be a string of 1 to 1024 bytes";
     if (!fleet_group_valid(b->group))
-        return "client_params.group must be a text of letters, digits, dots and hyphens";
+        return "client_params.group must be a string of letters, digits, dots and hyphens";
     return NULL;
 }
 

@@ -35,7 +35,8 @@ respond_locked(struct call *request, unsigned status, const Hf__Hold *holder, co
         state_info_add(&o, pack_bytes(holder->note));
     } else {
         json_add_text(&o, "ID",
-                      why != NULL ? why : "somebody waits for it, or had it a moment ago");
+                      why != NULL ? why
+                                  : "another client waits for the lock or has just released it");
     }
     buf_deinit(&owner);
     request_respond_json(request, status, &o);
@@ -76,8 +77,8 @@ void handle_terraform_lock(struct call *request)
         acquire_begin(request, buf_bytes(&request->lock_id), info.id, &params, refuse_lock);
     else
         problem_respond(request, &PROBLEM_BAD_REQUEST,
-                        "there is no ID: locks are taken here, but no state is kept; that is the "
-                        "business of `address`");
+                        "the ID is missing: the gateway locks state but does not store it; point "
+                        "`address` at a state server");
     buf_deinit(&note);
     state_info_deinit(&info);
 }
@@ -95,7 +96,7 @@ static void respond_unlocked(struct call *request,
                     bytes_str("unlocked by Terraform's protocol"));
     } else if (p == &PROBLEM_OTHER_SUBJECT) {
         auth_audit_denial(request, "release", lock_id, why);
-        problem_respond(request, p, "%s: to end that, the policy must allow you to break locks",
+        problem_respond(request, p, "%s: to release it, the policy must allow you to break locks",
                         why);
     } else if (holder != NULL) {
         respond_locked(request, MHD_HTTP_CONFLICT, holder, NULL);

@@ -15,9 +15,9 @@ static const char *parse_id(struct state_info *info)
 {
     const json_t *id = json_object_get(info->root, "ID");
     if (!json_is_object(info->root))
-        return "the body must be what Terraform tells of a lock, a JSON object";
+        return "the body must be a Terraform LockInfo JSON object";
     if (id != NULL && !json_is_string(id))
-        return "ID must be a text";
+        return "ID must be a string";
     info->id = bytes_of(json_string_value(id), json_string_length(id));
     return info->id.size > STATE_ID_BYTES_MAX ? "ID must have at most 64 bytes" : NULL;
 }

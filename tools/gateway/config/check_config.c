@@ -55,8 +55,7 @@ static void check_key_file(const struct jwks_place *place)
             option_doubt("--jwks: the key %s can't be used: %s", jwks_skipped(keys, i)->name,
                          jwks_skipped(keys, i)->reason);
     if (jwks_n_usable(keys) == 0)
-        (void)option_refuse("--jwks: %s has no key that tokens can be checked with",
-                            place->location);
+        (void)option_refuse("--jwks: %s has no key that can verify access tokens", place->location);
     jwks_free(keys);
 }
 

@@ -35,10 +35,10 @@ const char *fleet_slots_add(struct fleet_slots *slots, const char *text)
         return NULL;
     }
     if (!fleet_group_valid(name))
-        return "a group has letters, digits, dots and hyphens only";
+        return "a group name may contain only letters, digits, dots and hyphens";
     struct fleetlock_group *group = find(slots, name);
     if (group == NULL && slots->n_groups == FLEET_GROUPS_MAX)
-        return "that is one more than the 64 groups there can be";
+        return "too many groups: the maximum is 64";
     if (group == NULL)
         group = &slots->groups[slots->n_groups++];
     *group = (struct fleetlock_group){name, (uint32_t)n};

@@ -29,19 +29,19 @@ static const char help_head[] =
     "           --passwords FILE --policy FILE\n"
     "       holdfast-gateway --listen HOST:PORT --cluster HOST:PORT,... [OPTION]...\n"
     "           --no-auth\n"
-    "The HTTP API of a Holdfast cluster.  Any number of gateways behave as one.\n"
+    "Serve the HTTP API of a Holdfast cluster.  Gateways are interchangeable.\n"
     "\n"
     "Options, with defaults in parentheses:\n";
 
 static const char help_tail[] =
     "\n"
-    "It runs in the foreground, logs to standard error, and tells systemd when it\n"
-    "serves.  SIGTERM or SIGINT: finish what was accepted and stop; a second one:\n"
-    "stop at once.\n"
+    "The gateway runs in the foreground, logs to standard error, and notifies systemd\n"
+    "when ready.  On SIGTERM or SIGINT it finishes accepted requests and exits.  A\n"
+    "second signal makes it exit immediately.\n"
     "\n"
-    "Exit status: 0 stopped on request; 1 could not start; 2 wrong options.\n"
+    "Exit status: 0 stopped on request; 1 could not start; 2 invalid options.\n"
     "\n"
-    "holdfast-gateway(8) has more.\n";
+    "See holdfast-gateway(8) for details.\n";
 
 enum {
     OPT_LISTEN = OPTION_ID_FIRST,
@@ -87,49 +87,50 @@ enum {
 };
 
 static const struct option_row rows[] = {
-    {OPT_CONFIG, "config", "FILE", "read options from FILE, one a line; those here win",
+    {OPT_CONFIG, "config", "FILE", "read options from FILE; the command line overrides",
      OPTION_TYPED},
-    {OPT_CHECK, "check", NULL, "say what is wrong with them and their files; end", OPTION_TYPED},
-    {OPT_LISTEN, "listen", "HOST:PORT", "where to serve"},
-    {OPT_CLUSTER, "cluster", "HOST:PORT,...", "the nodes' addresses for clients"},
-    {OPT_CLUSTER_TLS, "tls", "DIR", "speak TLS with them, with the certificates in DIR"},
-    {OPT_JWKS, "jwks", "FILE-OR-URL", "the keys that sign access tokens (ask ISS for them)"},
-    {OPT_JWKS_CA, "jwks-ca", "FILE", "certificates to trust for that URL (the system's)"},
-    {OPT_JWKS_TOKEN_FILE, "jwks-token-file", "FILE", "a bearer token that its server wants (none)"},
-    {OPT_ISSUER, "issuer", "ISS", "who issues access tokens"},
-    {OPT_AUDIENCE, "audience", "AUD", "whom they must be made for; may be given again",
-     OPTION_LIST},
-    {OPT_SCOPE, "scope", "SCOPE", "a scope that they must have (none)"},
-    {OPT_STRICT_TYP, "strict-typ", NULL, "take only tokens of the type at+jwt (RFC 9068)"},
-    {OPT_LEEWAY, "leeway", "DURATION", "how far the issuer's clock may be off (30s)"},
-    {OPT_POLICY, "policy", "FILE", "who may do what, see holdfast-policy(5)"},
-    {OPT_PASSWORDS, "passwords", "FILE", "NAME:PASSWORD of programs without tokens (none)"},
-    {OPT_ROLES_CLAIM, "roles-claim", "NAME", "where a token has its subject's roles (nowhere)"},
+    {OPT_CHECK, "check", NULL, "check the options and their files, then exit", OPTION_TYPED},
+    {OPT_LISTEN, "listen", "HOST:PORT", "listen on this address"},
+    {OPT_CLUSTER, "cluster", "HOST:PORT,...", "connect to the nodes at these client addresses"},
+    {OPT_CLUSTER_TLS, "tls", "DIR", "use TLS to the nodes, with the certificates in DIR"},
+    {OPT_JWKS, "jwks", "FILE-OR-URL", "verify tokens with these keys (discover from ISS)"},
+    {OPT_JWKS_CA, "jwks-ca", "FILE", "trust these CAs for the JWKS URL (system CAs)"},
+    {OPT_JWKS_TOKEN_FILE, "jwks-token-file", "FILE",
+     "send this bearer token to the JWKS server (none)"},
+    {OPT_ISSUER, "issuer", "ISS", "require this issuer in access tokens"},
+    {OPT_AUDIENCE, "audience", "AUD", "accept tokens for this audience; repeatable", OPTION_LIST},
+    {OPT_SCOPE, "scope", "SCOPE", "require this scope in access tokens (none)"},
+    {OPT_STRICT_TYP, "strict-typ", NULL, "accept only tokens of type at+jwt (RFC 9068)"},
+    {OPT_LEEWAY, "leeway", "DURATION", "allow this much clock skew of the issuer (30s)"},
+    {OPT_POLICY, "policy", "FILE", "authorize with this policy; see holdfast-policy(5)"},
+    {OPT_PASSWORDS, "passwords", "FILE", "accept the NAME:PASSWORD pairs in FILE (none)"},
+    {OPT_ROLES_CLAIM, "roles-claim", "NAME", "read roles from this token claim (none)"},
     {OPT_ALLOW_ORIGIN, "allow-origin", "ORIGIN",
-     "whose web pages may call (none); may be given again", OPTION_LIST},
-    {OPT_NO_AUTH, "no-auth", NULL, "serve without tokens, on loopback only"},
+     "allow CORS requests from ORIGIN (none); repeatable", OPTION_LIST},
+    {OPT_NO_AUTH, "no-auth", NULL, "disable authentication; loopback only"},
     {OPT_RATE_SUBJECT, "rate-subject", "RATE",
-     "requests of a subject, such as 100/s:200 (no limit)"},
-    {OPT_RATE_OWNER, "rate-owner", "RATE", "changes by an owner_id of a subject (no limit)"},
-    {OPT_RATE_FAILED, "rate-failed", "RATE", "bad tokens from an address, or 'off' (20/s:200)"},
+     "limit requests per subject, as in 100/s:200 (none)"},
+    {OPT_RATE_OWNER, "rate-owner", "RATE", "limit changes per subject and owner_id (none)"},
+    {OPT_RATE_FAILED, "rate-failed", "RATE", "limit bad tokens per address, or 'off' (20/s:200)"},
     {OPT_TLS_CERT, "tls-cert", "FILE", "serve HTTPS with this certificate chain (PEM)"},
-    {OPT_TLS_KEY, "tls-key", "FILE", "its key (PEM)"},
-    {OPT_INSECURE, "insecure", NULL, "allow plain HTTP beyond loopback"},
-    {OPT_TIMEOUT, "timeout", "DURATION", "longest wait for an answer of the cluster (5s)"},
-    {OPT_WAIT_MAX, "wait-max", "DURATION", "longest wait for a lock that a call may ask for (1h)"},
-    {OPT_IDLE_TIMEOUT, "idle-timeout", "DURATION", "end connections that are idle for longer (2h)"},
-    {OPT_CONNECTIONS_MAX, "connections-max", "N", "connections that are open at once (16384)"},
+    {OPT_TLS_KEY, "tls-key", "FILE", "use this private key for HTTPS (PEM)"},
+    {OPT_INSECURE, "insecure", NULL, "allow plaintext HTTP on non-loopback addresses"},
+    {OPT_TIMEOUT, "timeout", "DURATION", "set the timeout for cluster requests (5s)"},
+    {OPT_WAIT_MAX, "wait-max", "DURATION", "limit how long a request may wait for a lock (1h)"},
+    {OPT_IDLE_TIMEOUT, "idle-timeout", "DURATION",
+     "close connections that are idle this long (2h)"},
+    {OPT_CONNECTIONS_MAX, "connections-max", "N", "limit the number of open connections (16384)"},
     {OPT_FLEETLOCK_SLOTS, "fleetlock-slots", "[GROUP=]N",
-     "machines of a group that reboot at once (1)", OPTION_LIST},
-    {OPT_FLEETLOCK_LEASE, "fleetlock-lease", "DURATION", "how long one may take to come back (1d)"},
+     "allow N concurrent reboots per group (1)", OPTION_LIST},
+    {OPT_FLEETLOCK_LEASE, "fleetlock-lease", "DURATION", "set the lease of a reboot slot (1d)"},
     {OPT_TERRAFORM_LEASE, "terraform-lease", "DURATION",
-     "how long a run of Terraform may take (1d)"},
+     "set the lease of a Terraform state lock (1d)"},
     {OPT_AUDIT, "audit", "FILE", "append a line for each denial and policy change"},
     {OPT_OTLP, "otlp", "URL", "send spans to this collector (OTLP/HTTP, JSON)"},
-    {OPT_OTLP_CA, "otlp-ca", "FILE", "certificates to trust for it (the system's)"},
-    {OPT_OTLP_HEADERS, "otlp-headers", "FILE", "headers to send along, such as Authorization"},
-    {OPT_TRACE_RATIO, "trace-ratio", "N", "share of new traces to record, 0 to 1 (0)"},
-    {OPT_LOG_LEVEL, "log-level", "LEVEL", "error, warn, info or debug (info)"},
+    {OPT_OTLP_CA, "otlp-ca", "FILE", "trust these CAs for the collector (system CAs)"},
+    {OPT_OTLP_HEADERS, "otlp-headers", "FILE", "send the HTTP headers in FILE to the collector"},
+    {OPT_TRACE_RATIO, "trace-ratio", "N", "sample this fraction of new traces, 0 to 1 (0)"},
+    {OPT_LOG_LEVEL, "log-level", "LEVEL", "log at level error, warn, info or debug (info)"},
     {OPT_VERSION, "version", NULL, "print the version", OPTION_TYPED},
     {OPT_HELP, "help", NULL, "print this text", OPTION_TYPED},
     {0},
@@ -221,7 +222,8 @@ static int add_audience(const char *value, struct options *o)
     if (value[0] == '\0')
         return option_refuse("an option's value is empty");
     if (n == AUDIENCES_MAX)
-        return option_refuse("--audience %s: there are more than %d of them", value, AUDIENCES_MAX);
+        return option_refuse("--audience %s: too many audiences: the maximum is %d", value,
+                             AUDIENCES_MAX);
     o->audiences[n] = value;
     return -1;
 }
@@ -312,9 +314,9 @@ static int rule_addresses(const struct options *o)
 {
     int code = -1;
     if (o->listen.host[0] == '\0' && !option_reader_refused("listen"))
-        code = option_refuse("--listen is missing: where to serve");
+        code = option_refuse("--listen is missing: specify the HOST:PORT to listen on");
     if (code < 0 && o->cluster == NULL && !option_reader_refused("cluster"))
-        code = option_refuse("--cluster is missing: the addresses of the nodes");
+        code = option_refuse("--cluster is missing: specify the addresses of the nodes");
     return code;
 }
 
@@ -332,7 +334,10 @@ static int rule_tokens(const struct options *o)
             code = option_refuse("--no-auth and %s exclude each other", names[i]);
         if (!o->no_auth && values[i] == NULL && (needs_tokens || i == 3) &&
             !option_reader_refused(names[i] + 2))
-            code = option_refuse("%s is missing (or, on loopback only, --no-auth)", names[i]);
+            code =
+                option_refuse("%s is missing: authentication needs --policy with either --issuer "
+                              "and --audience or --passwords; on loopback, --no-auth disables it",
+                              names[i]);
     }
     if (code < 0 && o->no_auth && o->passwords != NULL)
         code = option_refuse("--no-auth and --passwords exclude each other");
@@ -343,7 +348,7 @@ static int rule_origins(const struct options *o)
 {
     if (o->no_auth && origins_some(&o->origins))
         return option_refuse("--allow-origin needs access tokens: with --no-auth a web page could "
-                             "take and break locks in the name of whoever visits it");
+                             "acquire and break locks through a visitor's browser");
     return -1;
 }
 
@@ -355,10 +360,9 @@ static bool is_beyond_loopback(const struct options *o)
 static int rule_no_auth(const struct options *o)
 {
     if (o->no_auth && is_beyond_loopback(o))
-        return option_refuse(
-            "--no-auth serves on loopback only: anybody who reaches %s could take, break "
-            "and read every lock",
-            o->listen.host);
+        return option_refuse("--no-auth serves on loopback only: any client that reaches %s could "
+                             "acquire, break and read every lock",
+                             o->listen.host);
     return -1;
 }
 
@@ -370,19 +374,18 @@ static int rule_spans(const struct options *o)
         return option_refuse_url("otlp", o->otlp, error);
     if (o->otlp == NULL && !otel_wants_spans() &&
         (o->otlp_ca != NULL || o->otlp_headers != NULL || o->trace_ratio > 0))
-        return option_refuse("--otlp-ca, --otlp-headers and --trace-ratio belong to --otlp");
+        return option_refuse("--otlp-ca, --otlp-headers and --trace-ratio require --otlp");
     return -1;
 }
 
 static int rule_https(const struct options *o)
 {
     if ((o->tls_cert == NULL) != (o->tls_key == NULL))
-        return option_refuse("--tls-cert and --tls-key belong together");
+        return option_refuse("--tls-cert and --tls-key must be given together");
     if (o->tls_cert == NULL && !o->insecure && is_beyond_loopback(o))
-        return option_refuse(
-            "%s is beyond loopback: give --tls-cert and --tls-key, or --insecure if a "
-            "proxy in front does TLS",
-            o->listen.host);
+        return option_refuse("%s is not a loopback address: specify --tls-cert and --tls-key, or "
+                             "--insecure if a proxy terminates TLS",
+                             o->listen.host);
     return -1;
 }
 

@@ -33,9 +33,9 @@ const char *origin_parse(const char *text, char *ret)
 {
     size_t size = strlen(text);
     if (strcmp(text, "null") == 0)
-        return "that is any page from a file or in a sandbox";
+        return "this origin matches any page from a file or in a sandbox";
     if (size >= ORIGIN_BYTES_MAX)
-        return "it is too long";
+        return "the origin is too long";
     for (size_t i = 0; i <= size; i++) {
         if ((unsigned char)text[i] > 0x7E)
             return "write the name as browsers send it, in ASCII (xn--...)";
@@ -43,10 +43,10 @@ const char *origin_parse(const char *text, char *ret)
     }
     size_t n_scheme = strspn(ret, schemes);
     if (n_scheme == 0 || strncmp(ret + n_scheme, "://", 3) != 0)
-        return "it must begin with its scheme, as https://app.example does";
+        return "the origin must begin with a scheme, as in https://app.example";
     char *end = skip_host(ret + n_scheme + 3);
     if (end == NULL)
-        return "there must be a name behind the scheme, as in https://app.example";
+        return "a host name must follow the scheme, as in https://app.example";
     if (size > 0 && ret[size - 1] == '/')
         ret[size - 1] = '\0';
     if (*end == ':') {
@@ -57,7 +57,7 @@ const char *origin_parse(const char *text, char *ret)
                    (n_scheme == 5 && strcmp(end, ":443") == 0 && strncmp(ret, "https", 5) == 0);
         *end = own ? '\0' : ':';
     } else if (*end != '\0') {
-        return "it must be scheme, name and port alone, as https://app.example:8443";
+        return "expected only scheme, host name and port, as in https://app.example:8443";
     }
     return NULL;
 }
@@ -71,7 +71,7 @@ const char *origins_add(struct origins *origins, const char *text)
     }
     const char *error = origin_parse(text, origin);
     if (error == NULL && origins->n == ORIGINS_MAX)
-        error = "that is one more than the 32 there can be";
+        error = "too many origins: the maximum is 32";
     if (error == NULL)
         origins->list[origins->n++] = xstrdup(origin);
     return error;

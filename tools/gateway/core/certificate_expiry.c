@@ -21,10 +21,10 @@ static void check_expiry(const char *which, int64_t expires_s, struct expiry *e)
     e->ended = ended;
     if (ended)
         LOG_ERROR("a certificate has expired: new connections with it are refused",
-                  "certificate=%s remedy=\"put a new one there\"", which);
+                  "certificate=%s remedy=\"install a new certificate\"", which);
     else
-        LOG_WARN("a certificate ends soon",
-                 "certificate=%s days=%lld remedy=\"put a new one there\"", which,
+        LOG_WARN("a certificate expires soon",
+                 "certificate=%s days=%lld remedy=\"install a new certificate\"", which,
                  (long long)(left_s / 86400));
 }
 

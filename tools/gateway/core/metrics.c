@@ -49,8 +49,8 @@ void metrics_answered(struct metrics *m, enum endpoint_kind kind, unsigned statu
 
 static void write_requests(const struct metrics *m, struct buf *out)
 {
-    struct prometheus p =
-        prometheus_begin(out, "holdfast_gateway_requests_total", "counter", "Answered requests.");
+    struct prometheus p = prometheus_begin(out, "holdfast_gateway_requests_total", "counter",
+                                           "Completed HTTP requests.");
     for (unsigned k = 0; k < N_ENDPOINTS; k++) {
         for (unsigned s = 0; s < METRICS_STATUS_MAX; s++) {
             char status[16];
@@ -70,7 +70,7 @@ static void write_durations(const struct metrics *m, struct buf *out)
 {
     struct prometheus p =
         prometheus_begin(out, "holdfast_gateway_request_duration_seconds", "histogram",
-                         "From a request's head to its answer; waiting for a lock included.");
+                         "Time from request headers to response, including lock waits.");
     for (unsigned k = 0; k < N_ENDPOINTS; k++) {
         struct bytes request = bytes_str(endpoint_name((enum endpoint_kind)k));
         uint64_t n = 0;
@@ -97,8 +97,8 @@ void metrics_write(const struct metrics *m, struct buf *out)
 {
     write_requests(m, out);
     write_durations(m, out);
-    prometheus_single(out, "holdfast_gateway_requests_in_flight", "gauge",
-                      "Requests without an answer.", m->in_flight);
+    prometheus_single(out, "holdfast_gateway_requests_in_flight", "gauge", "Requests in flight.",
+                      m->in_flight);
     prometheus_single(out, "holdfast_gateway_waiting", "gauge", "Requests waiting for a lock.",
                       m->waiting);
     prometheus_single(out, "holdfast_gateway_event_streams", "gauge",
@@ -106,16 +106,15 @@ void metrics_write(const struct metrics *m, struct buf *out)
     prometheus_single(out, "holdfast_gateway_connections", "gauge", "Open connections.",
                       m->connections);
     prometheus_single(out, "holdfast_gateway_hang_ups_total", "counter",
-                      "Clients gone before their answer.", m->hang_ups);
+                      "Clients that disconnected before the response.", m->hang_ups);
     prometheus_single(out, "holdfast_gateway_slow_connections_closed_total", "counter",
-                      "Connections closed because a request or answer took too long.",
-                      m->timed_out);
+                      "Connections closed because a request or response timed out.", m->timed_out);
     prometheus_single(out, "holdfast_gateway_idle_connections_evicted_total", "counter",
                       "Idle or slow connections closed to make room for others.", m->evicted);
     prometheus_single(out, "holdfast_gateway_rate_limited_total", "counter",
-                      "Requests refused for their rate.", m->rate_limited);
+                      "Requests rejected by a rate limit.", m->rate_limited);
     prometheus_single(out, "holdfast_gateway_denied_total", "counter",
-                      "Requests without a valid token or a right.", m->denied);
+                      "Requests that failed authentication or authorization.", m->denied);
     prometheus_single(out, "holdfast_gateway_grants_undone_total", "counter",
-                      "Grants given back because their client was gone.", m->undone);
+                      "Grants released because the client had disconnected.", m->undone);
 }

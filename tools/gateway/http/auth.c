@@ -164,8 +164,8 @@ bool auth_require_ui(struct call *request)
     if (!request->gw->options->no_auth || host == NULL || is_loopback_host(host))
         return true;
     problem_respond(request, &PROBLEM_FORBIDDEN,
-                    "without tokens this page is for the gateway's own machine: open it there, as "
-                    "http://localhost:PORT/ui");
+                    "with --no-auth the web UI is available only on the gateway's own machine: "
+                    "open http://localhost:PORT/ui there");
     return false;
 }
 
@@ -240,10 +240,10 @@ void auth_admit(struct call *request, void (*next)(struct call *request))
     if (request->gw->options->no_auth && is_cross_site(request)) {
         auth_audit_denial(request, endpoint_name(request->kind), buf_bytes(&request->lock_id),
                           "a web page, or another name than loopback's");
-        problem_respond(
-            request, &PROBLEM_FORBIDDEN,
-            "without tokens no web pages but the gateway's own are served, and none but "
-            "loopback names");
+        problem_respond(request, &PROBLEM_FORBIDDEN,
+                        "request denied: with --no-auth the gateway rejects cross-origin browser "
+                        "requests and any Host header that is not a loopback name; use "
+                        "http://localhost:PORT, or enable authentication");
         return;
     }
     authenticate(request, NULL, next);

@@ -37,7 +37,7 @@ bool cors_preflight(struct call *request, const char *method)
         call_answer_empty(request, MHD_HTTP_NO_CONTENT);
     else
         problem_respond(request, &PROBLEM_FORBIDDEN,
-                        "web pages of this origin are not served (--allow-origin)");
+                        "CORS request denied: this origin is not listed in --allow-origin");
     return true;
 }
 

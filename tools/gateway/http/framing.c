@@ -38,15 +38,15 @@ static bool has_control(const char *value)
 void framing_add(struct framing *f, const char *name, const char *value)
 {
     if (!is_token(name))
-        f->wrong =
-            "a header's name has a sign in it that none may have (a space before the colon?)";
+        f->wrong = "a header name contains an invalid character, such as a space before the colon";
     if (has_control(value))
-        f->wrong = "a header has a control character in it (a line that ends with CR alone?)";
+        f->wrong = "a header value contains a control character, such as a bare CR";
     for (unsigned i = 0; i < FRAMING_FIELDS; i++) {
         if (strcasecmp(name, names[i]) != 0)
             continue;
         if (f->values[i] != NULL)
-            f->wrong = "Content-Length, Transfer-Encoding, Host and Authorization may stand once";
+            f->wrong =
+                "Content-Length, Transfer-Encoding, Host and Authorization may occur only once";
         f->values[i] = value;
     }
 }
@@ -72,16 +72,17 @@ const char *framing_problem(const struct framing *f, const char *target, const c
     if (f->wrong != NULL)
         return f->wrong;
     if (has_space(target))
-        return "there is a space or control character in the request's target: write it %20";
+        return "the request target contains a space or control character: percent-encode it, as in "
+               "%20";
     if (f->values[FRAMING_HOST] == NULL && !old)
-        return "there is no Host header";
+        return "the Host header is missing";
     if (size != NULL && !is_size(size))
-        return "Content-Length is a number of at most 18 digits";
+        return "Content-Length must be a number of at most 18 digits";
     if (coding == NULL)
         return NULL;
     if (old)
-        return "Transfer-Encoding is not of this version of HTTP";
+        return "Transfer-Encoding requires HTTP/1.1";
     if (size != NULL)
         return "Content-Length and Transfer-Encoding exclude each other";
-    return strcasecmp(coding, "chunked") == 0 ? NULL : "the only Transfer-Encoding is chunked";
+    return strcasecmp(coding, "chunked") == 0 ? NULL : "unsupported Transfer-Encoding: use chunked";
 }

@@ -8,27 +8,28 @@
 #define RETRY_AFTER_S 1
 
 const struct problem PROBLEM_BAD_REQUEST = {400, "bad-request", "The request is malformed"};
-const struct problem PROBLEM_BAD_LOCK_ID = {400, "bad-lock-id", "This can't be a lock's name"};
-const struct problem PROBLEM_NOT_FOUND = {404, "not-found", "Nothing here"};
-const struct problem PROBLEM_FREE = {404, "free", "Nobody holds this lock"};
-const struct problem PROBLEM_METHOD = {405, "method", "Not with this method"};
+const struct problem PROBLEM_BAD_LOCK_ID = {400, "bad-lock-id", "Invalid lock name"};
+const struct problem PROBLEM_NOT_FOUND = {404, "not-found", "Not found"};
+const struct problem PROBLEM_FREE = {404, "free", "The lock is not held"};
+const struct problem PROBLEM_METHOD = {405, "method", "Method not allowed"};
 const struct problem PROBLEM_TOO_LARGE = {413, "too-large", "The request is too large"};
 const struct problem PROBLEM_UNAUTHORIZED = {401, "unauthorized", "No valid access token"};
 const struct problem PROBLEM_FORBIDDEN = {403, "forbidden", "Not allowed"};
-const struct problem PROBLEM_OTHER_SUBJECT = {403, "other-subject", "Somebody else's owner_id"};
+const struct problem PROBLEM_OTHER_SUBJECT = {403, "other-subject",
+                                              "The hold belongs to another subject"};
 const struct problem PROBLEM_RATE = {429, "rate", "Too many requests"};
-const struct problem PROBLEM_HELD = {409, "held", "The lock can't be had"};
+const struct problem PROBLEM_HELD = {409, "held", "The lock is not available"};
 const struct problem PROBLEM_DEADLOCK = {409, "deadlock", "Two requests would wait for each other"};
 const struct problem PROBLEM_NOT_HELD = {409, "not-held", "This owner does not hold the lock"};
 const struct problem PROBLEM_NO_LOCK = {404, "not-held", "This owner does not hold the lock"};
 const struct problem PROBLEM_NO_MAJORITY = {503, "no-majority",
-                                            "The cluster did not answer in time"};
+                                            "The cluster did not respond in time"};
 const struct problem PROBLEM_NO_KEYS = {503, "no-keys",
-                                        "The keys of the authorization server can't be had"};
+                                        "The authorization server's keys are unavailable"};
 const struct problem PROBLEM_BUSY = {503, "busy", "The cluster is too busy"};
-const struct problem PROBLEM_LIMIT = {503, "limit", "A bound of the cluster is reached"};
-const struct problem PROBLEM_STOPPING = {503, "stopping", "This gateway stops"};
-const struct problem PROBLEM_INTERNAL = {500, "internal", "The gateway made a mistake"};
+const struct problem PROBLEM_LIMIT = {503, "limit", "A cluster limit has been reached"};
+const struct problem PROBLEM_STOPPING = {503, "stopping", "The gateway is shutting down"};
+const struct problem PROBLEM_INTERNAL = {500, "internal", "Internal gateway error"};
 
 static struct buf document(const struct problem *p, struct bytes detail)
 {
@@ -83,28 +84,28 @@ void problem_respond_errno(struct call *request, int status)
 {
     switch (status) {
     case -ETIMEDOUT:
-        problem_respond(
-            request, &PROBLEM_NO_MAJORITY,
-            "no majority of the nodes answered within %llu ms; whether it was done is not "
-            "known: repeat it",
-            (unsigned long long)request->gw->options->timeout_ms);
+        problem_respond(request, &PROBLEM_NO_MAJORITY,
+                        "no majority of the nodes responded within %llu ms; the outcome is "
+                        "unknown: retry the request",
+                        (unsigned long long)request->gw->options->timeout_ms);
         break;
     case -EBUSY:
-        problem_respond(request, &PROBLEM_BUSY, "it was not done: try again later");
+        problem_respond(request, &PROBLEM_BUSY, "the request was not executed: try again later");
         break;
     case -ECANCELED:
     case -ESHUTDOWN:
         problem_respond(request, &PROBLEM_STOPPING,
-                        "this gateway stops; whether it was done is not known: repeat it");
+                        "the gateway is shutting down; the outcome is unknown: retry the request");
         break;
     case -EPERM:
     case -EACCES:
         problem_respond(request, &PROBLEM_FORBIDDEN,
-                        "the cluster does not let this gateway do that");
+                        "the cluster denied this gateway's request: check the nodes' policy");
         break;
     case -EMSGSIZE:
     case -EINVAL:
-        problem_respond(request, &PROBLEM_BAD_REQUEST, "the cluster calls it malformed");
+        problem_respond(request, &PROBLEM_BAD_REQUEST,
+                        "the cluster rejected the request as malformed");
         break;
     default:
         problem_respond(request, &PROBLEM_INTERNAL, "%s", strerror(-status));

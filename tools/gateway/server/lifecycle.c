@@ -248,8 +248,8 @@ int gateway_start(struct gateway *gw, char **ret_message)
         config.spans = gw->spans;
         rv = client_new(&config, &gw->client);
         if (rv == -EINVAL)
-            *ret_message =
-                xasprintf("'%s' is no list of addresses: HOST:PORT,...", gw->options->cluster);
+            *ret_message = xasprintf("invalid address list '%s': expected HOST:PORT,...",
+                                     gw->options->cluster);
     }
     if (rv < 0)
         return rv;

@@ -105,7 +105,7 @@ static void parse_lock_id(struct call *request, struct bytes id)
 {
     const char *error =
         percent_undo(&request->lock_id, id) < 0
-            ? "a '%' without two hexadecimal digits behind it"
+            ? "invalid percent-encoding: '%' must be followed by two hexadecimal digits"
             : lockid_problem(bytes_of(request->lock_id.data, request->lock_id.size));
     if (error != NULL)
         problem_respond(request, &PROBLEM_BAD_LOCK_ID, "%s", error);
@@ -152,7 +152,8 @@ static enum endpoint_kind find_kind(struct call *request, struct bytes path, con
         return ENDPOINT_UI;
     if (begins(path, states))
         return find_terraform(request, path, method);
-    problem_respond(request, &PROBLEM_NOT_FOUND, "there is nothing at this path");
+    problem_respond(request, &PROBLEM_NOT_FOUND,
+                    "unknown path: see /openapi.json for the endpoints");
     return ENDPOINT_OTHER;
 }
 
@@ -192,7 +193,7 @@ void router_head(struct call *request, const char *method, const char *malformed
         return; /* The path was rejected. */
     if (!has_method(kinds[request->kind].methods, request->head_only ? "GET" : method)) {
         request_header(request, "Allow", "%s", allowed(request));
-        problem_respond(request, &PROBLEM_METHOD, "this path knows %s only", allowed(request));
+        problem_respond(request, &PROBLEM_METHOD, "this path allows only %s", allowed(request));
     } else if (!kinds[request->kind].open) {
         auth_precheck(request);
     }
@@ -208,12 +209,13 @@ static void handle(struct call *request)
 void router_run(struct call *request)
 {
     if (request->too_large)
-        problem_respond(request, &PROBLEM_TOO_LARGE, "a body may have %u bytes",
+        problem_respond(request, &PROBLEM_TOO_LARGE, "the body exceeds the limit of %u bytes",
                         REQUEST_BODY_BYTES_MAX);
     else if (kinds[request->kind].open)
         handle(request);
     else if (request->gw->draining && request->kind == ENDPOINT_EVENTS)
-        problem_respond(request, &PROBLEM_STOPPING, "this gateway stops; ask another one");
+        problem_respond(request, &PROBLEM_STOPPING,
+                        "the gateway is shutting down: retry on another gateway");
     else
         auth_admit(request, handle);
 }

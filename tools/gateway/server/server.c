@@ -117,7 +117,8 @@ static bool refuse_body(struct call *request)
     unsigned long long bytes = size != NULL ? strtoull(size, NULL, 10) : 0;
     if (bytes > REQUEST_BODY_BYTES_MAX && request->response == NULL) {
         request->too_large = true;
-        problem_respond(request, &PROBLEM_TOO_LARGE, "a body may have %u bytes, not %llu",
+        problem_respond(request, &PROBLEM_TOO_LARGE,
+                        "the body exceeds the limit of %u bytes: it has %llu",
                         REQUEST_BODY_BYTES_MAX, bytes);
     }
     return request->response != NULL &&
@@ -142,7 +143,7 @@ on_field(void *cls, enum MHD_ValueKind kind, const char *name, const char *value
      * previous header's name, which it reallocates after the received data.  "Content-: 9" followed
      * by " Length" thus becomes a Content-Length that no proxy sees. */
     if (value != NULL && (uintptr_t)value < (uintptr_t)name)
-        f->wrong = "a header goes on in the next line";
+        f->wrong = "header line folding is not allowed";
     return MHD_YES;
 }
 
@@ -162,7 +163,7 @@ on_head(struct call *request, struct MHD_Connection *mhd, const char *method, co
     (void)MHD_get_connection_values(mhd, MHD_HEADER_KIND, on_field, &head);
     const char *wrong = framing_problem(&head.framing, request->uri, version);
     if (wrong == NULL && head.memory > HEAD_MEMORY_MAX)
-        wrong = "the head is too long: it may have about 24 kB";
+        wrong = "the request headers are too long: the limit is about 24 kB";
     router_head(request, method, wrong);
     request->state = CALL_BODY;
     return wrong != NULL || refuse_body(request) ? queue(request) : MHD_YES;
