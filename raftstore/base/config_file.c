@@ -30,7 +30,7 @@ static const char *take_quoted(char *at, const char **ret_value)
     const char *rest = at + strspn(at, BLANK);
     bool is_over = *rest == '\0' || (*rest == '#' && rest > at);
     *to = '\0';
-    return is_over ? NULL : "there is more behind the closing quote";
+    return is_over ? NULL : "unexpected text after the closing quote";
 }
 
 /* Terminate an unquoted value before a comment and trailing blanks. at[-1] is readable, because a

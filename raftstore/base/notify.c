@@ -56,6 +56,6 @@ void notify_systemd_fd(const char *state, int with_fd)
         return;
     (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout); /* Best effort. */
     if (send_state(fd, &sun, size, state, with_fd) < 0)
-        LOG_WARN("telling systemd failed", "why=%s", log_quote(bytes_str(strerror(errno))));
+        LOG_WARN("cannot notify systemd", "why=%s", log_quote(bytes_str(strerror(errno))));
     (void)close(fd); /* The datagram is sent. */
 }

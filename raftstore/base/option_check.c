@@ -70,8 +70,7 @@ static struct addrinfo *resolve(const char *name, const struct address *address)
     int rv = getaddrinfo(address->host, NULL, &hints, &list);
     if (rv == 0)
         return list;
-    option_doubt("%s: this machine does not know the name %s now: %s", name, address->host,
-                 gai_strerror(rv));
+    option_doubt("%s: cannot resolve the name %s: %s", name, address->host, gai_strerror(rv));
     return NULL;
 }
 
@@ -90,7 +89,7 @@ void option_check_reach_all(const char *name, const char *list)
         if (address_parse(word, &address) == 0 && (address.is_unix || address.port != 0))
             option_check_reach(name, &address);
         else
-            (void)option_refuse("%s: '%s' is no address: it must be HOST:PORT", name, word);
+            (void)option_refuse("%s: invalid address '%s': it must be HOST:PORT", name, word);
     }
     free(copy);
 }
@@ -114,7 +113,7 @@ void option_check_listen(const char *name, const struct address *address, const 
                             "give %s",
                             name, address->host, remedy);
     if (!any_ours)
-        option_doubt("%s: %s is no address of this machine now", name, address->host);
+        option_doubt("%s: %s is not currently an address of this machine", name, address->host);
 }
 
 /* ---- Files -------------------------------------------------------------------------------------------- */
@@ -128,7 +127,7 @@ void option_check_append(const char *name, const char *path)
     if (is_there && S_ISDIR(st.st_mode))
         (void)option_refuse("%s: %s is a directory", name, path);
     else if (!is_there && access(directory, F_OK) < 0 && errno == ENOENT)
-        option_doubt("%s: there is no directory %s now; a service may make it", name, directory);
+        option_doubt("%s: directory %s does not exist; a service may create it", name, directory);
     else if (is_there ? access(path, W_OK) < 0 : access(directory, W_OK | X_OK) < 0)
         (void)option_refuse("%s: %s: %s", name, is_there ? path : directory, strerror(errno));
     free(directory);

@@ -4,7 +4,9 @@
 #include "raftstore/base/config_file.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/option_check.h"
+#include "raftstore/base/suggest.h"
 
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -77,7 +79,7 @@ static char *check_line(const struct option_row *row, unsigned index)
     if (row->use == OPTION_TYPED)
         return xasprintf("'%s' is for the command line only", row->name);
     if (row->argument == NULL && line->value != NULL)
-        return xasprintf("'%s' takes no value: its line turns it on", row->name);
+        return xasprintf("'%s' takes no value: the name alone enables it", row->name);
     if (row->argument != NULL && line->value == NULL)
         return xasprintf("'%s' needs a value: %s", row->name, row->argument);
     if (before != 0 && row->use != OPTION_LIST)
@@ -120,12 +122,54 @@ static const char *look_ahead(const struct option *options, int argc, char **arg
     return path;
 }
 
+/* Return the only option whose name is a prefix of `typed` ("data" for "data-dir"), or NULL. */
+static const char *only_prefix_of(const char *typed)
+{
+    const char *found = NULL;
+
+    for (const struct option_row *row = reader.rows; row->id != 0; row++) {
+        size_t n = strlen(row->name);
+        if (strncmp(typed, row->name, n) != 0 || typed[n] != '-')
+            continue;
+        if (found != NULL)
+            return NULL;
+        found = row->name;
+    }
+    return found;
+}
+
+/* Return an allocated error message for an argument that getopt_long() rejected, with a suggestion
+ * if it resembles a known option. */
+static char *rejected_word(int id, char **argv)
+{
+    char *message = option_unknown(id, argv);
+    if (id != '?' || optopt != 0) /* Not an unknown long option. */
+        return message;
+
+    char *shown = option_shown(argv[optind - 1]);
+    const char *typed = shown + strspn(shown, "-");
+    const char *meant = only_prefix_of(typed);
+    unsigned distance, best = meant != NULL ? 0 : UINT_MAX;
+    for (const struct option_row *row = reader.rows; row->id != 0; row++) {
+        if (similar_words(typed, row->name, &distance) && distance < best) {
+            meant = row->name;
+            best = distance;
+        }
+    }
+    free(shown);
+    if (meant == NULL)
+        return message;
+    char *whole = xasprintf("%s: did you mean '--%s'?", message, meant);
+    free(message);
+    return whole;
+}
+
 static void read_words(const struct option *options, int argc, char **argv)
 {
     int id;
     while ((id = getopt_long(argc, argv, ":", options, NULL)) != -1) {
         if (id == '?' || id == ':')
-            add((struct option_item){.wrong = option_unknown(id, argv)});
+            add((struct option_item){.wrong = rejected_word(id, argv)});
         else
             add((struct option_item){.id = id, .value = optarg});
     }
@@ -180,11 +224,10 @@ static bool is_overridden(const struct option_item *item)
     }
     const char *name = row_of(item->id)->name;
     if (is_typed && !is_same && option_is_checking())
-        option_doubt("--%s does not count: the command line says something else", name);
+        option_doubt("--%s is ignored: the command line overrides it", name);
     else if (is_typed && !is_same)
-        LOG_WARN("an option of the command line counts, and not the file's",
-                 "option=--%s file=%s line=%u", name, log_quote(bytes_str(reader.file.path)),
-                 item->line);
+        LOG_WARN("the command line overrides an option of the file", "option=--%s file=%s line=%u",
+                 name, log_quote(bytes_str(reader.file.path)), item->line);
     return is_typed;
 }
 

@@ -86,10 +86,9 @@ static void report(const char *kind, const char *format, va_list args)
     buf_printf(&line, "%s%s", kind,
                in_file && strncmp(message, "--", 2) == 0 ? message + 2 : message);
     if (!in_file && !report_state.is_checking && report_state.file != NULL)
-        buf_printf(&line, " (its options go into %s; %s --help tells more)", report_state.file,
-                   program);
+        buf_printf(&line, " (set options in %s; see %s --help)", report_state.file, program);
     else if (!in_file && !report_state.is_checking)
-        buf_printf(&line, " (%s --help tells more)", program);
+        buf_printf(&line, " (see %s --help)", program);
     buf_printf(&line, "\n");
     (void)fwrite(line.data, 1, line.size, stderr);
     buf_deinit(&line);
@@ -156,7 +155,7 @@ char *option_unknown(int returned, char **argv)
     char *shown = option_shown(argv[optind - 1]);
     const char *wrong = returned == ':'             ? "needs an argument"
                         : optopt >= OPTION_ID_FIRST ? "takes no argument"
-                                                    : "is unknown, or short for several";
+                                                    : "is unknown or ambiguous";
     char *message = xasprintf("option '%s' %s", shown, wrong);
     free(shown);
     return message;

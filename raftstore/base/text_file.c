@@ -39,7 +39,7 @@ const char *text_file_clean(struct buf *text)
     if (is_utf16(text))
         return "saved as UTF-16: save it as UTF-8";
     if (text->size > 0 && memchr(text->data, '\0', text->size) != NULL)
-        return "no text, since it has NUL bytes: another sort of file, or a damaged one";
+        return "not a text file: it has NUL bytes; the file is binary or corrupt";
     if (begins_with(text, "\xef\xbb\xbf", 3))
         buf_consume(text, 3);
     normalize_line_ends(text);
