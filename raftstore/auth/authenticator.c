@@ -407,7 +407,7 @@ static bool is_throttled(struct authenticator *a, struct bytes peer, struct guar
     a->counts.throttled++;
     *r = (struct guard_refusal){
         .status = 429,
-        .detail = "too many tokens or passwords from this address had to be refused",
+        .detail = "too many invalid tokens or passwords from this address",
         .retry_after_s = now.retry_after_s,
         .failed = now,
     };
@@ -425,7 +425,7 @@ static int check_token(struct authenticator *a,
 {
     const struct jwks *keys = a->closing ? NULL : jwks_source_keys(a->keys);
     if (keys == NULL)
-        return refuse_without_keys(a, "the keys to check tokens with can't be had at present", r);
+        return refuse_without_keys(a, "the keys for verifying tokens are unavailable", r);
     const struct jwt_rules rules = {
         .issuer = a->config.issuer,
         .audiences = a->config.audiences,
@@ -453,7 +453,7 @@ static int check_token(struct authenticator *a,
     /* The token may have a valid new key. Respond 503 so that the client keeps the token. */
     if (result == JWT_NO_KEY && jwks_source_is_failing(a->keys))
         return refuse_without_keys(
-            a, "no key that is known signed this token, and newer ones can't be had at present", r);
+            a, "no known key signed this token, and the keys cannot be refreshed", r);
     int rv = refuse_token(a, result, reason, r);
     r->failed = failed;
     return rv;

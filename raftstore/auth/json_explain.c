@@ -52,17 +52,17 @@ static const char *explain_sign(const struct error_context *s)
     if (begins_with_one_of(s, comments))
         return "JSON has no comments; give the object a member \"comment\" instead";
     if (s->before == '\0')
-        return "it begins with something else than {";
+        return "it must begin with {";
     if (begins_with_one_of(s, quotes))
-        return "names and strings stand between plain double quotes (\")";
+        return "names and strings need plain double quotes (\")";
     if (begins_with_one_of(s, words))
         return "it is written true, false or null";
     if (begins(s, "="))
-        return "between a name and its value stands a colon";
+        return "separate a name and its value with a colon";
     if (begins(s, ";"))
-        return "a comma stands between two members";
+        return "separate fields with a comma";
     if ((s->here[0] & 0x80) != 0)
-        return "an invisible or foreign character stands here: type this place again";
+        return "an invisible or foreign character is here: retype it";
     return NULL;
 }
 
@@ -74,11 +74,11 @@ static const char *explain_order(const struct error_context *s)
     if (s->before == ',' && begins(s, ","))
         return "there is a comma too many";
     if (s->code == json_error_end_of_input_expected)
-        return "the text goes on behind its last }; is a bracket too many before?";
+        return "unexpected text after the last }; check for an extra bracket";
     if (strstr(s->message, "' expected") != NULL && (begins(s, "\"") || begins(s, "{")))
         return s->before == ':' ? NULL : "a comma is missing before it";
     if (is_letter(s->here[0]))
-        return "names and strings stand between double quotes";
+        return "names and strings need double quotes";
     return NULL;
 }
 
@@ -118,9 +118,10 @@ void json_explain(struct bytes text, const json_error_t *error, struct buf *out)
     struct json_place place = json_place_at(text, at);
     buf_printf(out, "line %u: column %u: not JSON: ", place.line, place.column);
     if (valid < text.size) {
-        buf_printf(out,
-                   "the byte 0x%02x is no UTF-8: save the file as UTF-8 (it may be Latin-1 now)",
-                   (unsigned char)p[valid]);
+        buf_printf(
+            out,
+            "the byte 0x%02x is not valid UTF-8: save the file as UTF-8 (it may be Latin-1 now)",
+            (unsigned char)p[valid]);
         return;
     }
     struct error_context s = {error->text, json_error_code(error), p + at, text.size - at, '\0'};

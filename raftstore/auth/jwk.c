@@ -99,13 +99,13 @@ static const char *import_rsa(struct jwk *key, const struct buf *n, const struct
 {
     if ((n->data[n->size - 1] & 1) == 0 || (e->data[e->size - 1] & 1) == 0 ||
         (e->size == 1 && e->data[0] < 3))
-        return "its modulus n or its exponent e can't be one of RSA";
+        return "its modulus n or its exponent e is invalid for RSA";
     gnutls_datum_t modulus = datum_of(n);
     gnutls_datum_t exponent = datum_of(e);
     unsigned bits = 0;
     if (gnutls_pubkey_import_rsa_raw(key->pubkey, &modulus, &exponent) < 0 ||
         gnutls_pubkey_get_pk_algorithm(key->pubkey, &bits) != GNUTLS_PK_RSA)
-        return "it is no valid RSA key";
+        return "it is not a valid RSA key";
     if (bits < RSA_BITS_MIN)
         return "an RSA key needs 2048 bits or more";
     key->kind = JWK_RSA;
@@ -141,14 +141,14 @@ static const char *read_point(const json_t *object, const struct curve *curve, s
     if (edwards ? !get_octets(object, "x", &x) || x.size != curve->n_bytes
                 : !get_number(object, "x", curve->n_bytes, &x) ||
                       !get_number(object, "y", curve->n_bytes, &y)) {
-        wrong = "its coordinates are missing, not base64url, or not as long as the curve wants";
+        wrong = "its coordinates are missing, not base64url, or not as long as the curve requires";
     } else {
         gnutls_datum_t dx = datum_of(&x);
         gnutls_datum_t dy = datum_of(&y);
         if (gnutls_pubkey_import_ecc_raw(key->pubkey, curve->curve, &dx, edwards ? NULL : &dy) <
                 0 ||
             (!edwards && gnutls_pubkey_verify_params(key->pubkey) < 0))
-            wrong = "its coordinates are no point of the curve";
+            wrong = "its coordinates are not a point of the curve";
     }
     key->kind = curve->kind;
     key->n_signature_bytes = 2 * curve->n_bytes;
@@ -162,7 +162,7 @@ static const char *check_use(const json_t *object)
 {
     const char *use = NULL;
     if (!json_get_text(object, "use", &use) || (use != NULL && strcmp(use, "sig") != 0))
-        return "its use is not sig: it is no key for signatures";
+        return "its use is not sig: it is not a key for signatures";
     const json_t *ops = json_object_get(object, "key_ops");
     if (ops == NULL)
         return NULL;
@@ -180,7 +180,7 @@ read_material(const json_t *object, const char *kty, const char *crv, struct jwk
     for (size_t i = 0; i < sizeof curves / sizeof curves[0]; i++)
         if (text_is(kty, curves[i].kty) && text_is(crv, curves[i].crv))
             return read_point(object, &curves[i], key);
-    return text_is(kty, "oct") ? "it is a secret, and tokens with an HMAC are not taken"
+    return text_is(kty, "oct") ? "it is a secret, and tokens with an HMAC are not supported"
                                : "keys of its kty and crv are not supported";
 }
 

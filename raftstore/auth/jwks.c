@@ -47,7 +47,8 @@ static const char *parse_keys(struct jwks *keys, const json_t *array)
             return "a key is not an object";
         for (size_t k = 0; k < sizeof private_names / sizeof private_names[0]; k++)
             if (json_object_get(jwk, private_names[k]) != NULL)
-                return "a private key is in it, so whoever read it can sign; make new keys";
+                return "it contains a private key, so any reader can sign tokens; generate new "
+                       "keys";
     }
     json_array_foreach(array, i, jwk) add_key(keys, jwk, i + 1);
     return NULL;

@@ -75,8 +75,9 @@ static const char *check_url(CURLU *url, bool with_token)
     if (url == NULL || curl_url_get(url, CURLUPART_SCHEME, &scheme, 0) != CURLUE_OK)
         return "not a URL";
     if (strcmp(scheme, "http") == 0 && !host_is_loopback(url))
-        wrong = "keys must come by https (http only from this machine): who can change them on "
-                "their way lets himself in";
+        wrong =
+            "keys must come by https (http only from this machine): an attacker who alters them "
+            "in transit can forge tokens";
     else if (strcmp(scheme, "http") != 0 && strcmp(scheme, "https") != 0)
         wrong = "neither an https URL nor a file";
     else if (with_token && has_user(url))

@@ -340,7 +340,7 @@ void jwks_source_explain(const struct jwks_source *source, struct buf *out)
     const struct jwks *keys = source->keys;
     size_t n_skipped = keys != NULL ? jwks_n_skipped(keys) : 0;
     if (keys == NULL)
-        buf_printf(out, "no keys for tokens could be had yet");
+        buf_printf(out, "no keys for tokens have been fetched yet");
     else if (is_stale(source))
         buf_printf(out, "the last keys for tokens are too old to be trusted");
     else if (n_skipped == 0)

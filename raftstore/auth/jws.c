@@ -26,7 +26,7 @@ static const char *split(struct bytes text, struct parts *ret)
         if (*c != '.')
             continue;
         if (n_dots == 2)
-            return "encrypted tokens are not taken";
+            return "encrypted tokens are not supported";
         dots[n_dots++] = c;
     }
     if (n_dots != 2)
@@ -56,10 +56,10 @@ static const char *check_refused(const json_t *header)
     if (json_object_get(header, "crit") != NULL)
         return "critical extensions are not supported";
     if (json_object_get(header, "b64") != NULL)
-        return "unencoded payloads are not taken";
+        return "unencoded payloads are not supported";
     if (json_object_get(header, "zip") != NULL)
-        return "compressed payloads are not taken";
-    return cty != NULL && is_token_type(cty) ? "nested tokens are not taken" : NULL;
+        return "compressed payloads are not supported";
+    return cty != NULL && is_token_type(cty) ? "nested tokens are not supported" : NULL;
 }
 
 static int check_signature(const struct jwks *keys,

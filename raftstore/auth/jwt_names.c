@@ -194,7 +194,7 @@ const char *jwt_read_roles(const json_t *claims, const char *path, struct jwt_na
     if (ok)
         *ret = take_names(&r);
     buf_deinit(&r.texts);
-    return ok ? NULL : "the roles are neither a text nor a list of texts";
+    return ok ? NULL : "the roles are neither a string nor a list of strings";
 }
 
 /* ---- Scopes ---------------------------------------------------------------------------- */
@@ -216,5 +216,5 @@ const char *jwt_read_scope(const json_t *claims, const char *scope, bool *ret_ha
         *ret_has = *ret_has || strcmp(names.names[i], scope) == 0;
     jwt_names_deinit(&names);
     buf_deinit(&r.texts);
-    return ok ? NULL : "the scopes are neither a text nor a list of texts";
+    return ok ? NULL : "the scopes are neither a string nor a list of strings";
 }

@@ -25,7 +25,7 @@ int openid_keys_url(struct bytes document, const char *issuer, char **ret_url, c
         result = -ENOENT;
     } else if (!json_get_text(root, "jwks_uri", &url) ||
                !json_get_text(root, "issuer", &doc_issuer) || doc_issuer == NULL) {
-        *ret_message = xstrdup("a configuration whose \"issuer\" or \"jwks_uri\" is no text");
+        *ret_message = xstrdup("a configuration whose \"issuer\" or \"jwks_uri\" is not a string");
         result = -EINVAL;
     } else if (strcmp(doc_issuer, issuer) != 0) {
         *ret_message = xasprintf("it is the configuration of the issuer '%.200s', not of '%s'",

@@ -67,7 +67,7 @@ static const char *take_line(struct passwords *p, uint8_t *line, size_t size)
     struct bytes password = bytes_of(colon + 1, (size_t)(line + size - colon - 1));
     new->name = bytes_of(line, (size_t)(colon - line));
     if (!is_visible(new->name) || !is_visible(password))
-        return "only visible ASCII characters can stand in it, and no spaces";
+        return "only visible ASCII characters are allowed, and no spaces";
     if (password.size < PASSWORD_BYTES_MIN || password.size > PASSWORD_BYTES_MAX)
         return "a password must have 16 to 256 characters; `openssl rand -hex 20` makes one";
     digest_of(password, new->digest);

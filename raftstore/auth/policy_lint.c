@@ -36,7 +36,7 @@ static bool lint_character(ucs4_t c, ucs4_t before, struct buf *out)
     else if (is_invisible(c, before))
         buf_printf(out, "it has an invisible character (U+%04X)", (unsigned)c);
     else if (c != ' ' && uc_is_property_white_space(c))
-        buf_printf(out, "it has a space that is none of the keyboard's (U+%04X)", (unsigned)c);
+        buf_printf(out, "it has a non-ASCII space (U+%04X)", (unsigned)c);
     else
         return false;
     return true;
@@ -75,9 +75,9 @@ static const char *lint_syntax(const char *name)
     if (has_percent_escape(name))
         return "%XX stands for itself here, not for a character as in URLs";
     if (strchr(name, '?') != NULL)
-        return "? is no wildcard";
+        return "? is not a wildcard";
     if (name[0] == '^' || strstr(name, ".*") != NULL)
-        return "patterns are no regular expressions";
+        return "patterns are not regular expressions";
     return NULL;
 }
 

@@ -117,7 +117,7 @@ need_array(struct parser *p, const json_t *object, const char *name, const char 
     const json_t *array = json_object_get(object, name);
     if (json_is_array(array) && json_array_size(array) > 0)
         return array;
-    parse_error(p, "%s needs \"%s\", an array with something in it", where, name);
+    parse_error(p, "%s needs \"%s\", a non-empty array", where, name);
     return NULL;
 }
 
@@ -125,7 +125,7 @@ static const char *need_text(struct parser *p, const json_t *value, const char *
 {
     const char *text = json_string_value(value);
     if (text == NULL || text[0] == '\0')
-        parse_error(p, "%s has something else than a string with something in it", where);
+        parse_error(p, "%s must have a non-empty string here", where);
     return text != NULL && text[0] != '\0' ? text : NULL;
 }
 
@@ -168,6 +168,15 @@ static char *clean_path(const char *text)
     return composed;
 }
 
+/* Return the cause and remedy for a path that clean_path() rejected. */
+static const char *path_hint(const char *text)
+{
+    if (strchr(text, '*') != NULL)
+        return "wildcards are not supported; name the directory, which covers everything below it";
+    return "empty, \".\" and \"..\" components are not allowed; use a path such as "
+           "\"/jobs/nightly\"";
+}
+
 static bool
 parse_paths(struct parser *p, const json_t *rule, const char *where, struct policy_rule *ret)
 {
@@ -186,9 +195,8 @@ parse_paths(struct parser *p, const json_t *rule, const char *where, struct poli
             return false;
         char *path = clean_path(text);
         if (path == NULL)
-            return parse_error(
-                p, "%s has the path %s, which is none (\"/\", \"/jobs\", \"/jobs/nightly\")", where,
-                log_quote(bytes_str(text)));
+            return parse_error(p, "%s has the invalid path %s: %s", where,
+                               log_quote(bytes_str(text)), path_hint(text));
         ret->paths[ret->n_paths++] = path;
         lint_name(p, POLICY_NAME_PATH, path);
         leave(p);
@@ -231,7 +239,7 @@ static bool parse_rules(struct parser *p,
             !parse_verbs(p, value, where, &rule->verbs) || !parse_paths(p, value, where, rule))
             return false;
         if ((rule->verbs & 1u << POLICY_ADMIN) != 0 && !has_root(rule))
-            add_warning(p, "admin", bytes_str("this verb counts on the path / alone"));
+            add_warning(p, "admin", bytes_str("this verb applies only to the path /"));
         leave(p);
     }
     leave(p);

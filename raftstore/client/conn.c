@@ -248,7 +248,7 @@ static void on_first_frame(struct client_conn *k, const Hf__NodeFrame *frame)
         return;
     }
     if (frame->body_case != HF__NODE_FRAME__BODY_HELLO) {
-        lose(k, UV_EPROTO, "it doesn't speak Holdfast's protocol");
+        lose(k, UV_EPROTO, "it does not use the Holdfast protocol");
         return;
     }
     if (frame->hello->version < WIRE_VERSION_MIN || frame->hello->version_min > WIRE_VERSION) {
@@ -287,7 +287,7 @@ static void take_frames(struct client_conn *k)
         ProtobufCMessage *m =
             rc < 0 ? NULL : pack_parse(k->config.arena, &hf__node_frame__descriptor, body);
         if (m == NULL) {
-            lose(k, UV_EPROTO, "it sent what is no Holdfast message");
+            lose(k, UV_EPROTO, "it sent an invalid Holdfast message");
             break;
         }
         at += size;
@@ -329,7 +329,9 @@ static const char *wants_tls(const struct client_conn *k)
 {
     bool alert =
         !k->ready && k->tls == NULL && k->in.size >= 2 && k->in.data[0] == 21 && k->in.data[1] == 3;
-    return alert ? "it speaks TLS: certificates are needed (tls=DIR of a mount, --tls DIR)" : NULL;
+    return alert ? "it speaks TLS: certificates are needed; pass --tls DIR (mounts: tls=DIR), or "
+                   "run holdfast as root on a node"
+                 : NULL;
 }
 
 static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)

@@ -18,9 +18,8 @@ static void add_classes(
 
 static void add_refused(struct buf *out, const struct client_stats *s)
 {
-    struct prometheus p = prometheus_begin(
-        out, "holdfast_client_refused_total", "counter",
-        "Requests refused at once: as many of their class as may be were under way.");
+    struct prometheus p = prometheus_begin(out, "holdfast_client_refused_total", "counter",
+                                           "Requests rejected because their class was full.");
     for (unsigned i = 0; i < CLIENT_CLASSES; i++) {
         prometheus_sample(&p, "");
         prometheus_label(&p, "class", bytes_str(bulkhead_class_names[i]));
@@ -41,7 +40,7 @@ static void add_nodes(struct buf *out, const struct route *r)
         }
     }
     p = prometheus_begin(out, "holdfast_client_breaker_opened_total", "counter",
-                         "Circuit breakers opened: the node did not answer.");
+                         "Times the node's circuit breaker opened.");
     for (unsigned i = 0; i < r->n_peers; i++) {
         prometheus_sample(&p, "");
         prometheus_label(&p, "node", bytes_str(r->peers[i]->text));
@@ -70,11 +69,11 @@ static void add_requests(const struct client_stats *s, struct buf *out)
 {
     struct prometheus p = prometheus_begin(
         out, "holdfast_client_request_duration_seconds", "histogram",
-        "Requests to the cluster that it answered, from being sent first to the answer.");
+        "Latency of requests to the cluster, from the first send to the response.");
     add_latency(&p, "command", &s->commands);
     add_latency(&p, "query", &s->queries);
     p = prometheus_begin(out, "holdfast_client_request_failures_total", "counter",
-                         "Requests that the cluster did not answer in time, or refused.");
+                         "Requests to the cluster that timed out or were rejected.");
     add_failures(&p, "command", &s->commands);
     add_failures(&p, "query", &s->queries);
 }
@@ -82,12 +81,12 @@ static void add_requests(const struct client_stats *s, struct buf *out)
 static void add_link(const struct client *c, struct buf *out)
 {
     struct client_info info = client_info(c);
-    prometheus_single(out, "holdfast_client_connected", "gauge", "Is a node connected?",
+    prometheus_single(out, "holdfast_client_connected", "gauge", "1 if a node is connected.",
                       info.connected);
     prometheus_single(out, "holdfast_client_in_touch", "gauge",
-                      "Is there a leader that answers, as far as is known?", client_in_touch(c));
+                      "1 if the client has a responsive leader.", client_in_touch(c));
     prometheus_single(out, "holdfast_client_session_live", "gauge",
-                      "Can locks of the session be relied on?", client_session_live(c));
+                      "1 if the session and its locks are valid.", client_session_live(c));
     prometheus_single(out, "holdfast_client_leader_id", "gauge",
                       "The cluster's leader; 0: unknown.", info.leader_id);
     prometheus_single(out, "holdfast_client_reconnects_total", "counter",
@@ -95,7 +94,7 @@ static void add_link(const struct client *c, struct buf *out)
     prometheus_single(out, "holdfast_client_keepalives_total", "counter",
                       "Keepalives sent for the session.", info.n_keepalives);
     prometheus_single(out, "holdfast_client_commands_pending", "gauge",
-                      "Commands without a final answer.", info.n_pending);
+                      "Commands without a final response.", info.n_pending);
 }
 
 void client_metrics(const struct client *c, struct buf *out)
@@ -106,13 +105,13 @@ void client_metrics(const struct client *c, struct buf *out)
     add_classes(out, &s, offsetof(struct client_class_stats, line), "holdfast_client_queued",
                 "Requests that wait to be sent.");
     add_classes(out, &s, offsetof(struct client_class_stats, flight), "holdfast_client_in_flight",
-                "Requests sent and not answered.");
+                "Requests that await a response.");
     add_classes(out, &s, offsetof(struct client_class_stats, settled), "holdfast_client_waiting",
                 "Requests that wait in the cluster's queue.");
     add_refused(out, &s);
-    prometheus_single(out, "holdfast_client_retries_total", "counter", "Requests sent once more.",
-                      s.retries);
+    prometheus_single(out, "holdfast_client_retries_total", "counter",
+                      "Requests that were retried.", s.retries);
     prometheus_single(out, "holdfast_client_retries_refused_total", "counter",
-                      "Repetitions that the retry budget did not allow.", s.retries_refused);
+                      "Retries denied by the retry budget.", s.retries_refused);
     add_nodes(out, &c->route);
 }

@@ -13,7 +13,7 @@ static const char *why_not(const struct client_peer *p)
     if (p->why[0] != '\0')
         return p->why;
     if (p->conn != NULL && client_conn_resolving(p->conn))
-        return "its name can't be resolved: no name server has answered yet";
+        return "its name can't be resolved: no DNS name server has responded yet";
     return NULL;
 }
 
