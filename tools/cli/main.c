@@ -118,7 +118,8 @@ static int set_option(struct cli *cli, struct cli_options *options, int id)
         return EXIT_DONE;
     case OPTION_TOKEN:
         if (text_number(optarg, &options->lock.token) < 0 || options->lock.token == 0)
-            return cli_fail(EXIT_USAGE, "--token %s: not a token (a number above 0)", optarg);
+            return cli_fail(EXIT_USAGE, "--token %s: not a token (expected a positive number)",
+                            optarg);
         return EXIT_DONE;
     case OPTION_OWNER:
         options->lock.owner = optarg;
@@ -327,7 +328,7 @@ static int choose_command(struct cli *cli,
 {
     const struct command_row *row = n > 0 ? command_find(words[0], NULL) : NULL;
     if (n == 0)
-        return cli_fail(EXIT_USAGE, "a command is needed (see holdfast --help)");
+        return cli_fail(EXIT_USAGE, "missing command (see holdfast --help)");
     if (row == NULL)
         return suggest_command(words[0]);
     for (char **word = row->takes_command_line ? NULL : options->command;
@@ -380,7 +381,8 @@ int main(int argc, char **argv)
     (void)sigaction(SIGPIPE, &ignore, &cli.old_pipe);
     (void)setlocale(LC_CTYPE, "C.UTF-8"); /* wcwidth() needs a UTF-8 locale. */
     if (uv_loop_init(&cli.loop) < 0)
-        return cli_fail(EXIT_UNAVAILABLE, "no event loop: out of descriptors?");
+        return cli_fail(EXIT_UNAVAILABLE,
+                        "cannot create the event loop; check the limit on open files");
     if (cluster != NULL && cluster[0] != '\0')
         cli.cluster = xstrdup(cluster);
     if (tls != NULL && tls[0] != '\0')
@@ -393,6 +395,6 @@ int main(int argc, char **argv)
     (void)uv_loop_close(&cli.loop); /* All handles are closed by now. */
     /* EPIPE is normal: `ls | head`. */
     if (fflush(stdout) != 0 && errno != EPIPE && code == EXIT_DONE)
-        code = cli_fail(EXIT_CANT_WRITE, "the answer can't be written: %s", strerror(errno));
+        code = cli_fail(EXIT_CANT_WRITE, "cannot write to standard output: %s", strerror(errno));
     return code;
 }

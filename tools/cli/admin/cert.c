@@ -11,7 +11,8 @@
 #define DAYS_CA   3650
 #define NAMES_MAX 16
 #define SCHEME    "holdfast:"
-#define EXAMPLE   "node/1, mount/HOST, gateway/NAME or client/NAME, each with =DNS-NAME-OR-IP,..."
+#define EXAMPLE                                                                                    \
+    "node/ID, mount/HOST, gateway/NAME or client/NAME, optionally followed by =DNS-NAME-OR-IP,..."
 
 /* A parsed KIND/NAME[=DNS,IP,...] argument. */
 struct cert_spec {
@@ -45,7 +46,7 @@ static int parse(const char *word, struct cert_spec *ret)
     if (rv == 0)
         return EXIT_DONE;
     free(ret->text);
-    return cli_fail(EXIT_USAGE, "'%s' names nobody: it must be " EXAMPLE, word);
+    return cli_fail(EXIT_USAGE, "invalid certificate name '%s': use " EXAMPLE, word);
 }
 
 /* Return the directory for a certificate, such as DIR/node-1.  The caller frees it. */
@@ -88,8 +89,8 @@ int cli_cert(struct cli *cli, const struct cli_options *options, int n, char **w
     char *message = NULL;
     int code = EXIT_DONE;
     if (n < 2)
-        return cli_fail(EXIT_USAGE, "cert needs a directory and whom to make certificates for: "
-                                    "holdfast cert DIR node/1 node/2 node/3 mount/HOST client/ME");
+        return cli_fail(EXIT_USAGE, "cert needs a directory and certificate names: holdfast cert "
+                                    "DIR node/1 node/2 node/3 mount/HOST client/ME");
     /* Validate all names before writing anything. */
     for (int i = 1; i < n && code == EXIT_DONE; i++) {
         struct cert_spec cert_spec = {0};

@@ -159,8 +159,8 @@ int members_wait(struct cli *cli, uint64_t id)
     if (wait_until_heard(cli, id, HEARD_TRIES))
         return EXIT_DONE;
     return cli_fail(EXIT_UNAVAILABLE,
-                    "the leader hears nothing of node %" PRIu64 ": can the nodes reach each "
-                    "other's ports?",
+                    "the leader hears nothing of node %" PRIu64
+                    ": check that the nodes can reach each other's ports",
                     id);
 }
 
@@ -204,7 +204,7 @@ static void warn_if_silent(struct cli *cli, const struct member *m, const char *
 static int parse_id(const char *word, uint64_t *ret_id)
 {
     if (text_number(word, ret_id) < 0 || *ret_id == 0)
-        return cli_fail(EXIT_USAGE, "'%s' is no node id: a number above 0", word);
+        return cli_fail(EXIT_USAGE, "invalid node id '%s': expected a positive number", word);
     return EXIT_DONE;
 }
 
@@ -212,7 +212,8 @@ static int parse_address(const char *word, char out[300])
 {
     struct address a;
     if (address_parse(word, &a) < 0 || a.is_unix || a.port == 0)
-        return cli_fail(EXIT_USAGE, "'%s' is no address: HOST:PORT or [IPV6]:PORT", word);
+        return cli_fail(EXIT_USAGE, "invalid address '%s': expected HOST:PORT or [IPV6]:PORT",
+                        word);
     (void)address_format(&a, out, 300);
     return EXIT_DONE;
 }
@@ -234,7 +235,7 @@ static int parse_member(int n, char **words, struct member *ret_member)
         client = words[2];
     }
     if (raft == NULL || client == NULL)
-        code = cli_fail(EXIT_USAGE, "a member is ID=RAFTHOST:PORT,CLIENTHOST:PORT");
+        code = cli_fail(EXIT_USAGE, "invalid member: expected ID=RAFTHOST:PORT,CLIENTHOST:PORT");
     if (code == EXIT_DONE)
         code = parse_id(copy, &ret_member->id);
     if (code == EXIT_DONE)
@@ -338,8 +339,8 @@ static int replace_in_place(struct cli *cli, uint64_t old_id, const struct membe
 {
     if (!wait_until_silent(cli, old_id))
         return cli_fail(EXIT_REFUSED,
-                        "member replace: node %" PRIu64 " still speaks at the address of the new "
-                        "one: stop it first",
+                        "member replace: node %" PRIu64
+                        " is still running at the new node's address: stop it first",
                         old_id);
     int code = cli_need_node(cli, "member replace", fresh->id, fresh->client);
     if (code == EXIT_DONE)
@@ -406,7 +407,8 @@ static int do_replace(struct cli *cli, int n, char **words)
     struct member fresh = {0};
     uint64_t old_id = 0;
     if (n != 2 && n != 4)
-        return cli_fail(EXIT_USAGE, "member replace OLDID NEWID=RAFTHOST:PORT,CLIENTHOST:PORT");
+        return cli_fail(EXIT_USAGE,
+                        "usage: holdfast member replace OLDID NEWID=RAFTHOST:PORT,CLIENTHOST:PORT");
     int code = parse_id(words[0], &old_id);
     if (code == EXIT_DONE)
         code = parse_member(n - 1, words + 1, &fresh);
@@ -422,14 +424,14 @@ static int do_add(struct cli *cli, int n, char **words)
 {
     struct member fresh = {0};
     if (n != 1 && n != 3)
-        return cli_fail(EXIT_USAGE, "member add ID=RAFTHOST:PORT,CLIENTHOST:PORT");
+        return cli_fail(EXIT_USAGE, "usage: holdfast member add ID=RAFTHOST:PORT,CLIENTHOST:PORT");
     int code = parse_member(n, words, &fresh);
     if (code == EXIT_DONE)
         code = connect_to_quorum(cli, "member add");
     if (code == EXIT_DONE)
         code = members_add(cli, &fresh);
     if (code == EXIT_DONE)
-        warn_if_silent(cli, &fresh, "start it with --join, if it does not run");
+        warn_if_silent(cli, &fresh, "if it is not running, start it with --join");
     return code;
 }
 
@@ -438,7 +440,7 @@ static int do_move(struct cli *cli, int n, char **words)
 {
     struct member moved = {0};
     if (n != 1 && n != 3)
-        return cli_fail(EXIT_USAGE, "member move ID=RAFTHOST:PORT,CLIENTHOST:PORT");
+        return cli_fail(EXIT_USAGE, "usage: holdfast member move ID=RAFTHOST:PORT,CLIENTHOST:PORT");
     int code = parse_member(n, words, &moved);
     if (code == EXIT_DONE)
         code = connect_to_quorum(cli, "member move");
@@ -473,8 +475,9 @@ int cli_member(struct cli *cli, const struct cli_options *options, int n, char *
     int code;
     (void)options;
     if (n == 0)
-        return cli_fail(EXIT_USAGE,
-                        "member list, check, add, promote, demote, remove, replace or move");
+        return cli_fail(
+            EXIT_USAGE,
+            "member needs a verb: list, check, add, promote, demote, remove, replace or move");
     const char *verb = words[0];
     if (!cli->timeout_given)
         cli->timeout_ms = MEMBER_TIMEOUT_MS;
@@ -506,9 +509,9 @@ int cli_leader(struct cli *cli, const struct cli_options *options, int n, char *
     uint64_t id = 0;
     (void)options;
     if (n < 1 || n > 2 || strcmp(words[0], "transfer") != 0)
-        return cli_fail(EXIT_USAGE, "leader transfer [ID]");
+        return cli_fail(EXIT_USAGE, "usage: holdfast leader transfer [ID]");
     if (n == 2 && text_number(words[1], &id) < 0)
-        return cli_fail(EXIT_USAGE, "'%s' is no node id", words[1]);
+        return cli_fail(EXIT_USAGE, "invalid node id '%s'", words[1]);
     int code = connect_to_quorum(cli, "leader transfer");
     if (code == EXIT_DONE)
         code = members_transfer_leader(cli, id);

@@ -34,11 +34,12 @@ static int check(struct cli *cli, const struct cli_admin_options *opt, char **wo
     char *message = NULL;
     enum policy_verb verb;
     if (policy_verb_parse(words[2], &verb) < 0)
-        return cli_fail(EXIT_USAGE, "'%s' is no verb: read, acquire, break or admin", words[2]);
+        return cli_fail(EXIT_USAGE, "invalid verb '%s': expected read, acquire, break or admin",
+                        words[2]);
     if (opt->certificate && !policy_certificate_valid(words[1]))
         return cli_fail(EXIT_USAGE,
-                        "'%s' is no certificate's name: KIND/NAME, as in mount/web1, with node, "
-                        "mount, gateway or client as the kind",
+                        "invalid certificate name '%s': expected KIND/NAME, such as mount/web1, "
+                        "with node, mount, gateway or client as the kind",
                         words[1]);
     int result = policy_load(words[0], &policy, &message);
     if (result < 0) {
@@ -69,6 +70,6 @@ static int check(struct cli *cli, const struct cli_admin_options *opt, char **wo
 int cli_policy(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     if (n != 5 || strcmp(words[0], "check") != 0)
-        return cli_fail(EXIT_USAGE, "holdfast policy check FILE SUBJECT VERB PATH");
+        return cli_fail(EXIT_USAGE, "usage: holdfast policy check FILE SUBJECT VERB PATH");
     return check(cli, &options->admin, words + 1);
 }

@@ -83,7 +83,7 @@ static int save(struct cli *cli, const char *file)
     char temporary[PATH_MAX], text[300] = "";
     if ((size_t)snprintf(temporary, sizeof temporary, "%s.part-%ld", file, (long)getpid()) >=
         sizeof temporary)
-        return cli_fail(EXIT_USAGE, "the file's name is too long");
+        return cli_fail(EXIT_USAGE, "snapshot save: the file name is too long");
     s.fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (s.fd < 0)
         return cli_fail(EXIT_CANT_WRITE, "%s: %s", temporary, strerror(errno));
@@ -97,7 +97,7 @@ static int save(struct cli *cli, const char *file)
     if (finish(&s, temporary, file) < 0) {
         (void)unlink(temporary); /* Already renamed if only the directory sync failed. */
         return cli_fail(EXIT_CANT_WRITE, "%s: %s", file,
-                        s.error == -EPROTO ? "the snapshot came with a hole in it"
+                        s.error == -EPROTO ? "the snapshot is incomplete; try again"
                                            : strerror(-s.error));
     }
     if (cli->json)
@@ -112,7 +112,7 @@ int cli_snapshot(struct cli *cli, const struct cli_options *options, int n, char
 {
     (void)options;
     if (n != 2 || strcmp(words[0], "save") != 0 || words[1][0] == '\0')
-        return cli_fail(EXIT_USAGE, "snapshot save FILE");
+        return cli_fail(EXIT_USAGE, "usage: holdfast snapshot save FILE");
     int code = cli_connect(cli, false);
     if (code == EXIT_DONE)
         code = cli_need_quorum(cli, "snapshot save");

@@ -90,11 +90,10 @@ static int find_cluster(struct cli *cli)
         return EXIT_DONE;
     }
     if (errno == ENODATA || errno == ENOTSUP || errno == ENOENT)
-        return cli_fail(
-            EXIT_UNAVAILABLE,
-            "%s is no Holdfast mount; name the cluster with --cluster HOST:PORT,... or a "
-            "mount with --mount DIR",
-            mount);
+        return cli_fail(EXIT_UNAVAILABLE,
+                        "%s is not a Holdfast mount; specify the cluster with --cluster "
+                        "HOST:PORT,... or a mount with --mount DIR",
+                        mount);
     return cli_fail(EXIT_UNAVAILABLE, "the mount %s does not answer: %s", mount, strerror(errno));
 }
 
@@ -197,11 +196,11 @@ int cli_connect(struct cli *cli, bool with_session)
     free(addresses);
     if (rc == -EINVAL)
         return cli_fail(EXIT_USAGE,
-                        "'%s' is no list of addresses: HOST:PORT, [IPV6]:PORT or unix:/PATH, with "
-                        "commas between",
+                        "invalid address list '%s': expected HOST:PORT, [IPV6]:PORT or unix:/PATH, "
+                        "separated by commas",
                         cli->cluster);
     if (rc < 0)
-        return cli_fail(EXIT_UNAVAILABLE, "can't start: %s", strerror(-rc));
+        return cli_fail(EXIT_UNAVAILABLE, "cannot create the client: %s", strerror(-rc));
     cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
     if (!cli->own_signals)
         watch_signals(cli);

@@ -9,19 +9,18 @@ static int fail_timeout(struct cli *cli, const char *what)
 {
     struct client_info info = client_info(cli->client);
     if (!info.connected)
-        return cli_fail(
-            EXIT_UNAVAILABLE, "%s: no node of %s answers%s%s%s%s%s", what, cli->cluster,
-            info.error[0] != '\0' ? "; the last one tried was " : "", info.error,
-            cli->hidden_socket != NULL ? "; the mount could be asked, but its socket " : "",
-            cli->hidden_socket != NULL ? cli->hidden_socket : "",
-            cli->hidden_socket != NULL ? " is not to be seen here: in a container, bind the "
-                                         "directory /run/holdfast, too"
-                                       : "");
+        return cli_fail(EXIT_UNAVAILABLE, "%s: no answer from any node of %s%s%s%s%s%s", what,
+                        cli->cluster, info.error[0] != '\0' ? "; the last one tried was " : "",
+                        info.error, cli->hidden_socket != NULL ? "; the mount's proxy socket " : "",
+                        cli->hidden_socket != NULL ? cli->hidden_socket : "",
+                        cli->hidden_socket != NULL
+                            ? " is not visible: in a container, also bind-mount /run/holdfast"
+                            : "");
     if (info.leader_id == 0)
-        return cli_fail(EXIT_UNAVAILABLE,
-                        "%s: the cluster has no leader (%s answers, but a majority of the nodes is "
-                        "needed)",
-                        what, info.address);
+        return cli_fail(
+            EXIT_UNAVAILABLE,
+            "%s: the cluster has no leader (%s responds, but a majority of the nodes is needed)",
+            what, info.address);
     char why[CLIENT_REASON_BYTES];
     client_reason(cli->client, why, sizeof why);
     return cli_fail(EXIT_TIMED_OUT, "%s: no answer within %llu ms%s%s", what,
@@ -43,7 +42,7 @@ int cli_fail_status(struct cli *cli, int status, const char *what, const char *t
         return cli_fail(EXIT_REFUSED, "%s: refused: %s", what,
                         text[0] != '\0' ? text : "not allowed");
     case -EACCES:
-        return cli_fail(EXIT_NOT_ALLOWED, "%s: not authorised: %s", what, text);
+        return cli_fail(EXIT_NOT_ALLOWED, "%s: not authorized: %s", what, text);
     case -EOPNOTSUPP:
         return cli_fail(EXIT_REFUSED, "%s: %s (holdfast status shows each node's version)", what,
                         text);
@@ -60,7 +59,7 @@ int cli_fail_code(const struct cli_result *r, const char *what, const char *path
     switch (r->code) {
     case WIRE_CODE_CONFLICT:
         return cli_fail(EXIT_REFUSED, "%s is held by %s", path,
-                        r->holder[0] != '\0' ? r->holder : "nobody, but others wait for it");
+                        r->holder[0] != '\0' ? r->holder : "no client, but others wait for it");
     case WIRE_CODE_TIMEOUT:
         return cli_fail(EXIT_TIMED_OUT, "%s did not become free in time", path);
     case WIRE_CODE_NOT_HELD:
@@ -73,28 +72,27 @@ int cli_fail_code(const struct cli_result *r, const char *what, const char *path
                             path);
         return cli_fail(EXIT_REFUSED, "%s: %s is held, but not by that owner or token", what, path);
     case WIRE_CODE_NOT_DIR:
-        return cli_fail(EXIT_REFUSED, "%s: a part of %s is a lock, not a directory", what, path);
+        return cli_fail(EXIT_REFUSED, "%s: a component of %s is a lock, not a directory", what,
+                        path);
     case WIRE_CODE_IS_DIR:
         return cli_fail(EXIT_REFUSED, "%s: %s is a directory", what, path);
     case WIRE_CODE_DELAYED:
         return cli_fail(EXIT_REFUSED,
-                        "%s is free, but in the lock-delay of a holder that expired; try later",
-                        path);
+                        "%s is in the lock-delay of an expired holder; try again later", path);
     case WIRE_CODE_LIMIT:
         return cli_fail(EXIT_REFUSED, "%s %s: %s", what, path, r->text);
     case WIRE_CODE_INVALID:
         if (lock_name_is_tree(bytes_str(path)))
-            return cli_fail(
-                EXIT_USAGE,
-                "%s: the lock of a tree has no limit, and needs a cluster of level 3 (see "
-                "holdfast status)",
-                what);
-        return cli_fail(EXIT_USAGE, "%s: the cluster calls this malformed", what);
+            return cli_fail(EXIT_USAGE,
+                            "%s: a tree lock cannot have a limit, and requires feature level 3 "
+                            "(see holdfast status)",
+                            what);
+        return cli_fail(EXIT_USAGE, "%s: the cluster rejected the request as invalid", what);
     case WIRE_CODE_NO_SESSION:
     case WIRE_CODE_SESSION_ENDED:
         return cli_fail(EXIT_TIMED_OUT,
-                        "%s: the cluster did not answer for so long that whether it was done is "
-                        "not known",
+                        "%s: the session was lost before the cluster responded, so the outcome is "
+                        "unknown; check with 'holdfast show'",
                         what);
     default:
         return cli_fail(EXIT_REFUSED, "%s %s: %s", what, path, wire_code_name(r->code));

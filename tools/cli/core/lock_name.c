@@ -47,7 +47,8 @@ static int through_mount(struct cli *cli, const char *argument, char **ret_path)
             return EXIT_DONE;
         }
     }
-    return cli_fail(EXIT_USAGE, "%s is not on a Holdfast mount; a lock's name has no leading slash",
+    return cli_fail(EXIT_USAGE,
+                    "%s is not on a Holdfast mount; a lock name must not start with a slash",
                     argument);
 }
 
@@ -89,9 +90,9 @@ static char *path_in_cwd(const struct cli *cli, const char *argument)
 int cli_fail_name(const char *argument)
 {
     return cli_fail(EXIT_USAGE,
-                    "%s can't be a lock's name: up to %d parts of 1 to %d bytes between single "
-                    "slashes, %d bytes in all, and none of '.' and '..'; '%s' only at the end, for "
-                    "the lock of a tree",
+                    "invalid lock name '%s': use up to %d components of 1 to %d bytes, separated "
+                    "by single slashes, %d bytes in total; '.' and '..' are not allowed, and '%s' "
+                    "only as the last component (a tree lock)",
                     argument, LOCK_COMPONENTS_MAX, LOCK_COMPONENT_BYTES_MAX, LOCK_PATH_BYTES_MAX,
                     LOCK_COMPONENT_RESERVED);
 }

@@ -164,7 +164,7 @@ int print_json(json_t *value)
     result_printed = true;
     json_decref(value);
     if (text == NULL)
-        return cli_fail(70, "the answer can't be written as JSON");
+        return cli_fail(70, "cannot encode the result as JSON");
     (void)puts(text);
     free(text);
     return EXIT_DONE;

@@ -68,8 +68,8 @@ int cli_need_quorum(struct cli *cli, const char *what)
             lost_ms = left_ms;
         if (lost && (left_ms == 0 || (!cli->timeout_given && lost_ms - left_ms >= LOST_MS)))
             return cli_fail(EXIT_UNAVAILABLE,
-                            "%s: %u of %u voters don't answer (%s): start them; if they are gone "
-                            "for good, see Restore in the manual",
+                            "%s: %u of %u voters are unreachable (%s): start them; if they are "
+                            "permanently lost, see Restore in the manual",
                             what, o.n_unreachable, o.n_voters, o.unreachable);
         if (left_ms == 0 ||
             (status != 0 && !cli->timeout_given && begin_ms - left_ms > UNREACHABLE_MS))
@@ -114,7 +114,7 @@ int cli_need_node(struct cli *cli, const char *what, uint64_t id, const char *ad
                                    .tls = cli->tls,
                                    .pinned = true};
     if (client_new(&config, &client) < 0)
-        return cli_fail(EXIT_USAGE, "%s: '%s' is no address", what, address);
+        return cli_fail(EXIT_USAGE, "%s: invalid address '%s'", what, address);
     query.what = HF__QUERY__WHAT__STATUS;
     uint64_t ms = cli_left_ms(cli) < NODE_MS ? cli_left_ms(cli) : NODE_MS;
     l.done = client_query(client, &query, ms, false, on_node, &l) < 0;
@@ -127,8 +127,8 @@ int cli_need_node(struct cli *cli, const char *what, uint64_t id, const char *ad
     if (l.id == id)
         return EXIT_DONE;
     if (l.id != 0)
-        return cli_fail(EXIT_REFUSED, "%s: at %s node %" PRIu64 " answers, not node %" PRIu64, what,
-                        address, l.id, id);
+        return cli_fail(EXIT_REFUSED, "%s: the node at %s is node %" PRIu64 ", not node %" PRIu64,
+                        what, address, l.id, id);
     return cli_fail(EXIT_REFUSED,
                     "%s: node %" PRIu64 " does not answer at %s%s%s: start it first, with --join",
                     what, id, address, l.error[0] != '\0' ? ": " : "", l.error);

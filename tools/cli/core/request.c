@@ -79,7 +79,7 @@ void cli_add_holder(struct buf *out, struct bytes owner, struct bytes path)
     text_add(out, owner);
     if (path.size == 0)
         return;
-    buf_printf(out, ", who has locked %s", tree ? "all of " : "");
+    buf_printf(out, ", which has locked %s", tree ? "all of " : "");
     text_add(out, tree ? lock_name_tree(path) : path);
 }
 

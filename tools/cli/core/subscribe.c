@@ -50,7 +50,7 @@ static void on_notice_timer(uv_timer_t *timer)
     char why[CLIENT_REASON_BYTES];
     client_reason(f->cli->client, why, sizeof why);
     if (isatty(STDERR_FILENO) == 1)
-        (void)fprintf(stderr, "holdfast: waiting for the cluster to answer%s%s\n",
+        (void)fprintf(stderr, "holdfast: waiting for the cluster to respond%s%s\n",
                       why[0] != '\0' ? ": " : "", why);
 }
 
@@ -95,8 +95,8 @@ static int begin(struct cli_subscription *f, const char *what)
         return EXIT_DONE;
     if (f->proxy_decides && !cli->interrupted && client_in_touch(cli->client))
         return cli_fail(EXIT_NOT_ALLOWED,
-                        "%s: not authorised: the mount tells of events whom it lets open its file "
-                        "'.holdfast/events'",
+                        "%s: not authorized: reading events through a mount requires read access "
+                        "to its file '.holdfast/events'",
                         what);
     return cli_fail_status(cli, cli->interrupted ? -EINTR : -ETIMEDOUT, what, "");
 }

@@ -92,7 +92,7 @@ int cli_walk(struct cli *cli, const char *prefix, cli_node_fn visit_node, void *
     struct bytes directory = bytes_of(prefix, slash != NULL ? (size_t)(slash - prefix) : 0);
     int status = list(&w, directory, bytes_str(slash != NULL ? slash + 1 : prefix));
     if (status == 0 && w.n_closed > 0)
-        (void)cli_fail(0, "ls: %u director%s not readable for you, and left out", w.n_closed,
+        (void)cli_fail(0, "ls: %u director%s not readable and not listed", w.n_closed,
                        w.n_closed == 1 ? "y is" : "ies are");
     return status;
 }

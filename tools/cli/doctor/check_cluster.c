@@ -24,27 +24,24 @@ static char *remedy_for_address(const char *address, bool is_here)
         is_here ? PROBE_REFUSED : probe_finish(probe_address(address), NULL, NULL);
     switch (result) {
     case PROBE_NO_NAME:
-        text = xasprintf(
-            "the name %s does not resolve here: put it into DNS or /etc/hosts; this shows "
-            "whether it does: getent hosts %s",
-            host, host);
+        text = xasprintf("the name %s does not resolve: add it to DNS or /etc/hosts, and check "
+                         "with: getent hosts %s",
+                         host, host);
         break;
     case PROBE_SILENT:
-        text = xasprintf(
-            "%s is off or unreachable, or a firewall drops what is sent to port %s: ping %s", host,
-            strrchr(address, ':') + 1, host);
+        text =
+            xasprintf("%s is off or unreachable, or a firewall drops packets to port %s: ping %s",
+                      host, strrchr(address, ':') + 1, host);
         break;
     case PROBE_REFUSED:
-        text = xasprintf(
-            "%s%s: systemctl start holdfastd; if it ends again, this says why: journalctl "
-            "-u holdfastd -n 20",
-            is_here ? "here" : "on ", is_here ? "" : host);
+        text = xasprintf("%s%s: systemctl start holdfastd; if it fails again, see: journalctl -u "
+                         "holdfastd -n 20",
+                         is_here ? "here" : "on ", is_here ? "" : host);
         break;
     default:
-        text = xasprintf(
-            "something answers at %s, but not as a node should: this says why: journalctl "
-            "-u holdfastd -n 20 (on %s)",
-            address, host);
+        text = xasprintf("%s accepts connections but does not respond as a node; see: journalctl "
+                         "-u holdfastd -n 20 (on %s)",
+                         address, host);
         break;
     }
     free(host);
@@ -65,24 +62,21 @@ static const struct survey_node *find_node(const struct nodes_report *s, uint64_
 static char *remedy_of(const char *word, const char *host)
 {
     static const char *const remedies[][2] = {
-        {"majority",
-         "start the nodes that don't answer; if they are lost for good, make a new cluster "
-         "of a backup or of the last node: docs/operate.md, \"Restore\""},
-        {"leader",
-         "open the ports by which nodes reach one another, as the findings below have them"},
-        {"digests",
-         "put a new node in the place of the one that differs: holdfast member replace OLDID "
-         "NEWID=RAFTHOST:PORT,CLIENTHOST:PORT"},
+        {"majority", "start the unreachable nodes; if they are permanently lost, restore the "
+                     "cluster from a backup or the last node: docs/operate.md, \"Restore\""},
+        {"leader", "open the Raft ports between the nodes, as listed in the findings below"},
+        {"digests", "replace the node that differs: holdfast member replace OLDID "
+                    "NEWID=RAFTHOST:PORT,CLIENTHOST:PORT"},
         {"old",
-         "install on %s the version that the others run, and there: systemctl restart holdfastd"},
+         "upgrade %s to the other nodes' version, then run there: systemctl restart holdfastd"},
         {"silent",
-         "look whether %s is overloaded, and what its log says: journalctl -u holdfastd -n 20"},
-        {"leaderless", "its log on %s says why: journalctl -u holdfastd -n 20"},
-        {"lag", "it catches up by itself; if not, look at the disk and the load of %s"},
-        {"certificate", "make a new one: docs/operate.md, \"Renew\"; then on %s: systemctl reload "
-                        "holdfastd"},
-        {"disk", "make room on %s"},
-        {"versions", "install the newest version on all nodes, one after the other"},
+         "check whether %s is overloaded, and see its log: journalctl -u holdfastd -n 20"},
+        {"leaderless", "see its log on %s: journalctl -u holdfastd -n 20"},
+        {"lag", "it should catch up automatically; if not, check the disk and load of %s"},
+        {"certificate",
+         "renew it: docs/operate.md, \"Renew\"; then on %s: systemctl reload holdfastd"},
+        {"disk", "free up disk space on %s"},
+        {"versions", "install the newest version on all nodes, one at a time"},
     };
     for (unsigned i = 0; i < sizeof remedies / sizeof remedies[0]; i++) {
         const char *text = remedies[i][1], *gap = strstr(text, "%s");
@@ -91,7 +85,7 @@ static char *remedy_of(const char *word, const char *host)
         return gap != NULL ? xasprintf("%.*s%s%s", (int)(gap - text), text, host, gap + 2)
                            : xstrdup(text);
     }
-    return xstrdup("holdfast status tells more");
+    return xstrdup("see holdfast status");
 }
 
 /* Find the node that a problem refers to.  Without a quorum, an unreachable node may be known only
@@ -158,7 +152,7 @@ static bool take_reasons(struct doctor *d, const struct nodes_report *s)
                       xasprintf("Node %" PRIu64 " says: %.*s", status->node_id,
                                 (int)(remedy != NULL ? remedy - reason : (long)strlen(reason)),
                                 reason),
-                      xstrdup(remedy != NULL ? remedy + 2 : "wait a moment and look again"));
+                      xstrdup(remedy != NULL ? remedy + 2 : "wait a moment and check again"));
         reported = true;
     }
     return reported;
@@ -180,11 +174,10 @@ static void check_views(struct doctor *d, const struct nodes_report *s)
             char *host = host_of(from->address);
             doctor_report(
                 d, "unheard",
-                xasprintf("In the cluster: node %" PRIu64 " can't reach node %" PRIu64
-                          " at %s, though both run",
+                xasprintf("In the cluster: node %" PRIu64 " cannot reach node %" PRIu64
+                          " at %s, although both are running",
                           from->id, m->node_id, m->raft_address),
-                xasprintf("open that port for %s; its log says what it meets: journalctl -u "
-                          "holdfastd -n 20",
+                xasprintf("open that port for %s; see its log: journalctl -u holdfastd -n 20",
                           host));
             free(host);
         }
@@ -261,16 +254,15 @@ check_membership(struct doctor *d, const struct nodes_report *s, const struct do
     if (known == NULL)
         doctor_report(
             d, "no-member",
-            xasprintf("This host's node %" PRIu64 " is no member of the cluster", node->id),
-            xasprintf("holdfast member add %" PRIu64 "=%s,%s (a number that a node had before "
-                      "can't be used again)",
-                      node->id, self->raft, self->client));
+            xasprintf("This host's node %" PRIu64 " is not a member of the cluster", node->id),
+            xasprintf("holdfast member add %" PRIu64 "=%s,%s (node ids cannot be reused)", node->id,
+                      self->raft, self->client));
     else if (strcmp(known->raft_address, self->raft) != 0 ||
              strcmp(known->client_address, self->client) != 0)
         doctor_report(
             d, "member-address",
-            xasprintf("This host's node %" PRIu64 " is at %s,%s by its options, but the cluster "
-                      "knows it at %s,%s",
+            xasprintf("This host's node %" PRIu64
+                      " is at %s,%s in its options, but the cluster has it at %s,%s",
                       node->id, self->raft, self->client, known->raft_address,
                       known->client_address),
             xasprintf("correct the option --member, or, if the options are right: holdfast member "
@@ -307,8 +299,8 @@ check_loss(struct doctor *d, const struct nodes_report *s, const struct doctor_n
         xasprintf("The cluster has this host's node %" PRIu64
                   " as a member, but its data directory %s is empty",
                   node->id, node->data),
-        xasprintf("if a disk belongs there, mount it; if the data is lost, put a new node in its "
-                  "place: holdfast member replace %" PRIu64
+        xasprintf("if a disk is missing, mount it; if the data is lost, replace the node: holdfast "
+                  "member replace %" PRIu64
                   " NEWID=RAFTHOST:PORT,CLIENTHOST:PORT; if the node has never run, start it",
                   node->id));
 }
@@ -320,9 +312,9 @@ report_unreachable(struct doctor *d, const char *message, const struct doctor_no
     bool wants_tls = strstr(message, "certificate") != NULL;
     doctor_report(
         d, "cluster", xasprintf("The cluster does not answer: %s", why != NULL ? why + 2 : message),
-        xstrdup(wants_tls ? "name the directory of a certificate that you can read: holdfast "
-                            "doctor --tls DIR"
-                          : "see what is said of its nodes"));
+        xstrdup(wants_tls
+                    ? "pass a certificate directory that you can read: holdfast doctor --tls DIR"
+                    : "see the findings about its nodes"));
     check_addresses(d, d->cli->cluster, node);
 }
 

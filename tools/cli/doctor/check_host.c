@@ -104,9 +104,9 @@ static char *renewal(const char *dir, const char *name, const char *reload)
     if (slash != NULL)
         *slash = '-';
     char *text =
-        xasprintf("where the authority is (certs/ca.key; of 'holdfast cluster create' it is "
-                  "/etc/holdfast/ca, in the place of certs): mv certs/%s certs/%s-old; holdfast "
-                  "cert certs %s; then copy certs/%s/* to %s here, and type: %s",
+        xasprintf("renew it on the CA host (replace certs with the directory that has ca.key; "
+                  "/etc/holdfast/ca after 'holdfast cluster create'): mv certs/%s certs/%s-old; "
+                  "holdfast cert certs %s; then copy certs/%s/* to %s on this host and run: %s",
                   file, file, name, file, dir, reload);
     free(file);
     return text;
@@ -128,7 +128,7 @@ static bool check_times(struct doctor *d,
                       renewal(dir, name, reload));
     else if (left_s < HEALTH_CERT_WARNING_S)
         doctor_report(d, "certificate-ends",
-                      xasprintf("%s/tls.crt ends in %s", dir,
+                      xasprintf("%s/tls.crt expires in %s", dir,
                                 text_of_duration((uint64_t)left_s * 1000, left)),
                       renewal(dir, name, reload));
     free(message);
@@ -154,7 +154,7 @@ bool doctor_certificate(struct doctor *d, const char *dir, const char *name, con
     if (rv != -EACCES || geteuid() == 0)
         doctor_checked(d, xasprintf("the certificates in %s", dir));
     if (rv < 0 && (rv != -EACCES || geteuid() == 0)) /* Only root can diagnose an unreadable key. */
-        doctor_report(d, "certificate", xasprintf("The certificates can't be used: %s", message),
+        doctor_report(d, "certificate", xasprintf("Cannot load the certificates: %s", message),
                       renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST", reload));
     free(message);
     if (rv < 0)
@@ -164,11 +164,12 @@ bool doctor_certificate(struct doctor *d, const char *dir, const char *name, con
     bool good = check_times(d, dir, context, who, reload);
     char *why = good ? try_handshake(context) : NULL;
     if (why != NULL)
-        doctor_report(
-            d, "certificate-refused",
-            xasprintf("By the ca.crt and ca.crl beside it, nobody will accept %s/tls.crt: %s", dir,
-                      why),
-            xstrdup("copy all files of one certificate there, and a new ca.crl if that has ended"));
+        doctor_report(d, "certificate-refused",
+                      xasprintf("Peers will reject %s/tls.crt, according to the ca.crt and ca.crl "
+                                "in that directory: %s",
+                                dir, why),
+                      xstrdup("copy a complete, matching set of certificate files there, and a new "
+                              "ca.crl if it has expired"));
     good = good && why == NULL;
     free(why);
     tls_context_unref(context);
@@ -184,7 +185,7 @@ check_tls_files(struct doctor *d, const struct doctor_node *node, const struct p
         bool closed = access_as(user, path, R_OK) == EACCES;
         if (closed)
             doctor_report(d, "certificate-closed",
-                          xasprintf("%s can't be read by the user %s, who runs the node", path,
+                          xasprintf("%s cannot be read by the user %s, which runs the node", path,
                                     user != NULL ? user->pw_name : "of this command"),
                           access_remedy(user, path, node->tls));
         free(path);
@@ -206,14 +207,14 @@ check_policy(struct doctor *d, const struct doctor_node *node, const struct pass
     doctor_checked(d, xasprintf("the policy %s", node->policy));
     if (closed)
         doctor_report(d, "policy-closed",
-                      xasprintf("The policy %s can't be read by the user %s, who runs the node",
+                      xasprintf("The policy %s cannot be read by the user %s, which runs the node",
                                 node->policy, user != NULL ? user->pw_name : "of this command"),
                       xasprintf("chmod a+r %s, and a+x the directories above it", node->policy));
     else if (rv < 0)
         doctor_report(
             d, "policy",
-            xasprintf("The node can't start with the policy %s: %s", node->policy, message),
-            xstrdup(node->is_service ? "correct it and type: systemctl reload-or-restart holdfastd"
+            xasprintf("The node cannot start with the policy %s: %s", node->policy, message),
+            xstrdup(node->is_service ? "correct it and run: systemctl reload-or-restart holdfastd"
                                      : "correct it, and send the node SIGHUP or start it"));
     free(message);
     policy_free(policy);
@@ -241,8 +242,9 @@ static void check_room(struct doctor *d, const char *data)
             d, "disk",
             xasprintf("Little room is left for the node's data in %s: %" PRIu64 " MB", there,
                       (uint64_t)v.f_bavail * v.f_frsize / 1000000),
-            xasprintf("make room there; this shows what takes it: du -xh %s | sort -h | tail",
-                      there));
+            xasprintf(
+                "free up disk space; to find the largest directories: du -xh %s | sort -h | tail",
+                there));
     free(there);
 }
 
@@ -257,12 +259,12 @@ static void check_data(struct doctor *d, const struct doctor_node *node, const s
         return; /* The node creates the directory when it first starts. */
     if (!S_ISDIR(st.st_mode))
         doctor_report(d, "data",
-                      xasprintf("The node's data directory %s is no directory", node->data),
-                      xstrdup("name another one with --data"));
+                      xasprintf("The node's data directory %s is not a directory", node->data),
+                      xstrdup("choose another with --data"));
     else if (access_as(user, node->data, R_OK | W_OK | X_OK) != 0)
         doctor_report(
             d, "data-owner",
-            xasprintf("The node's data directory %s can't be written by %s, who runs the node",
+            xasprintf("The node's data directory %s is not writable by %s (the node's user)",
                       node->data, user != NULL ? user->pw_name : "you"),
             access_remedy(user, node->data, node->data));
 }
@@ -285,7 +287,7 @@ void doctor_host(struct doctor *d, struct doctor_node *node)
     char *name = xasprintf("node/%" PRIu64, node->id);
     if (node->tls != NULL && node->is_service && user == NULL)
         doctor_report(d, "user",
-                      xasprintf("There is no user %s, who runs the node and has to read %s",
+                      xasprintf("There is no user %s, which is needed to run the node and read %s",
                                 SERVICE_USER, node->tls),
                       xasprintf("useradd --system %s; chown -R %s %s", SERVICE_USER, SERVICE_USER,
                                 node->tls));

@@ -187,17 +187,17 @@ static void report_not_mounted(struct doctor *d, const struct doctor_mount *m)
     unsigned n = count_files(m->dir);
     char files[100] = "";
     if (n > 0)
-        (void)snprintf(files, sizeof files, " (%u file%s there already: local, and no locks)", n,
+        (void)snprintf(files, sizeof files, " (%u file%s already there: local files, not locks)", n,
                        n == 1 ? " is" : "s are");
     char *place = file_of(m);
-    doctor_report(d, "not-mounted",
-                  xasprintf("%s is in %s, but not mounted: who locks a file there locks nothing%s",
-                            m->dir, place, files),
-                  m->unit != NULL ? xasprintf("systemctl enable --now '" UNIT
-                                              "%s'; if it ends again, this says why: "
-                                              "journalctl -u '" UNIT "%s' -n 20",
-                                              m->unit, m->unit)
-                                  : xasprintf("mkdir -p %s; mount %s", m->dir, m->dir));
+    doctor_report(
+        d, "not-mounted",
+        xasprintf("%s is in %s, but not mounted: locks taken there are local to this host%s",
+                  m->dir, place, files),
+        m->unit != NULL ? xasprintf("systemctl enable --now '" UNIT
+                                    "%s'; if it fails again, see: journalctl -u '" UNIT "%s' -n 20",
+                                    m->unit, m->unit)
+                        : xasprintf("mkdir -p %s; mount %s", m->dir, m->dir));
     free(place);
 }
 
@@ -226,7 +226,7 @@ static bool check_text(struct doctor *d, const struct doctor_mount *m, const cha
             xasprintf("The mount %s has %s%s%s: nothing can be locked there now", m->dir,
                       cut_off ? "no connection to the cluster" : "no session in the cluster",
                       error[0] != '\0' ? ": " : "", error),
-            xstrdup("mend what else is said here; the mount comes back by itself"));
+            xstrdup("fix the other findings; the mount reconnects automatically"));
     free(connected);
     free(error);
     free(state);
@@ -248,12 +248,13 @@ static bool check_mount(struct doctor *d, const struct doctor_mount *m)
         doctor_report(
             d, "mount-hangs",
             xasprintf("The mount %s does not answer: its daemon is stopped or hangs", m->dir),
-            xasprintf("umount -l %s; %s (locks that were taken there end)", m->dir, back));
+            xasprintf("umount -l %s; %s (this releases the mount's locks)", m->dir, back));
     else if (result == PROBE_FAILED && (error == ENOTCONN || error == ECONNABORTED || error == EIO))
         doctor_report(
             d, "mount-dead",
-            xasprintf("The mount %s is dead: its daemon has ended, and every call there fails",
-                      m->dir),
+            xasprintf(
+                "The mount %s is dead: its daemon has exited, and every operation on it fails",
+                m->dir),
             xasprintf("umount -l %s; %s", m->dir, back));
     free(back);
     return fine;
@@ -310,8 +311,8 @@ void doctor_next_start(struct doctor *d, const struct nodes_report *s)
                              : xasprintf("The mount %s depends on one node when it starts: its "
                                          "options name no other (%s)",
                                          dir, source),
-                      xasprintf("in %s, in the place of %s: %s (no restart is needed)", file,
-                                source, (char *)all.data));
+                      xasprintf("in %s, replace %s with %s (no restart is needed)", file, source,
+                                (char *)all.data));
     }
     buf_deinit(&all);
 }

@@ -65,16 +65,15 @@ static void check_text(struct doctor *d, const struct buf *text)
     static const char mark[] = "\xef\xbb\xbf", line_end[] = "\\\r";
     const char *wrong = NULL;
     if (memchr(text->data, '\0', text->size) != NULL)
-        wrong = "it is no UTF-8";
+        wrong = "it is not UTF-8";
     else if (text->size >= sizeof mark - 1 && memcmp(text->data, mark, sizeof mark - 1) == 0)
         wrong = "it begins with a byte-order mark";
     else if (memmem(text->data, text->size, line_end, sizeof line_end - 1) != NULL)
-        wrong = "its lines end as on Windows";
+        wrong = "it has Windows line endings";
     if (wrong != NULL)
-        doctor_report(d, "options-file",
-                      xasprintf("systemd can't read %s as it was saved: %s", FILE_NAME, wrong),
-                      xstrdup("save it as on Linux, which dos2unix " FILE_NAME
-                              " does, and type: systemctl restart holdfastd"));
+        doctor_report(d, "options-file", xasprintf("systemd cannot parse %s: %s", FILE_NAME, wrong),
+                      xstrdup("convert it with: dos2unix " FILE_NAME
+                              "; then run: systemctl restart holdfastd"));
 }
 
 static char *read_options(struct doctor *d)
@@ -260,18 +259,18 @@ const struct doctor_member *doctor_node_self(const struct doctor_node *node)
 static void check_options(struct doctor *d, const struct doctor_node *node, char **words, int n)
 {
     const char *remedy = node->is_service ? "correct " CONFIG_NAME " or " FILE_NAME
-                                            " and type: systemctl restart holdfastd"
+                                            " and run: systemctl restart holdfastd"
                                           : "correct the options";
     char *wrong = validate_with_daemon(words, n);
     if (wrong == NULL && node->id == 0)
-        wrong = xstrdup("--id is missing: the number of this node");
+        wrong = xstrdup("--id is missing: this node's id");
     if (wrong == NULL && node->data == NULL)
-        wrong = xstrdup("--data is missing: the directory of this node's data");
+        wrong = xstrdup("--data is missing: this node's data directory");
     if (wrong == NULL && doctor_node_self(node) == NULL)
         wrong = xasprintf("--member for this node (%" PRIu64 ") is missing", node->id);
     if (wrong != NULL)
         doctor_report(d, "options",
-                      xasprintf("This host's node can't start with its options: %s", wrong),
+                      xasprintf("This host's node cannot start with its options: %s", wrong),
                       xstrdup(remedy));
     free(wrong);
 }

@@ -113,13 +113,11 @@ static void report_no_cluster(struct doctor *d,
     if (node->n_members > 0 || route->source != NULL)
         doctor_report(
             d, "not-asked",
-            xstrdup(
-                "The cluster could not be asked: you can't read the certificates that are here"),
-            xstrdup(
-                "run it as root, or name a certificate of your own: holdfast doctor --tls DIR"));
+            xstrdup("Skipped the cluster checks: this user cannot read the host's certificates"),
+            xstrdup("run it as root, or pass your own certificate: holdfast doctor --tls DIR"));
     else
-        doctor_report(d, "nothing", xstrdup("Nothing of Holdfast is here: no node, and no mount"),
-                      xstrdup("name a cluster: holdfast doctor --cluster HOST:PORT,..."));
+        doctor_report(d, "nothing", xstrdup("No Holdfast node or mount was found on this host"),
+                      xstrdup("specify a cluster: holdfast doctor --cluster HOST:PORT,..."));
 }
 
 int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char **words)
@@ -134,7 +132,8 @@ int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char *
     struct doctor_route route;
     (void)words;
     if (n != 0)
-        return cli_fail(EXIT_USAGE, "doctor takes no words but a node's options behind '--'");
+        return cli_fail(EXIT_USAGE,
+                        "doctor takes no arguments, except a node's options after '--'");
     doctor_options(&d, &node);
     if (node.there)
         doctor_host(&d, &node);

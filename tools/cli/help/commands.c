@@ -3,14 +3,14 @@
 #include <stdio.h>
 
 const struct option_row command_options[] = {
-    {OPTION_CLUSTER, "cluster", "HOST:PORT,...", "the nodes to ask ($HOLDFAST_CLUSTER)"},
-    {OPTION_MOUNT, "mount", "DIR", "or a mount of theirs ($HOLDFAST_MOUNT, /locks)"},
-    {OPTION_TLS, "tls", "DIR", "speak TLS with certificates in DIR ($HOLDFAST_TLS)"},
-    {OPTION_JSON, "json", NULL, "answer in JSON"},
-    {OPTION_ERRORS, "errors", NULL, "the same, and say there why there is no answer"},
-    {OPTION_TIMEOUT, "timeout", "DURATION", "give up after so long (10s; member changes 60s)"},
+    {OPTION_CLUSTER, "cluster", "HOST:PORT,...", "connect to these nodes ($HOLDFAST_CLUSTER)"},
+    {OPTION_MOUNT, "mount", "DIR", "use this mount's cluster ($HOLDFAST_MOUNT, /locks)"},
+    {OPTION_TLS, "tls", "DIR", "use the TLS certificates in DIR ($HOLDFAST_TLS)"},
+    {OPTION_JSON, "json", NULL, "print the result as JSON"},
+    {OPTION_ERRORS, "errors", NULL, "print the result and any error as JSON"},
+    {OPTION_TIMEOUT, "timeout", "DURATION", "give up after this long (10s; member changes 60s)"},
     {OPTION_OTLP, "otlp", "URL", "send spans to this collector (OTLP/HTTP, JSON)"},
-    {OPTION_HELP, "help", NULL, "print this text, or that of a command"},
+    {OPTION_HELP, "help", NULL, "print this help, or a command's help"},
     {OPTION_VERSION, "version", NULL, "print the version"},
     {0},
 };
@@ -18,106 +18,106 @@ const struct option_row command_options[] = {
 static const struct option_row no_options[] = {{0}};
 
 static const struct option_row acquire_options[] = {
-    {OPTION_TTL, "ttl", "DURATION", "the lease ends then, unless it is renewed (30s)"},
-    {OPTION_SHARED, "shared", NULL, "share it with others who ask for that"},
-    {OPTION_LIMIT, "limit", "K", "a semaphore: up to K hold it at once"},
-    {OPTION_N, "n", "K", "the same as --limit"},
-    {OPTION_WAIT, "wait", "DURATION", "wait in line so long (0)"},
-    {OPTION_OWNER, "owner", "ID", "who holds it (HOST:PID:UID:RANDOM)"},
-    {OPTION_NOTE, "note", "TEXT", "shown to others"},
+    {OPTION_TTL, "ttl", "DURATION", "expire after this long unless renewed (30s)"},
+    {OPTION_SHARED, "shared", NULL, "take a shared lock"},
+    {OPTION_LIMIT, "limit", "K", "use a semaphore with up to K holders"},
+    {OPTION_N, "n", "K", "same as --limit"},
+    {OPTION_WAIT, "wait", "DURATION", "wait this long for the lock (0)"},
+    {OPTION_OWNER, "owner", "ID", "set the owner (HOST:PID:UID:RANDOM)"},
+    {OPTION_NOTE, "note", "TEXT", "attach a note that other users can see"},
     {0},
 };
 
 static const struct option_row renew_options[] = {
-    {OPTION_TOKEN, "token", "N", "the hold with this token, or"},
-    {OPTION_OWNER, "owner", "ID", "the hold of this owner"},
-    {OPTION_TTL, "ttl", "DURATION", "for so long from now on (as before)"},
+    {OPTION_TOKEN, "token", "N", "select the hold by its fencing token"},
+    {OPTION_OWNER, "owner", "ID", "select the hold by its owner"},
+    {OPTION_TTL, "ttl", "DURATION", "expire this long from now (the previous TTL)"},
     {0},
 };
 
 static const struct option_row release_options[] = {
-    {OPTION_TOKEN, "token", "N", "the hold with this token, or"},
-    {OPTION_OWNER, "owner", "ID", "the hold of this owner"},
+    {OPTION_TOKEN, "token", "N", "select the hold by its fencing token"},
+    {OPTION_OWNER, "owner", "ID", "select the hold by its owner"},
     {0},
 };
 
 static const struct option_row break_options[] = {
-    {OPTION_TOKEN, "token", "N", "the hold with this token"},
+    {OPTION_TOKEN, "token", "N", "select the hold by its fencing token"},
     {0},
 };
 
 static const struct option_row run_options[] = {
-    {OPTION_WAIT, "wait", "DURATION", "wait in line so long; 0: not at all (for ever)"},
-    {OPTION_ANY, "any", NULL, "take one of the locks, the first that is free"},
-    {OPTION_AT_LEAST, "at-least", "DURATION", "hold them so long, even if CMD ends earlier"},
-    {OPTION_SHARED, "shared", NULL, "share the locks with others who ask for that"},
-    {OPTION_LIMIT, "limit", "K", "semaphores: up to K hold each at once"},
-    {OPTION_N, "n", "K", "the same as --limit"},
-    {OPTION_TREE, "tree", NULL, "the PATHs are directories: lock all that is in them"},
-    {OPTION_TTL, "ttl", "DURATION", "the locks are lost after an outage this long (10s)"},
-    {OPTION_GRACE, "grace", "DURATION", "time for CMD to stop after a loss, then KILL (5s)"},
-    {OPTION_LOSS, "kill-after-loss", "SIGNAL", "sent to CMD if the locks are lost (TERM)"},
-    {OPTION_COMMAND_ONLY, "command-only", NULL, "what CMD leaves running is not waited for"},
-    {OPTION_PGOPTIONS, "pgoptions", NULL, "give PostgreSQL the tokens, to refuse old ones"},
-    {OPTION_NOTE, "note", "TEXT", "shown to others (the name of CMD)"},
-    {OPTION_QUIET, "quiet", NULL, "say nothing if others have the locks"},
-    {OPTION_BUSY_STATUS, "conflict-exit-code", "N", "the exit status then (75)"},
-    {OPTION_E, "E", "N", "the same as --conflict-exit-code"},
+    {OPTION_WAIT, "wait", "DURATION", "wait this long; 0 fails immediately (forever)"},
+    {OPTION_ANY, "any", NULL, "take only the first lock that is free"},
+    {OPTION_AT_LEAST, "at-least", "DURATION", "hold the locks this long even if CMD exits"},
+    {OPTION_SHARED, "shared", NULL, "take shared locks"},
+    {OPTION_LIMIT, "limit", "K", "use semaphores with up to K holders each"},
+    {OPTION_N, "n", "K", "same as --limit"},
+    {OPTION_TREE, "tree", NULL, "lock directories and everything in them"},
+    {OPTION_TTL, "ttl", "DURATION", "set the session timeout (10s)"},
+    {OPTION_GRACE, "grace", "DURATION", "send KILL this long after a lock is lost (5s)"},
+    {OPTION_LOSS, "kill-after-loss", "SIGNAL", "signal CMD if the locks are lost (TERM)"},
+    {OPTION_COMMAND_ONLY, "command-only", NULL, "do not wait for the descendants of CMD"},
+    {OPTION_PGOPTIONS, "pgoptions", NULL, "pass the fencing tokens to PostgreSQL"},
+    {OPTION_NOTE, "note", "TEXT", "attach a note for other users (the name of CMD)"},
+    {OPTION_QUIET, "quiet", NULL, "print nothing if the locks are busy"},
+    {OPTION_BUSY_STATUS, "conflict-exit-code", "N", "exit with N if the locks are busy (75)"},
+    {OPTION_E, "E", "N", "same as --conflict-exit-code"},
     {0},
 };
 
 static const struct option_row cert_options[] = {
-    {OPTION_DAYS, "days", "N", "how long they are good (825)"},
+    {OPTION_DAYS, "days", "N", "set the validity period in days (825)"},
     {0},
 };
 
 static const struct option_row policy_options[] = {
-    {OPTION_ROLE, "role", "ROLE", "a role that came with a token; may be repeated"},
-    {OPTION_CERTIFICATE, "certificate", NULL, "SUBJECT is the name in a certificate"},
+    {OPTION_ROLE, "role", "ROLE", "add a role from a token; may be repeated"},
+    {OPTION_CERTIFICATE, "certificate", NULL, "treat SUBJECT as a certificate name"},
     {0},
 };
 
 static const struct option_row status_options[] = {
-    {OPTION_CHECK, "check", NULL, "print only what is wrong; 0: nothing"},
+    {OPTION_CHECK, "check", NULL, "print only problems; exit 0 if there are none"},
     {0},
 };
 
 static const struct option_row top_options[] = {
-    {OPTION_ONE_VIEW, "once", NULL, "print one view as text, and end"},
+    {OPTION_ONE_VIEW, "once", NULL, "print one snapshot as text and exit"},
     {0},
 };
 
 static const struct option_row cluster_options[] = {
-    {OPTION_HOLD, "hold", NULL, "keep it, so that nodes can go back a version"},
-    {OPTION_RELEASE, "release", NULL, "let it rise again"},
+    {OPTION_HOLD, "hold", NULL, "hold the feature level, to allow a downgrade"},
+    {OPTION_RELEASE, "release", NULL, "let the feature level rise again"},
     {0},
 };
 
 static const struct option_row create_options[] = {
-    {OPTION_NAME, "name", "HOST", "by which others find this machine (its host name)"},
-    {OPTION_PORT, "port", "N", "for nodes; N+100: clients, N+101: joins (7000)"},
-    {OPTION_FOR, "for", "DURATION", "the join words end then (1h)"},
+    {OPTION_NAME, "name", "HOST", "advertise this name or address (the host name)"},
+    {OPTION_PORT, "port", "N", "use port N; clients N+100, joins N+101 (7000)"},
+    {OPTION_FOR, "for", "DURATION", "expire the join tokens after this long (1h)"},
     {0},
 };
 
 static const struct option_row join_options[] = {
-    {OPTION_NAME, "name", "HOST", "by which others find this machine (its host name)"},
-    {OPTION_PORT, "port", "N", "of a node, for nodes; N+100: for clients (7000)"},
-    {OPTION_STANDBY, "standby", NULL, "a node without a vote, as for another region"},
+    {OPTION_NAME, "name", "HOST", "advertise this name or address (the host name)"},
+    {OPTION_PORT, "port", "N", "use port N for Raft, N+100 for clients (7000)"},
+    {OPTION_STANDBY, "standby", NULL, "join as a non-voter, e.g. in another region"},
     {0},
 };
 
 static const struct option_row take_over_options[] = {
-    {OPTION_WAIT, "wait", "DURATION", "for holders of locks not known here (30s or more)"},
-    {OPTION_YES, "yes", NULL, "don't ask: I say that the other nodes are off"},
+    {OPTION_WAIT, "wait", "DURATION", "wait for unknown locks to expire (30s or more)"},
+    {OPTION_YES, "yes", NULL, "confirm that the other nodes are off"},
     {0},
 };
 
 static const struct option_row invite_options[] = {
-    {OPTION_FOR, "for", "DURATION", "the join word ends then (1h)"},
-    {OPTION_USES, "uses", "N", "or after so many machines (2 nodes, 100 mounts)"},
-    {OPTION_LISTED, "list", NULL, "show the words that are good now"},
-    {OPTION_ENDED, "end", "ID", "end one of these"},
+    {OPTION_FOR, "for", "DURATION", "expire the join token after this long (1h)"},
+    {OPTION_USES, "uses", "N", "admit at most N hosts (2 nodes, 100 mounts)"},
+    {OPTION_LISTED, "list", NULL, "list the unexpired join tokens"},
+    {OPTION_ENDED, "end", "ID", "revoke a join token"},
     {0},
 };
 
@@ -138,9 +138,9 @@ const struct command_row commands[] = {
         .run = cli_ls,
         .group = LOCKS,
         .arguments = "[PREFIX]",
-        .summary = "locks below a prefix, with their holders",
-        .text = "This lists the locks below PREFIX, with their holders and tokens, and behind them "
-                "the files there that nobody holds.",
+        .summary = "list locks and their holders",
+        .text = "List the locks below PREFIX with their holders and fencing tokens, followed by "
+                "the small files that are not locked.",
         .instead = " list locks dir find ",
         .options = no_options,
     },
@@ -149,11 +149,9 @@ const struct command_row commands[] = {
         .run = cli_show,
         .group = LOCKS,
         .arguments = "PATH",
-        .summary = "one lock: its holds and who waits",
-        .text =
-            "This shows one lock: who holds it (of a shared lock or a semaphore everybody who "
-            "does), until when, and who waits for it.  If a file stands there, it is shown with "
-            "its text, also when nobody holds the lock; the exit status is 66 then.",
+        .summary = "show a lock's holders and waiters",
+        .text = "Show a lock's holders, their expiry times, and its waiters.  A small file at PATH "
+                "is shown with its contents even if it is not locked; the exit status is then 66.",
         .instead = " info get cat who stat describe holder inspect ",
         .options = no_options,
     },
@@ -162,14 +160,12 @@ const struct command_row commands[] = {
         .run = cli_top,
         .group = LOCKS,
         .arguments = "[PREFIX]",
-        .summary = "a live view: holders, waiters, what changes most",
-        .text =
-            "This shows in a terminal, as long as you look, who holds the locks below PREFIX, "
-            "since when and until when and with what note, who waits for them and for how long, "
-            "and how often each was taken in the last minute.  The first line says how the cluster "
-            "is.  What happens is shown within a second.\n"
-            "'q' ends it, 'h' tells of the other keys.  With --once, or if standard output is no "
-            "terminal that can be drawn on (TERM=dumb), it prints one view as text.",
+        .summary = "show holders and waiters in a live view",
+        .text = "Show a live view of the locks below PREFIX: their holders with age, expiry and "
+                "note, their waiters, and how often each lock was acquired in the last minute.  "
+                "The first line shows the cluster's health.  Changes appear within a second.\n"
+                "Press 'q' to quit and 'h' for help.  With --once, or if standard output is not a "
+                "capable terminal (TERM=dumb), print one snapshot as text.",
         .instead = " htop monitor live busy hot dashboard ",
         .options = top_options,
         .refused = NO_JSON,
@@ -179,17 +175,13 @@ const struct command_row commands[] = {
         .run = cli_events,
         .group = LOCKS,
         .arguments = "[PREFIX]",
-        .summary = "a line for each thing that happens, from now on",
-        .text =
-            "This prints a line for each thing that happens to locks below PREFIX, from now on, "
-            "until "
-            "it is interrupted or nobody reads any more.  The lines are those of "
-            "'.holdfast/events' "
-            "in a mount.  With --json each is an object.\n"
-            "From the line 'event=following' on nothing is missing, also when another node comes "
-            "to "
-            "lead.  Where something is missing all the same, a line 'event=missed' or 'event=gap' "
-            "and a sentence on standard error say so.",
+        .summary = "print lock events as they happen",
+        .text = "Print one line per event for the locks below PREFIX, until interrupted or until "
+                "the output is closed.  The format is that of '.holdfast/events' in a mount.  With "
+                "--json, each line is a JSON object.\n"
+                "The stream is complete from the line 'event=following' on, even across leader "
+                "changes.  If events are lost anyway, a line 'event=missed' or 'event=gap' and a "
+                "message on standard error report it.",
         .instead = " watch follow tail stream subscribe log listen ",
         .options = no_options,
     },
@@ -198,14 +190,13 @@ const struct command_row commands[] = {
         .run = cli_acquire,
         .group = LOCKS,
         .arguments = "PATH",
-        .summary = "take a lease and print its token",
-        .text =
-            "This takes a lease and prints its fencing token.  The lease outlives this program: "
-            "it ends when it is released, or after its ttl unless it is renewed.\n"
-            "If no answer comes in time, or a signal comes before the answer, 'acquire' takes up "
-            "to five seconds more to give back what it may have been granted.  A second signal "
-            "ends that.  If it can't confirm that nothing is held, it says so, and how to "
-            "release the lock, which may be held until its ttl is over.",
+        .summary = "acquire a lease and print its fencing token",
+        .text = "Acquire a lease and print its fencing token.  The lease outlives this program: it "
+                "is held until it is released, or until its TTL expires without a renewal.\n"
+                "After a timeout or a signal, 'acquire' spends up to five more seconds releasing a "
+                "lock that may have been granted.  A second signal aborts that.  If it cannot "
+                "confirm that nothing is held, it prints how to release the lock, which may stay "
+                "held until its TTL expires.",
         .instead = " lock take get grab obtain hold trylock create claim ",
         .options = acquire_options,
     },
@@ -215,7 +206,7 @@ const struct command_row commands[] = {
         .group = LOCKS,
         .arguments = "PATH --token N|--owner ID",
         .summary = "extend a lease",
-        .text = "This extends a lease from now on, and prints its token.",
+        .text = "Extend a lease, counting from now, and print its fencing token.",
         .instead = " extend refresh prolong keepalive touch heartbeat ",
         .options = renew_options,
     },
@@ -224,8 +215,8 @@ const struct command_row commands[] = {
         .run = cli_release,
         .group = LOCKS,
         .arguments = "PATH --token N|--owner ID",
-        .summary = "end a hold",
-        .text = "This ends a hold.",
+        .summary = "release a lock",
+        .text = "Release a hold, selected by its fencing token or its owner.",
         .instead = " unlock free drop rm remove delete del end ",
         .options = release_options,
     },
@@ -234,10 +225,9 @@ const struct command_row commands[] = {
         .run = cli_break,
         .group = LOCKS,
         .arguments = "PATH --token N",
-        .summary = "take exactly this hold away from its holder",
-        .text =
-            "This takes exactly this hold away from its holder, whoever that is.  The token, as "
-            "'show' prints it, makes sure that it is the hold that you saw and no later one.",
+        .summary = "forcibly release another client's hold",
+        .text = "Forcibly release a hold, regardless of its owner.  The fencing token, as printed "
+                "by 'show', ensures that a newer hold is not broken by mistake.",
         .instead = " steal kill force revoke force-unlock ",
         .options = break_options,
     },
@@ -248,22 +238,21 @@ const struct command_row commands[] = {
         .arguments = "PATH... -- CMD [ARG]...",
         .summary = "hold locks while CMD runs; PATHs are on a mount",
         .text =
-            "This takes the locks, all or none, runs CMD, and releases them when CMD and all its "
-            "descendants have ended (see --command-only).  These include daemons, but not what "
-            "another program starts for it, as systemd does for systemctl(1).  If some go on when "
-            "CMD has ended, a line on standard error tells of them after five seconds.\n"
-            "Each PATH is a file on a Holdfast mount; up to 16 are possible, all on the same "
-            "mount.  You must be able to make these files, or to open them if they exist.  The "
-            "locks exclude those that are taken by any other means, and stand in the same queue.\n"
-            "With --any one of the locks is enough; up to 64 PATHs are possible.  With --at-least "
-            "the locks are kept for so long from their grant on, also if CMD fails, or 'run' or "
-            "its "
-            "host dies.\n"
+            "Acquire all the locks atomically, run CMD, and release them when CMD and all its "
+            "descendants have exited (see --command-only).  Descendants include daemons, but not "
+            "processes that another program starts on behalf of CMD, as systemd does for "
+            "systemctl(1).  Descendants that outlive CMD are reported on standard error after five "
+            "seconds.\n"
+            "Each PATH is a file on a Holdfast mount.  Up to 16 are allowed, all on the same "
+            "mount.  You must be able to create these files, or to open them if they exist.  The "
+            "locks conflict with locks taken in any other way, and share their queues.\n"
+            "With --any, one of up to 64 locks is enough.  With --at-least, the locks stay held "
+            "for that long after they are granted, even if CMD fails or 'run' or its host dies.\n"
             "If the locks are lost, CMD and its descendants receive SIGTERM, and SIGKILL when the "
             "grace period ends.  The cluster grants an expired lock only after that, so a failover "
             "takes --ttl plus --grace.  '--grace 0' disables the delay and the SIGKILL.\n"
             "'HOLDFAST_LOCK' in the environment of CMD is the PATH of the lock, and "
-            "'HOLDFAST_TOKEN' its fencing token.  Of several locks these are about the first; "
+            "'HOLDFAST_TOKEN' its fencing token.  With several locks, these describe the first; "
             "'HOLDFAST_TOKENS' has the tokens of all, in the order given.",
         .instead = " lock exec with flock do wrap command ",
         .options = run_options,
@@ -276,14 +265,11 @@ const struct command_row commands[] = {
         .run = cli_status,
         .group = CLUSTER,
         .arguments = "",
-        .summary = "nodes, leader, term, index, digest, counts, versions",
-        .text =
-            "This asks every member for its state, term, index, state digest, longest stalls of "
-            "its "
-            "loop, memory and version; and the cluster for its counts and its level.  Two nodes "
-            "with the same index and different digests are an alarm.\n"
-            "With --check it prints a line for each thing that is wrong, and nothing if all is "
-            "well.",
+        .summary = "show the state of the cluster and its nodes",
+        .text = "Show each member's state, term, log index, state digest, longest event loop "
+                "stalls, memory use and version, and the cluster's counters and feature level.  "
+                "Two nodes with the same index but different digests raise an alarm.\n"
+                "With --check, print one line per problem, and nothing if the cluster is healthy.",
         .instead = " state health info nodes ping ",
         .options = status_options,
     },
@@ -292,14 +278,12 @@ const struct command_row commands[] = {
         .run = cli_doctor,
         .group = CLUSTER,
         .arguments = "[-- OPTION...]",
-        .summary = "what is wrong here and there, and what mends it",
-        .text =
-            "This looks at what of Holdfast is on this host, and at the cluster that belongs to "
-            "it: a node's options in /etc/default/holdfastd, or as given behind '--', with its "
-            "certificates and data; mounts, and those that should be there; names and ports, "
-            "clocks, and which nodes reach which.  For each thing that is wrong it prints a "
-            "sentence and the command that mends it.  It changes nothing.  As root it sees "
-            "most.",
+        .summary = "diagnose this host and the cluster",
+        .text = "Diagnose this host and its cluster.  The checks cover the node's options (from "
+                "/etc/default/holdfastd, or given after '--'), certificates and data; active and "
+                "configured mounts; DNS names, ports and clocks; and connectivity between nodes.  "
+                "Each problem is printed with a command that fixes it.  Nothing is changed.  Run "
+                "it as root for complete results.",
         .instead = " diagnose diag check health debug fix verify why ",
         .options = no_options,
         .takes_command_line = true,
@@ -310,15 +294,12 @@ const struct command_row commands[] = {
         .run = cli_cluster_create,
         .group = CLUSTER,
         .arguments = "",
-        .summary = "make a cluster, with this machine as its first node",
+        .summary = "create a cluster with this host as its first node",
         .text =
-            "This makes a cluster whose first node is this machine: a private authority in "
-            "/etc/holdfast/ca, certificates, /etc/holdfast/node.conf, the service 'holdfastd', and "
-            "a "
-            "mount on /locks.  Then it prints what to type on the other machines.  Only root can "
-            "do "
-            "this.\n"
-            "It overwrites nothing.  After a failure the same command goes on where it stopped.",
+            "Create a cluster with this host as its first node: a private CA in /etc/holdfast/ca, "
+            "certificates, /etc/holdfast/node.conf, the service 'holdfastd', and a mount on "
+            "/locks.  Then print the commands to run on the other hosts.  Requires root.\n"
+            "No file is overwritten.  After a failure, run the same command again to resume.",
         .instead = " new init bootstrap start setup found make ",
         .options = create_options,
         .refused = NO_CLUSTER,
@@ -329,22 +310,20 @@ const struct command_row commands[] = {
         .verb = "join",
         .run = cli_cluster_join,
         .group = CLUSTER,
-        .arguments = "WORD|HOST:PORT",
-        .summary = "make this machine a node, or mount the locks here",
-        .text =
-            "This brings this machine into the cluster that made the join word WORD.  By that word "
-            "it becomes a node with a mount on /locks, or gets the mount alone.  It makes a key of "
-            "its own, which does not leave it, gets certificates from the machine that WORD names, "
-            "and starts the services.  Only root can do this.\n"
-            "Nodes get a vote so that the number of votes stays odd: of two nodes one is a "
-            "standby, "
-            "until there is a third.  With --standby it stays a standby until 'holdfast member "
-            "promote' gives it a vote.\n"
-            "A machine that has a node already, of a cluster that another one has taken over from, "
-            "needs no word.  It names a node there, by its address for clients, and keeps its "
-            "certificates and its id.  The old data is moved aside.\n"
-            "It overwrites nothing.  After a failure the same command goes on where it stopped.",
-        .instead = " enter connect add ",
+        .arguments = "TOKEN|HOST:PORT",
+        .summary = "join a cluster as a node or with a mount only",
+        .text = "Join the cluster that issued the join token TOKEN.  Depending on the token, this "
+                "host becomes a node with a mount on /locks, or gets only the mount.  The command "
+                "creates a private key that never leaves the host, obtains certificates from the "
+                "host named in TOKEN, and starts the services.  Requires root.\n"
+                "Nodes are promoted so that the number of voters stays odd: the second node is a "
+                "standby until a third joins.  With --standby, the node stays a standby until "
+                "'holdfast member promote' is run.\n"
+                "After a take-over, a node of the old cluster needs no token.  Pass the client "
+                "address of a node in the new cluster instead.  The node keeps its certificates "
+                "and its id, and its old data is moved aside.\n"
+                "No file is overwritten.  After a failure, run the same command again to resume.",
+        .instead = " join enter connect add ",
         .options = join_options,
         .refused = OPTION_BIT(OPTION_CLUSTER) | OPTION_BIT(OPTION_MOUNT) | OPTION_BIT(OPTION_TLS),
     },
@@ -354,13 +333,11 @@ const struct command_row commands[] = {
         .run = cli_cluster_invite,
         .group = CLUSTER,
         .arguments = "[node|mount]",
-        .summary = "make a join word for more machines",
+        .summary = "create, list or revoke join tokens",
         .text =
-            "This prints a command that brings other machines into the cluster, as nodes or with a "
-            "mount alone.  It works on a node that has the authority, which is the one where the "
-            "cluster was made, and as root.  Whoever has a word can use it until it ends: keep it "
-            "as "
-            "you keep a password.",
+            "Print a command that joins other hosts to the cluster, as nodes or with a mount only. "
+            " Run it as root on the node that has the CA, which is where the cluster was created.  "
+            "A join token grants access until it expires, so protect it like a password.",
         .instead = " token word invitation ticket ",
         .options = invite_options,
         .refused = NO_CLUSTER,
@@ -372,15 +349,14 @@ const struct command_row commands[] = {
         .run = cli_cluster_take_over,
         .group = CLUSTER,
         .arguments = "",
-        .summary = "go on here when the other region is gone",
-        .text =
-            "This makes a new cluster of this machine's node, with all locks that it knows, when "
-            "the majority of the old cluster is gone for good or for long.  It refuses to do so as "
-            "long as a voter answers, or if a standby that answers knows more.  It says what is "
-            "lost, and asks whether the other nodes are off: that is for you to know.  Then it "
-            "waits until nobody can believe any more in a lock that this node does not know of, "
-            "and starts the node.  At last it prints what to type on other machines.\n"
-            "Only root can do this.  If it is interrupted, type the same again.",
+        .summary = "recover here after losing the other region",
+        .text = "Create a new cluster from this host's node, with all the locks that it knows, "
+                "after the old cluster has lost its quorum permanently or for a long time.  The "
+                "command refuses if a voter responds, or if a reachable standby has a newer log.  "
+                "It explains what may be lost and asks you to confirm that the other nodes are "
+                "off, which it cannot verify.  It then waits until any lock unknown to this node "
+                "has expired, starts the node, and prints the commands to run on the other hosts.\n"
+                "Requires root.  If it is interrupted, run it again.",
         .instead = " takeover failover fail-over recover force ",
         .options = take_over_options,
         .refused = NO_CLUSTER | NO_JSON,
@@ -391,13 +367,10 @@ const struct command_row commands[] = {
         .run = cli_cluster_serve,
         .group = CLUSTER,
         .arguments = "",
-        .summary = "answer machines that join, until all words end",
-        .text =
-            "This answers machines that join, and ends when no join word is good any more.  The "
-            "service 'holdfast-invitations' runs it, which 'cluster create' and 'cluster invite' "
-            "start.  Where systemd does not run, type it yourself.  It logs each machine that "
-            "joins "
-            "or is refused.",
+        .summary = "accept joins until all join tokens expire",
+        .text = "Accept join requests, and exit when all join tokens have expired.  'cluster "
+                "create' and 'cluster invite' start it as the service 'holdfast-invitations'.  "
+                "Without systemd, run it manually.  Every accepted or refused join is logged.",
         .instead = " listen answer ",
         .options = no_options,
         .refused = NO_CLUSTER | NO_JSON,
@@ -409,14 +382,13 @@ const struct command_row commands[] = {
         .run = cli_cluster,
         .group = CLUSTER,
         .arguments = "",
-        .summary = "what all nodes know, so that the cluster uses it",
-        .text =
-            "This shows the cluster's level: the newest that all its nodes know, and that it "
-            "therefore uses.  It also shows what each node knows, and what keeps the level from "
-            "rising.  As long as it has not risen, nodes can go back to the version before.\n"
-            "With --hold the nodes keep the level as it is.  Each remembers that in its data "
-            "directory, and one is enough.  --release lets it rise again; for that, every node "
-            "must answer.",
+        .summary = "show or hold the cluster's feature level",
+        .text = "Show the cluster's feature level, which is the highest that all its nodes "
+                "support.  Also show what each node supports, and what keeps the level from "
+                "rising.  Until it rises, nodes can be downgraded to the previous version.\n"
+                "With --hold, the nodes keep the current level.  Each stores the hold in its data "
+                "directory, and one holding node is enough.  --release lets the level rise again, "
+                "and needs every node to respond.",
         .instead = " upgrade ",
         .options = cluster_options,
     },
@@ -426,9 +398,9 @@ const struct command_row commands[] = {
         .run = cli_snapshot,
         .group = CLUSTER,
         .arguments = "FILE",
-        .summary = "the present state as a SQLite database",
-        .text = "This writes the present state as a SQLite database, whole or not at all.  It is a "
-                "backup, from which 'holdfastd --restore' makes a cluster.",
+        .summary = "back up the state to a SQLite database",
+        .text = "Atomically write the current state to a SQLite database.  'holdfastd --restore' "
+                "creates a cluster from this backup.",
         .instead = " backup dump export create make ",
         .options = no_options,
     },
@@ -438,8 +410,8 @@ const struct command_row commands[] = {
         .run = cli_member,
         .group = CLUSTER,
         .arguments = "",
-        .summary = "the nodes",
-        .text = "This lists the nodes of the cluster.",
+        .summary = "list the nodes",
+        .text = "List the nodes of the cluster.",
         .instead = " members nodes ls show ",
         .options = no_options,
     },
@@ -450,7 +422,7 @@ const struct command_row commands[] = {
         .group = CLUSTER,
         .arguments = MEMBER,
         .summary = "add a node as a standby",
-        .text = "This adds a node as a standby, which has no vote.",
+        .text = "Add a node as a standby, which does not vote.",
         .instead = " join new create ",
         .options = no_options,
     },
@@ -460,9 +432,9 @@ const struct command_row commands[] = {
         .run = cli_member,
         .group = CLUSTER,
         .arguments = "ID",
-        .summary = "give a standby a vote",
-        .text = "This gives a standby a vote.  It is refused while one of three voters does not "
-                "answer; if that one is gone, remove it first.",
+        .summary = "make a standby a voter",
+        .text = "Make a standby a voter.  This is refused while one of three voters is "
+                "unreachable; if that voter is permanently lost, remove it first.",
         .instead = " voter ",
         .options = no_options,
     },
@@ -473,7 +445,7 @@ const struct command_row commands[] = {
         .group = CLUSTER,
         .arguments = "ID",
         .summary = "make a voter a standby",
-        .text = "This makes a voter a standby.",
+        .text = "Make a voter a standby.",
         .instead = " standby ",
         .options = no_options,
     },
@@ -483,8 +455,9 @@ const struct command_row commands[] = {
         .run = cli_member,
         .group = CLUSTER,
         .arguments = "ID",
-        .summary = "take a node out of the cluster",
-        .text = "This takes a node out of the cluster.  A leader hands its leadership over before.",
+        .summary = "remove a node from the cluster",
+        .text = "Remove a node from the cluster.  If it is the leader, leadership is transferred "
+                "first.",
         .instead = " rm delete del leave ",
         .options = no_options,
     },
@@ -494,13 +467,11 @@ const struct command_row commands[] = {
         .run = cli_member,
         .group = CLUSTER,
         .arguments = "OLDID NEW" MEMBER,
-        .summary = "put a new node in the place of another",
-        .text =
-            "This puts a new node in the place of one that is damaged or lost.  Start the new "
-            "one first, with an empty data directory and 'holdfastd --join'.  A node that lost "
-            "its data never returns under its old id, since it has forgotten how it voted.  The "
-            "new node catches up as a standby; a dead old node is removed before the new one is "
-            "promoted, a living one after.",
+        .summary = "replace a node with a new one",
+        .text = "Replace a corrupt or lost node.  First start the new node with an empty data "
+                "directory and 'holdfastd --join'.  A node that lost its data must not reuse its "
+                "id, because it has forgotten its votes.  The new node catches up as a standby.  A "
+                "dead old node is removed before the new one is promoted, a live one afterwards.",
         .instead = " swap reseed ",
         .options = no_options,
     },
@@ -510,10 +481,9 @@ const struct command_row commands[] = {
         .run = cli_member,
         .group = CLUSTER,
         .arguments = MEMBER,
-        .summary = "give a node other addresses",
-        .text =
-            "This gives a node other addresses, while the cluster runs.  Restart the node with the "
-            "same addresses in its own --member option, before or after.",
+        .summary = "change a node's addresses",
+        .text = "Change a node's addresses while the cluster is running.  Before or after this "
+                "command, restart the node with the same addresses in its own --member option.",
         .instead = " address readdress change ",
         .options = no_options,
     },
@@ -523,9 +493,9 @@ const struct command_row commands[] = {
         .run = cli_member_check,
         .group = CLUSTER,
         .arguments = "ID",
-        .summary = "can the cluster do without this node now?",
-        .text = "This says whether a node may be stopped: whether the others that answer, hear a "
-                "leader and have caught up are a majority without it.  It prints nothing if so.",
+        .summary = "check whether a node can be stopped safely",
+        .text = "Check whether a node can be stopped: the other voters that respond, have a leader "
+                "and are up to date must form a quorum without it.  Nothing is printed on success.",
         .instead = " stop spare drain needed restart ",
         .options = no_options,
         .refused = OPTION_BIT(OPTION_JSON),
@@ -536,8 +506,8 @@ const struct command_row commands[] = {
         .run = cli_leader,
         .group = CLUSTER,
         .arguments = "[ID]",
-        .summary = "hand leadership over (to the best)",
-        .text = "This hands leadership to a node, or to the best one.",
+        .summary = "transfer leadership to another node",
+        .text = "Transfer leadership to node ID or, by default, to the most suitable node.",
         .instead = " move change stepdown step-down elect ",
         .options = no_options,
     },
@@ -546,12 +516,11 @@ const struct command_row commands[] = {
         .run = cli_cert,
         .group = CLUSTER,
         .arguments = "DIR KIND/NAME[=DNS-NAME,IP,...]...",
-        .summary = "make certificates, and a private authority",
-        .text =
-            "This makes certificates for node/ID, mount/HOST, gateway/NAME or client/NAME.  "
-            "Each gets a directory DIR/KIND-NAME, with ca.crt, tls.crt and tls.key.  If there is "
-            "no private authority (DIR/ca.crt, DIR/ca.key) yet, the command makes one.  It "
-            "overwrites nothing.",
+        .summary = "issue certificates from a private CA",
+        .text = "Issue certificates for node/ID, mount/HOST, gateway/NAME or client/NAME.  Each "
+                "gets a directory DIR/KIND-NAME, with ca.crt, tls.crt and tls.key.  The private CA "
+                "(DIR/ca.crt, DIR/ca.key) is created if it does not exist.  No file is "
+                "overwritten: to renew a certificate, move its directory aside first.",
         .instead = " certs certificate certificates ca tls ",
         .options = cert_options,
         .is_offline = true,
@@ -562,10 +531,10 @@ const struct command_row commands[] = {
         .run = cli_policy,
         .group = POLICY,
         .arguments = "FILE SUBJECT VERB PATH",
-        .summary = "may SUBJECT do VERB, and why (asks no node)",
-        .text = "This tells whether SUBJECT may do VERB ('read', 'acquire', 'break' or 'admin') on "
-                "PATH, by the policy in FILE, and why.  It asks no node.  PATH is a lock's name.  "
-                "See holdfast-policy(5).",
+        .summary = "test a policy file offline",
+        .text = "Show whether the policy in FILE allows SUBJECT to perform VERB ('read', "
+                "'acquire', 'break' or 'admin') on PATH, and why.  No node is contacted.  PATH is "
+                "a lock name.  See holdfast-policy(5).",
         .instead = " access may can test explain ",
         .options = policy_options,
         .is_offline = true,
@@ -575,9 +544,9 @@ const struct command_row commands[] = {
         .run = cli_help,
         .group = HELP,
         .arguments = "[COMMAND]",
-        .summary = "what there is, or more about a command",
-        .text = "This describes a command, with its options and exit statuses, as COMMAND --help "
-                "does; without COMMAND it lists all of them.",
+        .summary = "list the commands, or describe one",
+        .text = "Describe a command with its options and exit statuses, as COMMAND --help does.  "
+                "Without COMMAND, list all commands.",
         .instead = " man usage commands ",
         .options = no_options,
         .refused = NO_CLUSTER,
@@ -588,10 +557,10 @@ const struct command_row commands[] = {
         .run = cli_completion,
         .group = HELP,
         .arguments = "bash|zsh|fish",
-        .summary = "a script by which that shell completes all this",
-        .text = "This prints a script by which the shell completes commands, options and files.  "
-                "Where Holdfast is installed, shells find it by themselves; elsewhere type "
-                "'source <(holdfast completion bash)'.",
+        .summary = "print a shell completion script",
+        .text =
+            "Print a script that completes commands, options and files.  If Holdfast is installed, "
+            "the shell loads it automatically; otherwise run 'source <(holdfast completion bash)'.",
         .instead = " complete completions autocomplete ",
         .options = no_options,
         .refused = NO_CLUSTER | NO_JSON,
@@ -601,57 +570,61 @@ const struct command_row commands[] = {
 };
 
 const struct exit_row command_exits[] = {
-    {"0", EXIT_OF_ALL, "It is done."},
-    {"0", "top", "Somebody typed 'q', or the one view is printed."},
-    {"0", "events", "Nobody reads the output any more."},
+    {"0", EXIT_OF_ALL, "Success."},
+    {"0", "top", "The user pressed 'q', or the snapshot was printed."},
+    {"0", "events", "The reader closed the output."},
     {"1", EXIT_OF_ONLINE,
-     "It was refused: the lock is held by another, not held, not yours, or forbidden."},
+     "The request was refused, for example because a lock is busy, is not held, or has another "
+     "owner."},
     {"1", "policy check", "Denied."},
     {"1", "member check", "The node is needed."},
-    {"1", "cert", "There is a certificate of that name."},
-    {"1", "cluster create", "Something that is there is in the way, or the node does not start."},
+    {"1", "cert", "A certificate with that name already exists."},
+    {"1", "cluster create", "The host has a conflicting setup, or the node failed to start."},
+    {"1", "cluster join",
+     "The join was refused: the token is used up or has expired, or this host has a conflicting "
+     "setup."},
+    {"1", "member list", "The cluster refused the request."},
     {"1", "cluster take-over",
-     "The old cluster still answers, another node knows more, or you did not confirm."},
-    {"1", "cluster invite", "There is no such word, or this machine can't make any."},
-    {"1", "cluster serve", "It can't listen at its port."},
+     "The old cluster still responds, another node has a newer log, or you did not confirm."},
+    {"1", "cluster invite", "The join token does not exist, or this host cannot create tokens."},
+    {"1", "cluster serve", "The join port cannot be opened."},
     {"1", "status",
-     "With --check: a node does not answer, is cut off or lags behind; a certificate ends within "
-     "14 "
-     "days; a disk has less than 10% or 1 GB of room; or the nodes have run different versions for "
+     "With --check: a node is unreachable, partitioned or lagging; a certificate expires within 14 "
+     "days; a disk has less than 10% or 1 GB free; or the nodes have run different versions for "
      "more than a day."},
-    {"1", "doctor", "Something is wrong."},
-    {"1", "run", "The locks can't be had: there is no such directory, a limit is reached, ..."},
-    {"2", EXIT_OF_ALL, "The arguments are wrong."},
-    {"2", "run",
-     "The arguments are wrong, or another 'run', under which this one was started, has the locks "
-     "already."},
-    {"65", "policy check", "The file is no policy."},
-    {"66", "show", "Nobody holds the lock or waits for it."},
-    {"66", "policy check", "The file can't be read."},
-    {"69", EXIT_OF_ONLINE, "No node answers, or the cluster has no leader."},
-    {"69", "run", "The cluster does not answer, has no leader, or is too busy."},
+    {"1", "doctor", "A problem was found."},
+    {"1", "run",
+     "The locks cannot be acquired, for example because a directory is missing or a limit is "
+     "reached."},
+    {"2", EXIT_OF_ALL, "Invalid arguments."},
+    {"2", "run", "Invalid arguments, or an enclosing 'run' already holds the locks."},
+    {"65", "policy check", "The policy file is invalid."},
+    {"66", "show", "The lock has no holders or waiters."},
+    {"66", "policy check", "The file cannot be read."},
+    {"69", EXIT_OF_ONLINE, "No node is reachable, or the cluster has no leader."},
+    {"69", "run", "The cluster is unreachable, has no leader, or is too busy."},
     {"70", "status", "Nodes at the same index have different digests."},
-    {"71", "run", "No process can be made."},
-    {"71", "cluster create", "A service does not start."},
-    {"71", "cluster join", "A service does not start."},
-    {"71", "cluster take-over", "A service does not start."},
-    {"73", EXIT_OF_ALL, "The file, or the answer, can't be written."},
-    {"75", EXIT_OF_ONLINE, "Time ran out (--wait, --timeout), or the cluster is too busy."},
+    {"71", "run", "The process cannot be created."},
+    {"71", "cluster create", "A service failed to start."},
+    {"71", "cluster join", "A service failed to start."},
+    {"71", "cluster take-over", "A service failed to start."},
+    {"73", EXIT_OF_ALL, "A file or the output cannot be written."},
+    {"75", EXIT_OF_ONLINE, "--wait or --timeout expired, or the cluster is too busy."},
     {"75", "run",
      "The locks are held by others (--wait 0), or did not become free in time.  "
      "--conflict-exit-code sets another status."},
-    {"77", EXIT_OF_ONLINE, "You are not authorised."},
+    {"77", EXIT_OF_ONLINE, "You are not authorized."},
     {"77", "cluster create", "You are not root."},
     {"77", "cluster invite", "You are not root."},
     {"77", "cluster serve", "You are not root."},
-    {"77", "run", "A directory is not writable for you, or you are not authorised."},
-    {"78", "run", "A path is not on a Holdfast mount, where it would lock nothing."},
-    {"79", "run", "The locks were lost before CMD and its descendants ended."},
-    {"126", "run", "CMD can't be executed."},
+    {"77", "run", "A directory is not writable, or you are not authorized."},
+    {"78", "run", "A path is not on a Holdfast mount."},
+    {"79", "run", "The locks were lost before CMD and its descendants exited."},
+    {"126", "run", "CMD cannot be executed."},
     {"127", "run", "CMD does not exist."},
-    {"128+N", "run", "Signal N ended CMD, or 'run' while it waited."},
+    {"128+N", "run", "Signal N terminated CMD, or 'run' while it was waiting."},
     {"130", EXIT_OF_ONLINE, "The program was interrupted."},
-    {"130", "top", "The program was interrupted, or its terminal is gone."},
+    {"130", "top", "The program was interrupted, or its terminal was closed."},
     {"130", "events", "The program was interrupted, as by Ctrl-C."},
     {0},
 };

@@ -38,7 +38,7 @@ static void each_name(const char *key, word_fn fn)
     for (const struct command_row *row = commands; row->name != NULL; row++) {
         bool several = row[1].name != NULL && strcmp(row[1].name, row->name) == 0;
         if (begins_name(row))
-            fn(key, row->name, several ? "its verbs follow" : row->summary);
+            fn(key, row->name, several ? "takes a subcommand" : row->summary);
     }
 }
 

@@ -10,16 +10,15 @@
 
 static const char head[] =
     "Usage: holdfast COMMAND [OPTION]...\n"
-    "Look at distributed locks, take and free them, and run their cluster.\n";
+    "Inspect, acquire and release distributed locks, and administer the cluster.\n";
 
 static const char tail[] =
     "\n"
-    "A PATH is a lock's name (jobs/nightly), or its file on a mount\n"
+    "A PATH is a lock name (jobs/nightly), or its file on a mount\n"
     "(/locks/jobs/nightly).  A DURATION is 500ms, 90s, 5m, 1h30m, 2d, or a number of\n"
-    "seconds.  Defaults are in parentheses.\n"
-    "\n"
-    "'holdfast help COMMAND' has the options and exit statuses of a command, and\n"
-    "holdfast(1) has more.\n";
+    "seconds.  Defaults are in parentheses.\n\n"
+    "'holdfast help COMMAND' lists a command's options and exit statuses; see\n"
+    "holdfast(1) for details.\n";
 
 /* Print text wrapped at COLUMNS and indented to `column`.  The cursor must already be at `column`.
  */
@@ -70,7 +69,7 @@ void help_print_all(void)
         group = row->group;
         print_summary(row);
     }
-    (void)fputs("\nOptions of all commands that have a use for them:\n", stdout);
+    (void)fputs("\nCommon options:\n", stdout);
     option_table_print(command_options, "  --", ' ');
     (void)fputs(tail, stdout);
 }
@@ -81,7 +80,7 @@ static void print_verbs(const char *name)
     for (const struct command_row *row = commands; row->name != NULL; row++)
         if (strcmp(row->name, name) == 0)
             print_summary(row);
-    (void)printf("\n'holdfast help %s VERB' tells more of one.\n", name);
+    (void)printf("\n'holdfast help %s VERB' describes one verb.\n", name);
 }
 
 static void print_options(const struct command_row *row)
@@ -96,7 +95,7 @@ static void print_options(const struct command_row *row)
             o->id != OPTION_VERSION)
             buf_printf(&common, "%s--%s", common.size > 0 ? ", " : "", o->name);
     if (common.size > 0) {
-        (void)fputs("\nOptions that others have, too ('holdfast help' explains them):\n  ", stdout);
+        (void)fputs("\nCommon options (see 'holdfast help'):\n  ", stdout);
         buf_add(&common, "", 1);
         print_wrapped((const char *)common.data, 2);
     }
@@ -113,7 +112,7 @@ static void print_exits(const struct command_row *row)
         print_wrapped(e->text, EXIT_COLUMN);
     }
     if (row->own_exits)
-        (void)puts("  else   That of CMD.");
+        (void)puts("  else   The exit status of CMD.");
 }
 
 static bool has_others(const struct command_row *row)

@@ -74,8 +74,7 @@ int suggest_command(const char *typed)
         free(name);
     }
     char *text = suggest_text(&s);
-    int code =
-        cli_fail(EXIT_USAGE, "'%s' is no command%s (holdfast --help lists them)", typed, text);
+    int code = cli_fail(EXIT_USAGE, "unknown command '%s'%s (see holdfast --help)", typed, text);
     free(text);
     return code;
 }
@@ -96,7 +95,7 @@ int suggest_verb(const char *name, const char *typed)
     if (verbs.size == 0)
         code = cli_fail(EXIT_USAGE, "%s takes no '%s' (see holdfast %s --help)", name, typed, name);
     else
-        code = cli_fail(EXIT_USAGE, "%s has no '%s'%s (there are: %.*s)", name, typed, text,
+        code = cli_fail(EXIT_USAGE, "%s has no '%s'%s (expected one of: %.*s)", name, typed, text,
                         (int)verbs.size, (const char *)verbs.data);
     free(text);
     buf_deinit(&verbs);

@@ -83,10 +83,9 @@ static void on_missed(void *arg)
 {
     struct event_stream *s = arg;
     print_own(s, "missed", NULL, 0);
-    print_notice(
-        "events are missing: the cluster was out of reach, and no longer knows all that happened "
-        "meanwhile, or is another one; 'holdfast ls' tells how the locks are now",
-        "");
+    print_notice("events are missing: the cluster was unreachable for too long or was replaced; "
+                 "run 'holdfast ls' to see the current locks",
+                 "");
 }
 
 static void add_gap(void *arg, uint64_t bytes, struct buf *out)
@@ -113,7 +112,7 @@ static void check_connection(uv_timer_t *timer)
     if (s->outage_reported || now - s->silent_ms < SILENT_MS)
         return;
     client_reason(s->cli->client, why, sizeof why);
-    print_notice("no answer from the cluster; events go on when it answers: ", why);
+    print_notice("no answer from the cluster; events resume when it responds: ", why);
     s->outage_reported = true;
 }
 
@@ -128,7 +127,7 @@ static int stream_events(struct event_stream *s)
     async_stdout_close(&s->out);
     uv_close((uv_handle_t *)&s->timer, NULL);
     if (ended && s->out.error != 0)
-        return cli_fail(EXIT_CANT_WRITE, "the events can't be written: %s", strerror(s->out.error));
+        return cli_fail(EXIT_CANT_WRITE, "cannot write the events: %s", strerror(s->out.error));
     if (ended)
         return EXIT_DONE;
     return cli->interrupted ? EXIT_SIGNAL : cli_fail_status(cli, -ETIMEDOUT, "events", "");

@@ -42,7 +42,7 @@ static int run_command(struct cli *cli,
     ProtobufCBinaryData bytes;
     int code = cli_path(cli, argument, &path);
     if (code == EXIT_DONE && path[0] == '\0')
-        code = cli_fail(EXIT_USAGE, "the root is no lock");
+        code = cli_fail(EXIT_USAGE, "the root directory cannot be locked");
     if (code == EXIT_DONE)
         code = cli_connect(cli, true);
     if (code == EXIT_DONE) {
@@ -51,7 +51,7 @@ static int run_command(struct cli *cli,
         command->n_paths = 1;
         send_with_retry(cli, command, ret_result);
         if (ret_result->status == -EPERM)
-            code = cli_fail(EXIT_NOT_ALLOWED, "%s: not authorised: %s", what, ret_result->text);
+            code = cli_fail(EXIT_NOT_ALLOWED, "%s: not authorized: %s", what, ret_result->text);
         else if (ret_result->status != 0)
             code = cli_fail_status(cli, ret_result->status, what, "");
         else if (ret_result->code != WIRE_CODE_OK)
@@ -99,8 +99,8 @@ static bool too_late(const struct cli_result *r)
 static int fail_too_late(const char *what, const char *path)
 {
     return cli_fail(EXIT_TIMED_OUT,
-                    "%s: the answer came so late that the lease of %s could be over; try again, "
-                    "perhaps with a longer --ttl",
+                    "%s: the response arrived so late that the lease on %s may have expired; "
+                    "retry, possibly with a longer --ttl",
                     what, path);
 }
 
@@ -124,14 +124,14 @@ int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char 
     cli_make_owner(generated);
     const char *owner = opt->owner != NULL ? opt->owner : generated;
     if (owner[0] == '\0' || strlen(owner) > WIRE_OWNER_BYTES_MAX)
-        return cli_fail(EXIT_USAGE, "an owner has 1 to %u bytes", WIRE_OWNER_BYTES_MAX);
+        return cli_fail(EXIT_USAGE, "--owner must be 1 to %u bytes long", WIRE_OWNER_BYTES_MAX);
     if (opt->note != NULL && strlen(opt->note) > WIRE_NOTE_BYTES_MAX)
-        return cli_fail(EXIT_USAGE, "a note has at most %u bytes", WIRE_NOTE_BYTES_MAX);
+        return cli_fail(EXIT_USAGE, "a note must not exceed %u bytes", WIRE_NOTE_BYTES_MAX);
     command.op = WIRE_OP_ACQUIRE;
     command.flags = WIRE_F_PARENTS;
     command.owner = pack_binary(bytes_str(owner));
     if (opt->shared && opt->limit != 0)
-        return cli_fail(EXIT_USAGE, "--shared and --limit exclude each other");
+        return cli_fail(EXIT_USAGE, "--shared and --limit are mutually exclusive");
     command.mode = opt->shared ? WIRE_MODE_SHARED : WIRE_MODE_EXCLUSIVE;
     command.limit = (uint32_t)opt->limit;
     command.ttl_ms = opt->ttl_ms != 0 ? opt->ttl_ms : TTL_MS_DEFAULT;
@@ -151,8 +151,8 @@ int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char 
     }
     if (code != EXIT_DONE && cli->client != NULL && is_unknown(cli, &r))
         (void)cli_fail(0,
-                       "it may be held all the same, for %s at most: 'holdfast show %s' tells, and "
-                       "'holdfast release %s --owner %s' gives it back",
+                       "the lock may be held anyway, for at most %s: check with 'holdfast show "
+                       "%s', and release it with 'holdfast release %s --owner %s'",
                        text_of_duration(command.ttl_ms, ttl), path, path, owner);
     free(path);
     return code;
@@ -222,8 +222,8 @@ int cli_break(struct cli *cli, const struct cli_options *options, int n, char **
         return cli_fail(EXIT_USAGE, "break takes one path");
     if (opt->token == 0)
         return cli_fail(EXIT_USAGE,
-                        "break needs --token N, so that it takes away the hold that you saw and no "
-                        "later one (holdfast show %s)",
+                        "break needs --token N, to avoid breaking a newer hold than the one you "
+                        "saw (holdfast show %s)",
                         words[0]);
     command.op = WIRE_OP_BREAK;
     command.token = opt->token;
@@ -264,7 +264,7 @@ static void print_one_hold(const Hf__Hold *h)
     (void)printf("  %-10s %s\n", "since", text_of_wall(h->since_wall_ms, a));
     if (h->session_bound)
         (void)printf("  %-10s with session %llu%s\n", "ends", (unsigned long long)h->session_id,
-                     h->lapsed ? " (which has run out)" : "");
+                     h->lapsed ? " (expired)" : "");
     else
         (void)printf("  %-10s %s, in %s (ttl %s)\n", "expires", text_of_wall(h->expires_wall_ms, a),
                      text_of_duration(h->remaining_ms, b),
@@ -318,7 +318,7 @@ static char *free_text(const Hf__QueryReply *q)
     struct buf out = BUF_INIT;
     const Hf__Node *blocker = q != NULL ? q->blocked_by : NULL;
     if (blocker != NULL && blocker->n_holds > 0) {
-        buf_printf(&out, "; but it is kept by ");
+        buf_printf(&out, "; but it is blocked by ");
         cli_add_holder(&out, pack_bytes(blocker->holds[0]->owner), pack_bytes(blocker->path));
     }
     buf_add(&out, "", 1);
@@ -513,7 +513,7 @@ int cli_ls(struct cli *cli, const struct cli_options *options, int n, char **wor
     (void)options;
     cli->by_mount = true;
     if (n > 1)
-        return cli_fail(EXIT_USAGE, "ls takes one prefix at most");
+        return cli_fail(EXIT_USAGE, "ls takes at most one prefix");
     int code = n == 1 ? cli_path(cli, cli_without_slash(words[0]), &prefix) : EXIT_DONE;
     if (code == EXIT_DONE)
         code = cli_connect(cli, false);

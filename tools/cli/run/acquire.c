@@ -202,11 +202,10 @@ static int fail_busy(const struct run *r, const char *names)
     if (outcome->code == WIRE_CODE_TIMEOUT)
         return cli_fail(r->opt->busy_status, "%s: did not become free in time", names);
     if (outcome->code == WIRE_CODE_DELAYED)
-        return cli_fail(r->opt->busy_status, "%s: in the lock-delay of a holder that expired",
-                        names);
+        return cli_fail(r->opt->busy_status, "%s: in the lock-delay of an expired holder", names);
     return cli_fail(r->opt->busy_status, "%s: held by %s", names,
                     outcome->holder[0] != '\0' ? outcome->holder
-                                               : "nobody, but others wait for it");
+                                               : "no client, but others wait for it");
 }
 
 int run_fail_status(struct cli *cli, int status)
@@ -222,7 +221,7 @@ static int fail(struct run *r)
     if (outcome->status == -EINTR)
         return 128 + r->stop_signal;
     if (outcome->status == -EPERM)
-        return cli_fail(EXIT_NOT_ALLOWED, "run: not authorised: %s", outcome->text);
+        return cli_fail(EXIT_NOT_ALLOWED, "run: not authorized: %s", outcome->text);
     if (outcome->status != 0)
         return run_fail_status(cli, outcome->status);
     char *names = run_names(r);

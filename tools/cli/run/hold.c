@@ -229,8 +229,7 @@ void run_release(struct run *r)
     (void)send_for_each(
         r, &command); /* If interrupted, session-bound holds expire with the session. */
     if (r->timed_out)
-        (void)cli_fail(0,
-                       "the cluster does not answer; what was locked becomes free within %llu ms",
+        (void)cli_fail(0, "the cluster does not answer; the locks expire within %llu ms",
                        (unsigned long long)longest_ttl_ms(r));
 }
 

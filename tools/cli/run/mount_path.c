@@ -129,7 +129,7 @@ static char *follow_link(const char *file)
 
 static int fail_elsewhere(const char *argument, int error)
 {
-    return cli_fail(EXIT_NOT_HOLDFAST, "%s is not on a Holdfast mount%s%s: it would lock nothing",
+    return cli_fail(EXIT_NOT_HOLDFAST, "%s is not on a Holdfast mount%s%s, so it cannot be locked",
                     argument, error != 0 ? ", " : "", error != 0 ? strerror(error) : "");
 }
 
@@ -140,7 +140,7 @@ static int search(const char *argument, const char *begin, struct place *ret)
 {
     char here[PATH_MAX];
     if (getcwd(here, sizeof here) == NULL)
-        return cli_fail(EXIT_NOT_HOLDFAST, "the working directory: %s", strerror(errno));
+        return cli_fail(EXIT_NOT_HOLDFAST, "cannot get the working directory: %s", strerror(errno));
     char *name = xstrdup(begin), *file = place_join(here, begin);
     int code = EXIT_DONE;
     for (unsigned n_links = 0; code == EXIT_DONE && ret->root == NULL; n_links++) {
@@ -212,11 +212,11 @@ static int check_access(const char *argument, const struct place *p)
                         "ProtectSystem=strict needs ReadWritePaths=%s",
                         argument, p->root);
     if (error == EACCES || error == EPERM)
-        return cli_fail(EXIT_NOT_ALLOWED, "%s%s is not writable for you", argument,
+        return cli_fail(EXIT_NOT_ALLOWED, "%s%s is not writable by this user", argument,
                         tree ? "" : ": its directory");
     if (is_others)
         return cli_fail(EXIT_NOT_ALLOWED,
-                        "%s has the sticky bit: only the owner can lock all that is in it",
+                        "%s has the sticky bit: only its owner can take a tree lock on it",
                         argument);
     if (error == ENOENT || error == ENOTDIR)
         return cli_fail(
@@ -258,7 +258,7 @@ int place_find(const char *argument, bool tree, struct place *ret)
 {
     struct place p = {0};
     if (argument[0] == '\0')
-        return cli_fail(EXIT_USAGE, "an empty path is no lock");
+        return cli_fail(EXIT_USAGE, "the path is empty");
     char *file = tree ? file_of_tree(argument) : xstrdup(argument);
     bool slash = file[strlen(file) - 1] == '/';
     int code = search(argument, file, &p);
@@ -267,18 +267,17 @@ int place_find(const char *argument, bool tree, struct place *ret)
     if (code == EXIT_DONE && tree && !is_file_of_tree(p.path))
         code = fail_elsewhere(argument, 0);
     if (code == EXIT_DONE && p.path[p.above] == '\0')
-        code = cli_fail(EXIT_USAGE, "%s is the mount itself, which is no lock", argument);
+        code = cli_fail(EXIT_USAGE, "%s is the mount point, which cannot be locked", argument);
     if (code == EXIT_DONE && strcmp(p.path, LOCK_COMPONENT_RESERVED) == 0)
-        code = cli_fail(EXIT_USAGE, "%s: a whole mount can't be locked, only directories in it",
-                        argument);
+        code =
+            cli_fail(EXIT_USAGE, "%s: cannot lock a whole mount; lock a directory in it", argument);
     if (code == EXIT_DONE && tree && lock_name_is_tree(lock_name_tree(bytes_str(p.path))))
         code = cli_fail(EXIT_USAGE, "%s: --tree needs the directory itself", argument);
     if (code == EXIT_DONE && !cli_path_valid(p.path))
         code = cli_fail_name(argument);
     if (code == EXIT_DONE && slash)
         code = cli_fail(EXIT_USAGE,
-                        "%s ends in a slash, and a directory is no lock; --tree locks all that is "
-                        "in it",
+                        "%s ends in a slash; to lock a directory and everything in it, use --tree",
                         argument);
     if (code == EXIT_DONE)
         code = check_access(argument, &p);

@@ -125,7 +125,7 @@ static void explain(struct buf *why, struct bytes path, const Hf__Hold *h)
     bool tree = lock_name_is_tree(path);
     buf_printf(why, "the lock %s", tree ? "of the directory " : "");
     text_add(why, tree ? lock_name_tree(path) : path);
-    buf_printf(why, ", which process %u holds until this one has ended", h->pid);
+    buf_printf(why, ", which process %u holds until this process exits", h->pid);
 }
 
 static void on_hold(void *arg, const struct client_reply *reply)

@@ -79,12 +79,12 @@ void run_lose(struct run *r, const char *why)
     else
         (void)snprintf(name, sizeof name, "signal %d", number);
     cli_report("%s: lost: %s; %s sent to %s%s", names, why, name,
-               r->child.ended ? "what is left of " : "", r->command[0]);
+               r->child.ended ? "the descendants of " : "", r->command[0]);
     free(names);
 }
 
-const char run_lost_silence[] = "the cluster did not answer for so long that it may give "
-                                "them to others";
+const char run_lost_silence[] =
+    "the cluster did not respond in time and may grant the locks to other clients";
 
 static void on_session(void *arg, enum client_session_event event)
 {
@@ -103,8 +103,7 @@ static void on_event(void *arg, const Hf__Event *e)
 {
     struct run *r = arg;
     if (e->type == WIRE_EFFECT_ENDED && r->token != 0 && e->token - r->token < r->n)
-        run_lose(r, e->code == WIRE_CODE_BROKEN ? "taken away by an operator"
-                                                : "ended by the cluster");
+        run_lose(r, e->code == WIRE_CODE_BROKEN ? "broken by an operator" : "ended by the cluster");
 }
 
 static void on_retry(uv_timer_t *timer);
@@ -180,10 +179,13 @@ static int find_places(struct run *r)
         for (unsigned k = 0; k < i; k++) {
             struct bytes path = bytes_str(p->path), other = bytes_str(r->places[k].path);
             if (bytes_equal(path, other))
-                return cli_fail(EXIT_USAGE, "%s and %s are one lock", r->words[k], r->words[i]);
-            if (!r->opt->any && (lock_covers(path, other) || lock_covers(other, path)))
-                return cli_fail(EXIT_USAGE, "%s and %s: one is in the other, which locks it, too",
+                return cli_fail(EXIT_USAGE, "%s and %s are one lock; list it only once",
                                 r->words[k], r->words[i]);
+            if (!r->opt->any && (lock_covers(path, other) || lock_covers(other, path)))
+                return cli_fail(
+                    EXIT_USAGE,
+                    "%s and %s: one is in the other, so the tree lock already covers it",
+                    r->words[k], r->words[i]);
         }
     }
     free(r->cli->cluster);
@@ -201,8 +203,8 @@ static int check_pool(const struct run *r)
     for (unsigned i = 0; i < r->n_words && r->opt->any; i++)
         if (strpbrk(r->words[i], "*?") != NULL && stat(r->words[i], &st) < 0 && errno == ENOENT)
             return cli_fail(EXIT_USAGE,
-                            "%s: there is no such file, so the shell has left the pattern as it "
-                            "is; make a file for each lock of the pool",
+                            "%s: no such file, so the shell did not expand the pattern; make a "
+                            "file for each lock of the pool",
                             r->words[i]);
     return EXIT_DONE;
 }
@@ -220,8 +222,8 @@ static int check_pgoptions(const struct run *r)
     }
     if (size > PGOPTIONS_BYTES_MAX)
         return cli_fail(EXIT_USAGE,
-                        "--pgoptions: PGOPTIONS would have %zu bytes, and PostgreSQL takes no more "
-                        "than %u; name fewer locks, or shorter ones",
+                        "--pgoptions: PGOPTIONS would have %zu bytes, and PostgreSQL accepts at "
+                        "most %u; name fewer locks, or shorter ones",
                         size, PGOPTIONS_BYTES_MAX);
     return EXIT_DONE;
 }
@@ -255,7 +257,8 @@ static void on_left(uv_timer_t *timer)
     const struct run *r = timer->data;
     char *left = descendants_text(&r->child.descendants);
     if (left != NULL)
-        cli_report("%s has ended; the locks are kept for what it left: %s", r->command[0], left);
+        cli_report("%s has exited; the locks stay held for its descendants: %s", r->command[0],
+                   left);
     free(left);
 }
 
@@ -281,7 +284,7 @@ static int run_it(struct run *r, bool *ret_ran)
     set_environment(r);
     int error = child_start(&r->child, r->command);
     if (error < 0)
-        return cli_fail(EXIT_OS, "no process can be made: %s", strerror(-error));
+        return cli_fail(EXIT_OS, "cannot start the command: %s", strerror(-error));
     while (!r->child.ended && !r->gave_up)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
     error = child_exec_error(&r->child);
@@ -340,20 +343,20 @@ static int hold_and_run(struct run *r)
 static int check_usage(const struct cli_options *options, int n)
 {
     if (options->command == NULL || options->command[0] == NULL)
-        return cli_fail(EXIT_USAGE, "run needs a command behind '--': holdfast run PATH... -- CMD");
+        return cli_fail(EXIT_USAGE, "run needs a command after '--': holdfast run PATH... -- CMD");
     unsigned n_max = options->run.any ? RUN_POOL_MAX : WIRE_PATHS_MAX;
     if (n < 1 || n > (int)n_max)
         return cli_fail(EXIT_USAGE, "run takes 1 to %u paths%s", n_max,
                         options->run.any ? " with --any" : "");
     if (options->lock.shared && options->lock.limit != 0)
-        return cli_fail(EXIT_USAGE, "--shared and --limit exclude each other");
+        return cli_fail(EXIT_USAGE, "--shared and --limit are mutually exclusive");
     if (options->run.tree && options->lock.limit != 0)
-        return cli_fail(EXIT_USAGE, "--tree and --limit exclude each other");
+        return cli_fail(EXIT_USAGE, "--tree and --limit are mutually exclusive");
     if (options->run.pgoptions && (options->lock.shared || options->lock.limit != 0))
-        return cli_fail(EXIT_USAGE, "--pgoptions is for exclusive locks: of several holders at "
-                                    "once, PostgreSQL would refuse all but the newest");
+        return cli_fail(EXIT_USAGE, "--pgoptions requires exclusive locks: with several holders, "
+                                    "PostgreSQL would reject all but the newest");
     if (options->lock.note != NULL && strlen(options->lock.note) > WIRE_NOTE_BYTES_MAX)
-        return cli_fail(EXIT_USAGE, "a note has at most %u bytes", WIRE_NOTE_BYTES_MAX);
+        return cli_fail(EXIT_USAGE, "a note must not exceed %u bytes", WIRE_NOTE_BYTES_MAX);
     return EXIT_DONE;
 }
 
@@ -379,7 +382,7 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
     int error =
         code == EXIT_DONE ? child_init(&r.child, &cli->loop, &callbacks, &cli->old_pipe) : 0;
     if (error < 0)
-        code = cli_fail(EXIT_OS, "the signals can't be watched: %s", strerror(-error));
+        code = cli_fail(EXIT_OS, "cannot set up signal handling: %s", strerror(-error));
     if (code == EXIT_DONE) {
         (void)uv_timer_init(&cli->loop, &r.retry); /* Cannot fail. */
         (void)uv_timer_init(&cli->loop, &r.patience);

@@ -57,15 +57,14 @@ static char *parse_request(json_t *o, struct join_request *ret)
     const char *secret = "";
     *ret = (struct join_request){.host = "", .request = ""};
     if (o == NULL || json_unpack(o, "{s:I}", "format", &format) < 0)
-        return refuse("that was no question of a machine that wants to join");
+        return refuse("invalid join request");
     if (format != ADMISSION_FORMAT)
-        return refuse("the versions of Holdfast differ too much: install the same one on both "
-                      "machines");
+        return refuse("incompatible Holdfast versions: install the same version on both hosts");
     if (json_unpack(o, "{s:s, s:s, s:s, s:I, s?s, s?s}", "secret", &secret, "request",
                     &ret->request, "host", &ret->host, "clock_s", &ret->clock_s, "raft", &ret->raft,
                     "client", &ret->client) < 0 ||
         !read_secret(secret, ret->secret) || (ret->raft == NULL) != (ret->client == NULL))
-        return refuse("a part of the question is missing");
+        return refuse("invalid join request: a field is missing");
     return NULL;
 }
 
@@ -84,18 +83,19 @@ static char *check_token(const struct admission *a,
     free(dir);
     const char *kind = q->raft != NULL ? "node" : "mount";
     if (rv < 0)
-        return refuse(
-            "the join word is not valid, or was ended: 'holdfast cluster invite %s' there "
-            "makes another",
-            kind);
+        return refuse("the join token is not valid or was revoked: create another with 'holdfast "
+                      "cluster invite %s' on the inviting host",
+                      kind);
     if (ret->ends_s <= a->now_s)
-        return refuse("the join word has run out: 'holdfast cluster invite %s' there makes another",
+        return refuse("the join token has expired: create another with 'holdfast cluster invite "
+                      "%s' on the inviting host",
                       kind);
     if (ret->uses_left == 0 && !known)
-        return refuse("the join word is used up: 'holdfast cluster invite %s' there makes another",
+        return refuse("the join token is used up: create another with 'holdfast cluster invite %s' "
+                      "on the inviting host",
                       kind);
     if ((ret->kind == IDENTITY_NODE) != (q->raft != NULL))
-        return refuse("the join word is for another kind of machine");
+        return refuse("the join token is for another kind of host (node or mount)");
     return NULL;
 }
 
@@ -104,22 +104,21 @@ static char *check_clock(const struct admission *a, const struct join_request *q
     int64_t ahead_s = q->clock_s - a->now_s;
     if (ahead_s >= -ADMISSION_CLOCK_S_MAX && ahead_s <= ADMISSION_CLOCK_S_MAX)
         return NULL;
-    return refuse("the clocks differ by %" PRId64 " minutes, with that of %s %s: set the wrong one "
-                  "right ('timedatectl set-ntp true'), and type the same again",
-                  (ahead_s > 0 ? ahead_s : -ahead_s) / 60, q->host,
-                  ahead_s > 0 ? "ahead" : "behind");
+    return refuse(
+        "the clocks differ by %" PRId64
+        " minutes (%s is %s): correct the wrong clock ('timedatectl set-ntp true') and retry",
+        (ahead_s > 0 ? ahead_s : -ahead_s) / 60, q->host, ahead_s > 0 ? "ahead" : "behind");
 }
 
 static char *check_address(const struct admission *a, const char *text)
 {
     struct address address;
     if (address_parse(text, &address) < 0 || address.is_unix || address.port == 0)
-        return refuse("'%.300s' is no address of a node", text);
+        return refuse("invalid node address '%.300s'", text);
     if (address_is_loopback(&address) || !a->resolves(a->arg, address.host))
-        return refuse(
-            "the other nodes can't find '%s': type the same again with --name and a name or "
-            "an IP address by which they can",
-            address.host);
+        return refuse("the other nodes cannot resolve or reach '%s': retry with --name and a "
+                      "reachable host name or IP address",
+                      address.host);
     return NULL;
 }
 
@@ -166,9 +165,8 @@ static char *add_certificate(const struct admission *a,
         return message;
     free(message);
     return refuse(
-        "another machine has joined as '%s'.  If it was this one, before it was installed "
-        "anew, remove %s/%s-%s on the inviting machine; else give this one a name of its "
-        "own ('hostnamectl hostname NAME').  Then type the same again",
+        "another host has joined as '%s'.  If this host was reinstalled, remove %s/%s-%s on the "
+        "inviting host; otherwise rename this host ('hostnamectl hostname NAME').  Then retry",
         identity->name, a->dir, identity_kind_name(identity->kind), identity->name);
 }
 
@@ -180,10 +178,9 @@ static char *host_identity(const struct join_request *q, struct identity *ret)
     free(uri);
     if (rv == 0)
         return NULL;
-    return refuse(
-        "'%.64s' can't be the name of a machine here: give it one of letters, digits, '.' "
-        "and '-' ('hostnamectl hostname NAME')",
-        q->host);
+    return refuse("invalid host name '%.64s': use only letters, digits, '.' and '-' ('hostnamectl "
+                  "hostname NAME')",
+                  q->host);
 }
 
 static void node_identity(const struct admission *a,
@@ -207,10 +204,9 @@ static char *check_address_free(const struct join_request *q, json_t *members, u
         json_int_t id = json_integer_value(json_object_get(member, "id"));
         const char *raft = json_string_value(json_object_get(member, "raft"));
         if ((uint64_t)id != own_id && raft != NULL && strcmp(raft, q->raft) == 0)
-            return refuse(
-                "node %lld has the address %s.  If it is gone for good, type 'holdfast member "
-                "remove %lld' on the inviting machine, and the same again here",
-                (long long)id, raft, (long long)id);
+            return refuse("node %lld has the address %s.  If it is permanently lost, run 'holdfast "
+                          "member remove %lld' on the inviting host, then retry here",
+                          (long long)id, raft, (long long)id);
     }
     return NULL;
 }
@@ -245,7 +241,8 @@ static char *admit(const struct admission *a,
     invitation.uses_left--;
     int rv = invitation_save(dir, &invitation);
     free(dir);
-    return rv == 0 ? NULL : refuse("the inviting machine can't write: %s", strerror(-rv));
+    return rv == 0 ? NULL
+                   : refuse("the inviting host cannot update the invitation: %s", strerror(-rv));
 }
 
 static char *check_request(const struct admission *a, const struct join_request *q, bool known)
@@ -280,7 +277,7 @@ static char *response(const struct admission *a, const struct join_request *q, j
     char *dir = admission_invitations(a->dir);
     int fd = invitation_lock(dir);
     free(dir);
-    why = fd < 0 ? refuse("the inviting machine can't read its invitations: %s", strerror(-fd))
+    why = fd < 0 ? refuse("the inviting host cannot read its invitations: %s", strerror(-fd))
                  : admit(a, q, known, members, ret);
     if (fd >= 0)
         (void)close(fd);

@@ -35,17 +35,17 @@ static int check_traces(void)
     if (access(HOST_CA_DIR "/node-1/tls.crt", F_OK) == 0 &&
         access(HOST_NODE_TLS "/tls.key", F_OK) < 0)
         return cli_fail(EXIT_REFUSED,
-                        "the cluster that was made here has lost this machine's node.  For another "
-                        "cluster move its authority, " HOST_CA_DIR ", away");
+                        "this host's node was removed from the cluster that was created here.  To "
+                        "create a new cluster, move the CA directory " HOST_CA_DIR " elsewhere");
     if (access(HOST_CA_DIR "/ca.key", F_OK) == 0)
         return EXIT_DONE;
     for (unsigned i = 0; i < sizeof traces / sizeof traces[0]; i++)
         if (access(traces[i], F_OK) == 0)
-            return cli_fail(EXIT_REFUSED, "this machine belongs to a cluster already: it has %s",
+            return cli_fail(EXIT_REFUSED, "this host belongs to a cluster already: it has %s",
                             traces[i]);
     if (!is_empty(HOST_NODE_DATA))
-        return cli_fail(EXIT_REFUSED, "there is data of a node in " HOST_NODE_DATA
-                                      ": move it away, if it is not needed any more");
+        return cli_fail(EXIT_REFUSED, "node data already exists in " HOST_NODE_DATA
+                                      ": move it elsewhere if it is no longer needed");
     return EXIT_DONE;
 }
 
@@ -68,8 +68,8 @@ static int make_certificate(const char *kind, const char *name, const char *dir)
     int code = EXIT_DONE;
     if (identity_parse(bytes_str(uri), &identity) < 0)
         code = cli_fail(EXIT_REFUSED,
-                        "'%s' can't be the name of a machine here: give it one of letters, "
-                        "digits, '.' and '-' ('hostnamectl hostname NAME')",
+                        "invalid host name '%s': use only letters, digits, '.' and '-' "
+                        "('hostnamectl hostname NAME')",
                         name);
     if (code == EXIT_DONE)
         code = host_make_csr(dir, &request);
@@ -158,7 +158,8 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
     struct host_node node = {0};
     (void)words;
     if (n != 1)
-        return cli_fail(EXIT_USAGE, "cluster create [--name HOST] [--port N] [--for DURATION]");
+        return cli_fail(EXIT_USAGE,
+                        "usage: holdfast cluster create [--name HOST] [--port N] [--for DURATION]");
     int code = host_need_root("cluster create");
     int rv = code == EXIT_DONE ? host_read_node(&node) : 0;
     if (code == EXIT_DONE && rv < 0) {
@@ -167,7 +168,7 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
     }
     if (code == EXIT_DONE && (rv < 0 || access(HOST_CA_DIR "/ca.key", F_OK) < 0))
         code = cli_fail(EXIT_REFUSED,
-                        "this machine belongs to a cluster already: it has " HOST_NODE_CONF);
+                        "this host belongs to a cluster already: it has " HOST_NODE_CONF);
     if (code != EXIT_DONE) {
         host_node_deinit(&node);
         return code;
@@ -178,7 +179,7 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
     if (code == EXIT_DONE)
         mounted = host_mount(node.clients);
     if (code == EXIT_DONE && !cli->json)
-        (void)printf("The cluster runs, with this machine as node %" PRIu64 ".%s\n", node.id,
+        (void)printf("The cluster is running, with this host as node %" PRIu64 ".%s\n", node.id,
                      mounted == EXIT_DONE ? "  Its locks are in " HOST_MOUNT_POINT "." : "");
     if (code == EXIT_DONE)
         code = invite(cli, opt, &node, invitations);

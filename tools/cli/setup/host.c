@@ -23,8 +23,7 @@ int host_need_root(const char *what)
 {
     if (geteuid() == 0)
         return EXIT_DONE;
-    return cli_fail(EXIT_NOT_ALLOWED, "%s sets up this machine: only root can do that (sudo)",
-                    what);
+    return cli_fail(EXIT_NOT_ALLOWED, "%s must be run as root (use sudo)", what);
 }
 
 /* ---- Files ----------------------------------------------------------------------------------- */
@@ -50,7 +49,7 @@ int host_write_file(const char *path, const char *text, size_t size, mode_t mode
     if (same)
         return EXIT_DONE;
     if (rv != -ENOENT)
-        return cli_fail(EXIT_REFUSED, "%s is there already, and is not changed", path);
+        return cli_fail(EXIT_REFUSED, "%s already exists and was not overwritten", path);
     char *new = xasprintf("%s.new", path);
     rv = write_all(new, text, size, mode);
     if (rv == 0 && rename(new, path) < 0)
@@ -59,7 +58,7 @@ int host_write_file(const char *path, const char *text, size_t size, mode_t mode
         (void)unlink(new);
     free(new);
     return rv == 0 ? EXIT_DONE
-                   : cli_fail(EXIT_CANT_WRITE, "%s can't be written: %s", path, strerror(-rv));
+                   : cli_fail(EXIT_CANT_WRITE, "cannot write %s: %s", path, strerror(-rv));
 }
 
 int host_make_dir(const char *path, mode_t mode)
@@ -76,7 +75,7 @@ int host_make_dir(const char *path, mode_t mode)
         rv = -errno;
     free(copy);
     return rv == 0 ? EXIT_DONE
-                   : cli_fail(EXIT_CANT_WRITE, "%s can't be made: %s", path, strerror(-rv));
+                   : cli_fail(EXIT_CANT_WRITE, "cannot create %s: %s", path, strerror(-rv));
 }
 
 int host_make_csr(const char *dir, struct buf *ret_request)
@@ -95,8 +94,9 @@ int host_need_user(void)
     if (getpwnam(NODE_USER) != NULL)
         return EXIT_DONE;
     return cli_fail(EXIT_REFUSED,
-                    "there is no user '" NODE_USER "' for the node: type 'systemd-sysusers', or "
-                    "'useradd --system " NODE_USER "', and the same again");
+                    "there is no user '" NODE_USER
+                    "' for the node: run 'systemd-sysusers', or 'useradd --system " NODE_USER
+                    "', then retry");
 }
 
 static int give_away(const char *dir, const char *key)
@@ -136,7 +136,7 @@ void host_exec(const char *const *argv)
     char *longer = xasprintf("%s%s", path != NULL ? path : "/usr/bin:/bin", SBIN);
     (void)setenv("PATH", longer, 1);
     (void)execvp(argv[0], (char *const *)(uintptr_t)argv);
-    (void)fprintf(stderr, "holdfast: %s can't be run: %s\n", argv[0], strerror(errno));
+    (void)fprintf(stderr, "holdfast: cannot run %s: %s\n", argv[0], strerror(errno));
     _exit(127);
 }
 
@@ -152,8 +152,7 @@ int host_need_program(const char *name)
     }
     free(all);
     return found ? EXIT_DONE
-                 : cli_fail(EXIT_REFUSED,
-                            "%s is not installed here: install it, and type the same again", name);
+                 : cli_fail(EXIT_REFUSED, "%s is not installed: install it and retry", name);
 }
 
 static int exec_to_stderr(const void *argv)
@@ -177,7 +176,6 @@ int host_start_service(const char *name)
     const char *const argv[] = {"systemctl", "--quiet", "enable", "--now", name, NULL};
     if (host_run(argv) == 0)
         return EXIT_DONE;
-    return cli_fail(EXIT_OS,
-                    "%s does not start: 'journalctl -u %s' says why.  Then type the same again",
+    return cli_fail(EXIT_OS, "cannot start %s: see 'journalctl -u %s', fix the problem and retry",
                     name, name);
 }

@@ -66,7 +66,7 @@ static int move_files(const char *from, const char *to)
 static int remove_all(const char *path)
 {
     const char *const argv[] = {"rm", "-rf", "--", path, NULL};
-    return host_run(argv) == 0 ? EXIT_DONE : cli_fail(EXIT_CANT_WRITE, "%s can't be removed", path);
+    return host_run(argv) == 0 ? EXIT_DONE : cli_fail(EXIT_CANT_WRITE, "cannot remove %s", path);
 }
 
 int host_data_move_aside(char **ret_aside)
@@ -126,7 +126,7 @@ int host_data_make(const struct host_node *node, const char *wait)
                                 NULL};
     int code = make_new();
     if (code == EXIT_DONE && host_run_as_node(argv) != 0)
-        code = cli_fail(EXIT_REFUSED, "no new cluster was made, and the old data is unchanged");
+        code = cli_fail(EXIT_REFUSED, "cannot create the new cluster; the old data is unchanged");
     free(member);
     free(id);
     return code;

@@ -35,9 +35,7 @@ int host_mount(const char *source)
         return host_start_service("holdfast-mount@locks");
     if (host_run(argv) == 0)
         return EXIT_DONE;
-    return cli_fail(EXIT_OS,
-                    HOST_MOUNT_POINT " can't be mounted, as is said above: mend that, and type "
-                                     "the same again");
+    return cli_fail(EXIT_OS, HOST_MOUNT_POINT " cannot be mounted: fix the error above and retry");
 }
 
 /* Read the node addresses from the mount's generated configuration.

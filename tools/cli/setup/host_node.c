@@ -141,7 +141,7 @@ int host_set_members(const char *const *members, bool standby)
     struct buf old = BUF_INIT, text = BUF_INIT;
     bool added = false;
     if (text_file_read(HOST_NODE_CONF, CONF_BYTES_MAX, &old) < 0)
-        return cli_fail(EXIT_CANT_WRITE, HOST_NODE_CONF " can't be read");
+        return cli_fail(EXIT_CANT_WRITE, HOST_NODE_CONF " cannot be read");
     buf_add(&old, "", 1);
     char *rest = (char *)old.data, *line;
     while ((line = strsep(&rest, "\n")) != NULL) {
@@ -256,14 +256,14 @@ int host_addresses(
         name = near != NULL ? near : (own = own_address());
     if (name == NULL)
         return cli_fail(EXIT_USAGE,
-                        "'%s' has no address that other machines can reach: say with "
-                        "--name by which name or IP address they find this one",
+                        "'%s' has no address that other hosts can reach: use --name to give this "
+                        "host's name or IP address",
                         host);
     if (strlen(name) > ADDRESS_HOST_BYTES_MAX || strpbrk(name, " /[],=#\"'") != NULL ||
         address_host_is_loopback(name)) {
         free(own);
         return cli_fail(EXIT_USAGE,
-                        "--name %s: not a name or an IP address by which others find this machine",
+                        "--name %s: not a host name or IP address that other hosts can reach",
                         name);
     }
     (void)snprintf(address.host, sizeof address.host, "%s", name);
@@ -296,8 +296,7 @@ int host_start_node(const struct host_node *node)
         return EXIT_DONE;
     return cli_fail(EXIT_REFUSED,
                     "systemd does not run here.  Start the node with 'runuser -u " NODE_USER
-                    " -- holdfastd --config " HOST_NODE_CONF "', let it run, and type the same "
-                    "again");
+                    " -- holdfastd --config " HOST_NODE_CONF "', leave it running and retry");
 }
 
 int host_need_standard_setup(const struct host_node *node)
@@ -308,9 +307,9 @@ int host_need_standard_setup(const struct host_node *node)
         plain = plain && !host_has_option(options[i]);
     return plain ? EXIT_DONE
                  : cli_fail(EXIT_REFUSED,
-                            "the options of this machine's node don't all stand in " HOST_NODE_CONF
+                            "this host's node is not configured entirely in " HOST_NODE_CONF
                             ", or its data is not in " HOST_NODE_DATA
-                            ".  How to do it by hand is in the manual, under Regions");
+                            ".  For the manual procedure, see Regions in the manual");
 }
 
 int host_stop_node(const struct host_node *node)
@@ -318,11 +317,10 @@ int host_stop_node(const struct host_node *node)
     const char *const argv[] = {"systemctl", "--quiet", "disable", "--now", "holdfastd", NULL};
     if (host_has_systemd())
         return host_run(argv) == 0 ? EXIT_DONE
-                                   : cli_fail(EXIT_OS, "the service holdfastd does not stop");
+                                   : cli_fail(EXIT_OS, "cannot stop the service holdfastd");
     if (probe_finish(probe_address(node->client), NULL, NULL) != PROBE_FINE)
         return EXIT_DONE;
-    return cli_fail(EXIT_REFUSED,
-                    "systemd does not run here.  Stop the node, and type the same again");
+    return cli_fail(EXIT_REFUSED, "systemd does not run here.  Stop the node and retry");
 }
 
 /* ---- Bootstrapping --------------------------------------------------------------------------- */
@@ -415,7 +413,5 @@ int host_bootstrap(uint64_t id, const char *member)
         (void)kill(pid, SIGTERM);
     if (subprocess_wait(pid) == 0 && ready)
         return EXIT_DONE;
-    return cli_fail(
-        EXIT_REFUSED,
-        "the node does not start, as it says above: mend that, and type the same again");
+    return cli_fail(EXIT_REFUSED, "the node failed to start: fix the error above and retry");
 }

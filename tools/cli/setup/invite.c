@@ -23,11 +23,11 @@ int invite_address(const struct host_node *node, struct address *ret)
 {
     if (address_parse(node->client, ret) < 0 || ret->is_unix || ret->port == 0 ||
         ret->port == UINT16_MAX)
-        return cli_fail(EXIT_REFUSED,
-                        "node %" PRIu64
-                        " has the address %s for clients: other machines can't join "
-                        "there",
-                        node->id, node->client);
+        return cli_fail(
+            EXIT_REFUSED,
+            "node %" PRIu64
+            " has the address %s for clients, from which no join address can be derived",
+            node->id, node->client);
     ret->port++;
     return EXIT_DONE;
 }
@@ -40,8 +40,8 @@ static int fill_token(const struct host_node *node, struct join_word *token)
     int code = invite_address(node, &token->address);
     if (code == EXIT_DONE && exchange_fingerprint(path, token->fingerprint, &message) < 0)
         code = cli_fail(EXIT_REFUSED,
-                        "this machine has no authority to let others in (%s): go to the one where "
-                        "the cluster was made",
+                        "this host does not have the cluster's CA (%s): run this on the host where "
+                        "the cluster was created",
                         message);
     for (unsigned i = 0; i < JOIN_SECRET_BYTES; i += sizeof(uint64_t)) {
         uint64_t part = random_system();
@@ -63,7 +63,7 @@ static int save(const struct invitation *invitation)
     if (fd >= 0)
         (void)close(fd);
     int code = full     ? cli_fail(EXIT_REFUSED,
-                                   "there are %u join words already: end some first ('holdfast "
+                                   "there are %u join tokens already: revoke some first ('holdfast "
                                        "cluster invite --end ID')",
                                    INVITATIONS_MAX)
                : rv < 0 ? cli_fail(EXIT_CANT_WRITE, "%s: %s", dir, strerror(-rv))
@@ -110,10 +110,11 @@ void invite_print(const json_t *invitation)
     const char *token = json_string_value(json_object_get(invitation, "word"));
     json_int_t uses = json_integer_value(json_object_get(invitation, "uses_left"));
     const char *quote = token[0] == '[' ? "'" : ""; /* Shells treat IPv6 brackets as a glob. */
-    (void)printf("\nOn %s, type as root (on up to %lld, until %s):\n\n"
+    (void)printf("\n"
+                 "On %s, run as root (valid for %lld hosts, until %s):\n\n"
                  "    holdfast cluster join %s%s%s\n",
-                 strcmp(kind, "node") == 0 ? "machines that are to be nodes and keep the locks"
-                                           : "machines that only use the locks",
+                 strcmp(kind, "node") == 0 ? "hosts that will be nodes"
+                                           : "hosts that only mount the locks",
                  (long long)uses, json_string_value(json_object_get(invitation, "ends")), quote,
                  token, quote);
 }
@@ -123,16 +124,16 @@ int invite_serve(void)
     const char *const argv[] = {"systemctl", "start", "holdfast-invitations", NULL};
     if (!host_has_systemd()) {
         (void)fflush(stdout); /* The notice must follow the join commands. */
-        (void)fprintf(stderr,
-                      "\nsystemd does not run here.  So that others can join, type: holdfast "
-                      "cluster serve\n");
+        (void)fprintf(
+            stderr,
+            "\n"
+            "systemd does not run here.  To let other hosts join, run: holdfast cluster serve\n");
         return EXIT_DONE;
     }
     if (host_run(argv) == 0)
         return EXIT_DONE;
-    return cli_fail(EXIT_OS,
-                    "the service that answers joins does not start.  To run it by hand, type: "
-                    "holdfast cluster serve");
+    return cli_fail(EXIT_OS, "cannot start the service that accepts joins.  To start it manually, "
+                             "run: holdfast cluster serve");
 }
 
 /* ---- Listing and revoking -------------------------------------------------------------------- */
@@ -169,10 +170,9 @@ static int revoke_one(const char *dir, const struct invitation *all, unsigned n,
         invitation_end(dir, &all[i]);
         return EXIT_DONE;
     }
-    return cli_fail(EXIT_REFUSED,
-                    "there is no join word '%s': 'holdfast cluster invite --list' has "
-                    "their IDs",
-                    id);
+    return cli_fail(
+        EXIT_REFUSED,
+        "there is no join token with ID '%s': list them with 'holdfast cluster invite --list'", id);
 }
 
 /* Handle --list and --end. */
@@ -202,16 +202,15 @@ int cli_cluster_invite(struct cli *cli, const struct cli_options *options, int n
     if (n == 2 && strcmp(words[1], "mount") == 0)
         kind = IDENTITY_MOUNT;
     else if (n > 2 || (n == 2 && strcmp(words[1], "node") != 0))
-        return cli_fail(EXIT_USAGE, "cluster invite [node|mount]");
+        return cli_fail(EXIT_USAGE, "usage: holdfast cluster invite [node|mount]");
     int code = host_need_root("cluster invite");
     if (code != EXIT_DONE)
         return code;
     if (opt->list || opt->end != NULL)
         return list_or_revoke(cli, opt);
     if (host_read_node(&node) < 0)
-        return cli_fail(EXIT_REFUSED,
-                        "this machine has no node with certificates in " HOST_NODE_CONF
-                        ": go to the one where the cluster was made");
+        return cli_fail(EXIT_REFUSED, "this host has no node with certificates in " HOST_NODE_CONF
+                                      ": run this on the host where the cluster was created");
     code = invite_make(opt, &node, kind, &invitation);
     host_node_deinit(&node);
     if (code == EXIT_DONE && !cli->json)

@@ -25,7 +25,7 @@
 #define PART_POLL_MS  100
 #define KEY_BYTES_MAX 65536
 #define VOTERS_MAX    7u
-#define BEHIND        "Type the same again then"
+#define BEHIND        "try again"
 
 struct join {
     struct cli *cli;
@@ -53,15 +53,16 @@ static int fail_dial(const struct join *j, int status)
     if (status == UV_ECONNREFUSED)
         return cli_fail(
             EXIT_UNAVAILABLE,
-            "nobody answers joins at %s: the join word has ended, or 'holdfast cluster serve' "
-            "does not run there.  'holdfast cluster invite' on %s makes another word",
+            "connection to %s refused: the join token has expired, or 'holdfast cluster serve' is "
+            "not running there.  Create a new token with 'holdfast cluster invite' on %s",
             j->inviter, host);
     if (status == UV_ETIMEDOUT || status == UV_EHOSTUNREACH || status == UV_ENETUNREACH)
-        return cli_fail(EXIT_UNAVAILABLE,
-                        "%s does not answer: does a firewall keep port %u closed, or is %s off?",
-                        j->inviter, j->token.address.port, host);
+        return cli_fail(
+            EXIT_UNAVAILABLE,
+            "%s does not answer: check that no firewall blocks port %u and that %s is running",
+            j->inviter, j->token.address.port, host);
     return cli_fail(EXIT_UNAVAILABLE,
-                    "%s can't be reached: %s.  If its name is not known here, add it to /etc/hosts",
+                    "cannot reach %s: %s.  If the name does not resolve, add it to /etc/hosts",
                     j->inviter, names_error_text(status));
 }
 
@@ -121,8 +122,7 @@ static int parse_response(const struct join *j, struct buf *response, json_t **r
     const char *error = NULL;
     json_t *o = json_loadb((const char *)response->data, response->size, 0, NULL);
     if (o == NULL)
-        return cli_fail(EXIT_UNAVAILABLE, "%s gave no answer that can be made out: " BEHIND,
-                        j->inviter);
+        return cli_fail(EXIT_UNAVAILABLE, "invalid response from %s: " BEHIND, j->inviter);
     if (json_unpack(o, "{s:s}", "error", &error) == 0) {
         int code = cli_fail(EXIT_REFUSED, "%s: %s", j->inviter, error);
         json_decref(o);
@@ -144,7 +144,7 @@ static int share_key(const char *from, const char *to)
     if (access(crt, F_OK) < 0)
         (void)unlink(target); /* On failure, host_write_file() reports the error. */
     if (code == EXIT_DONE && text_file_read(source, KEY_BYTES_MAX, &key) < 0)
-        code = cli_fail(EXIT_CANT_WRITE, "%s can't be read", source);
+        code = cli_fail(EXIT_CANT_WRITE, "cannot read %s", source);
     if (code == EXIT_DONE)
         code = host_write_file(target, (const char *)key.data, key.size, 0600);
     if (key.size > 0)
@@ -186,8 +186,10 @@ static int request_join(const struct join *j,
         char *text = json_dumps(o, JSON_COMPACT);
         if (exchange_ask(fd, j->token.fingerprint, bytes_str(text), RESPONSE_MS, &response,
                          ret_authority, &message) < 0)
-            code = cli_fail(EXIT_UNAVAILABLE, "%s did not let this machine in: %s", j->inviter,
-                            message);
+            code = cli_fail(
+                EXIT_UNAVAILABLE,
+                "cannot join through %s: %s (check that this is the join port, by default 7101)",
+                j->inviter, message);
         explicit_bzero(text, strlen(text));
         free(text);
         json_decref(o);
@@ -224,7 +226,7 @@ static int write_certificate(const json_t *response,
 {
     const char *crt = json_string_value(json_object_get(response, kind));
     if (crt == NULL)
-        return cli_fail(EXIT_UNAVAILABLE, "the answer has no certificate for a %s", kind);
+        return cli_fail(EXIT_UNAVAILABLE, "the join response has no certificate for a %s", kind);
     return host_write_tls(dir, bytes_str(crt), bytes_of(authority->data, authority->size));
 }
 
@@ -283,8 +285,8 @@ static int write_node(const json_t *response,
     json_int_t id = json_integer_value(json_object_get(response, "id"));
     char *own = xasprintf("%lld=%s,%s", (long long)id, raft, client), *clients;
     char **members = members_of(response, own, id, &clients);
-    int code =
-        id > 0 ? EXIT_DONE : cli_fail(EXIT_UNAVAILABLE, "the answer has no id for this node");
+    int code = id > 0 ? EXIT_DONE
+                      : cli_fail(EXIT_UNAVAILABLE, "the join response has no id for this node");
     if (code == EXIT_DONE)
         code = write_certificate(response, "node", HOST_NODE_TLS, authority);
     if (code == EXIT_DONE)
@@ -356,20 +358,19 @@ static int promote_standbys(struct cli *cli, uint64_t own_id)
         code = members_promote(cli, standbys[n - 1 - i]);
     for (unsigned i = 0; i < n_more && code == EXIT_DONE; i++)
         if (standbys[n - 1 - i] == own_id && members_transfer_leader(cli, own_id) != EXIT_DONE)
-            (void)cli_fail(EXIT_DONE,
-                           "mounts that run now learn of the new nodes when one of these leads: "
-                           "'holdfast leader transfer' does that");
+            (void)cli_fail(EXIT_DONE, "running mounts discover the new nodes when one of those "
+                                      "becomes the leader: run 'holdfast leader transfer'");
     return code;
 }
 
 /* Explain how to add the node manually when the policy forbids it to change the membership. */
 static int fail_policy(const struct member *own)
 {
-    return cli_fail(
-        EXIT_NOT_ALLOWED,
-        "the cluster's policy keeps this node from adding itself: type 'holdfast member add "
-        "%" PRIu64 "=%s,%s' where the cluster was made, and then the same again here",
-        own->id, own->raft, own->client);
+    return cli_fail(EXIT_NOT_ALLOWED,
+                    "the cluster's policy does not allow this node to add itself: run 'holdfast "
+                    "member add %" PRIu64
+                    "=%s,%s' on the host where the cluster was created, then retry here",
+                    own->id, own->raft, own->client);
 }
 
 /* Look up this host's node in the member list.  ret_own->role is -1 if it is not a member. */
@@ -404,12 +405,12 @@ static int wait_until_applied(struct cli *cli, const struct host_node *node)
     }
     if (cli->interrupted)
         return cli_fail_status(cli, -EINTR, "cluster join", NULL);
-    return cli_fail(EXIT_REFUSED,
-                    "node %" PRIu64
-                    " is a member, but takes no part in the cluster: its log says why "
-                    "('journalctl -u holdfastd -n 20').  If its data was lost, it needs another "
-                    "number: see 'Replace a damaged node' in the manual",
-                    node->id);
+    return cli_fail(
+        EXIT_REFUSED,
+        "node %" PRIu64
+        " is a member, but is not replicating: see its log ('journalctl -u holdfastd -n 20').  If "
+        "its data was lost, it needs a new id: see 'Replace a damaged node' in the manual",
+        node->id);
 }
 
 static int become_member(struct cli *cli, const struct host_node *node, bool *ret_votes)
@@ -447,10 +448,11 @@ static int become_member(struct cli *cli, const struct host_node *node, bool *re
 
 static void print_node(const struct host_node *node, bool votes)
 {
-    const char *what = votes           ? ""
-                       : node->standby ? ", a standby, which gets no vote by itself"
-                                       : ", a standby: with one more node both get a vote";
-    (void)printf("This machine is node %" PRIu64 "%s.  Its locks are in " HOST_MOUNT_POINT ".\n",
+    const char *what = votes ? ""
+                       : node->standby
+                           ? ", a standby, which is not promoted automatically"
+                           : ", a standby: both standbys become voters when one more node joins";
+    (void)printf("This host is node %" PRIu64 "%s.  Its locks are in " HOST_MOUNT_POINT ".\n",
                  node->id, what);
 }
 
@@ -459,12 +461,12 @@ int join_start_node(struct cli *cli, const struct cli_setup_options *opt)
     struct host_node node;
     bool votes = false;
     if (host_read_node(&node) < 0)
-        return cli_fail(EXIT_REFUSED, HOST_NODE_CONF " is not as it was made");
+        return cli_fail(EXIT_REFUSED, HOST_NODE_CONF " is invalid or incomplete");
     int code = EXIT_DONE;
     if (opt->standby && !node.standby)
         code = cli_fail(EXIT_REFUSED,
-                        "this machine has joined without --standby.  If it got a vote, 'holdfast "
-                        "member demote %" PRIu64 "' takes that away",
+                        "this host has joined without --standby.  If it is a voter, run 'holdfast "
+                        "member demote %" PRIu64 "' to make it a standby",
                         node.id);
     if (code == EXIT_DONE)
         code = host_start_node(&node);
@@ -541,16 +543,17 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
     struct join j = {.cli = cli, .opt = opt};
     char text[300];
     if (n != 2)
-        return cli_fail(EXIT_USAGE,
-                        "cluster join WORD: 'holdfast cluster invite' on a node makes such a word");
+        return cli_fail(EXIT_USAGE, "usage: holdfast cluster join TOKEN (create a token with "
+                                    "'holdfast cluster invite' on a node)");
     if (strchr(words[1], '/') == NULL && strrchr(words[1], ':') != NULL)
         return rejoin_cluster(cli, opt, words[1]);
     const char *wrong = join_word_parse(words[1], &j.token);
     if (wrong != NULL)
-        return cli_fail(EXIT_USAGE, "the join word can't be right: %s", wrong);
+        return cli_fail(EXIT_USAGE, "invalid join token: %s", wrong);
     bool is_node = j.token.kind == IDENTITY_NODE;
     if (!is_node && opt->standby)
-        return cli_fail(EXIT_USAGE, "--standby is for nodes, and this join word makes a mount");
+        return cli_fail(EXIT_USAGE,
+                        "--standby applies only to nodes, but this join token is for a mount");
     int code = check_machine(is_node);
     if (code != EXIT_DONE)
         return code;
@@ -558,7 +561,7 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
     const char *conf = is_node ? HOST_NODE_CONF : HOST_MOUNT_CONF;
     bool is_there = access(conf, F_OK) == 0;
     if (is_there && !is_same_cluster(&j, tls_dir(&j)))
-        code = cli_fail(EXIT_REFUSED, "this machine belongs to another cluster: it has %s", conf);
+        code = cli_fail(EXIT_REFUSED, "this host belongs to another cluster: it has %s", conf);
     else
         code = is_node ? join_as_node(&j, is_there) : join_as_mount(&j, is_there);
     free(j.inviter);

@@ -54,7 +54,7 @@ static json_t *read_shared(void *arg, char **ret_message)
                                       json_stringn((const char *)text.data, text.size));
         } else if (files[i][1] != NULL) {
             *ret_message =
-                xasprintf("the inviting machine can't read %s, which all nodes need", files[i][1]);
+                xasprintf("the inviting host cannot read %s, which all nodes need", files[i][1]);
             json_decref(shared);
             shared = NULL;
         }
@@ -64,8 +64,8 @@ static json_t *read_shared(void *arg, char **ret_message)
     if (shared == NULL || !host_has_option("--policy"))
         return shared;
     *ret_message = xstrdup("the inviting node has its policy in " HOST_NODE_OPTIONS
-                           ": name it in " HOST_NODE_CONF
-                           " there, so that new nodes get it.  Then type the same again");
+                           ": set it in " HOST_NODE_CONF
+                           " on that host so that new nodes receive it, then retry");
     json_decref(shared);
     return NULL;
 }
@@ -88,9 +88,8 @@ static json_t *query_members(void *arg, char **ret_message)
             list, json_pack("{s:I, s:s, s:s}", "id", (json_int_t)all.list[i].id, "raft",
                             all.list[i].raft, "client", all.list[i].client));
     if (list == NULL)
-        *ret_message =
-            xstrdup("the cluster does not answer the inviting machine: 'holdfast status' there "
-                    "says more.  Then type the same again");
+        *ret_message = xstrdup("the inviting host cannot reach the cluster: check 'holdfast "
+                               "status' there, then retry");
     return list; /* The child process exits soon, so the client is not closed. */
 }
 
@@ -129,8 +128,7 @@ static void handle_join(int fd, const char *from)
     if (exchange_accept(fd, node.tls, HOST_CA_DIR "/ca.crt", REQUEST_MS, &x, &request, &message) <
         0) {
         (void)sleep(REFUSED_S);
-        LOG_WARN("a machine did not ask to join as one does", "from=%s why=%s", from,
-                 log_quote(bytes_str(message)));
+        LOG_WARN("invalid join request", "from=%s why=%s", from, log_quote(bytes_str(message)));
         return;
     }
     json_t *reply = admission_answer(&admission, bytes_of(request.data, request.size), &log_fields);
@@ -140,10 +138,9 @@ static void handle_join(int fd, const char *from)
     char *text = json_dumps(reply, JSON_COMPACT);
     int rv = exchange_answer(x, bytes_str(text), RESPONSE_MS);
     if (refused)
-        LOG_WARN("a machine was refused", "from=%s %s", from, log_fields);
+        LOG_WARN("join refused", "from=%s %s", from, log_fields);
     else
-        LOG_INFO("a machine has joined", "from=%s %s answered=%s", from, log_fields,
-                 rv == 0 ? "yes" : "no");
+        LOG_INFO("host joined", "from=%s %s answered=%s", from, log_fields, rv == 0 ? "yes" : "no");
     json_t *parsed = refused ? NULL : json_loadb((const char *)request.data, request.size, 0, NULL);
     learn(parsed);
 }
@@ -242,25 +239,24 @@ int cli_cluster_serve(struct cli *cli, const struct cli_options *options, int n,
     (void)cli;
     (void)words;
     if (n != 1)
-        return cli_fail(EXIT_USAGE, "cluster serve takes no further words");
+        return cli_fail(EXIT_USAGE, "cluster serve takes no arguments");
     int code = host_need_root("cluster serve");
     if (code != EXIT_DONE)
         return code;
     if (host_read_node(&node) < 0)
-        return cli_fail(EXIT_REFUSED,
-                        "this machine has no node with certificates in " HOST_NODE_CONF);
+        return cli_fail(EXIT_REFUSED, "this host has no node with certificates in " HOST_NODE_CONF);
     code = invite_address(&node, &address);
     int listener = code == EXIT_DONE ? listen_at(address.port) : -1;
     if (code == EXIT_DONE && listener < 0)
-        code = cli_fail(EXIT_REFUSED, "port %u can't be listened at: %s", address.port,
+        code = cli_fail(EXIT_REFUSED, "cannot listen on port %u: %s", address.port,
                         strerror(-listener));
     if (code == EXIT_DONE) {
         (void)sigaction(SIGTERM, &action, NULL);
         (void)sigaction(SIGINT, &action, NULL);
-        LOG_INFO("machines can join", "port=%u", address.port);
+        LOG_INFO("accepting joins", "port=%u", address.port);
         notify_systemd("READY=1");
         serve(listener);
-        LOG_INFO("no more machines can join", "why=%s",
+        LOG_INFO("no longer accepting joins", "why=%s",
                  stopped != 0 ? "stopped" : "no-word-is-good");
         (void)close(listener);
     }

@@ -10,8 +10,8 @@
 #define GROUP       8u
 #define KIND_NODE   1u /* Other values are reserved for later versions. */
 #define KIND_MOUNT  2u
-#define BAD_FORMAT  "it is no join word: HOST:PORT/ and 56 letters and digits"
-#define IS_MISTYPED "there is a typing error in it: copy the whole word again"
+#define BAD_FORMAT  "expected HOST:PORT/ and 56 letters or digits"
+#define IS_MISTYPED "it contains a typing error: copy the whole token again"
 
 /* CRC-16/CCITT. */
 static unsigned crc(const uint8_t *at, size_t size)
@@ -74,7 +74,7 @@ static const char *read_bytes(const char *slash, uint8_t out[BYTES])
         if (value < 0)
             return IS_MISTYPED;
         if (++n_symbols > N_SYMBOLS)
-            return "it is too long: copy the whole word again, and nothing else";
+            return "it is too long: copy the whole token again, and nothing else";
         bits = (bits << 5 | (unsigned)value) & 0xffffu;
         n_bits += 5;
         if (n_bits >= 8) {
@@ -82,7 +82,7 @@ static const char *read_bytes(const char *slash, uint8_t out[BYTES])
             out[n++] = (uint8_t)(bits >> n_bits);
         }
     }
-    return n_symbols < N_SYMBOLS ? "a part of it is missing: copy the whole word again" : NULL;
+    return n_symbols < N_SYMBOLS ? "part of it is missing: copy the whole token again" : NULL;
 }
 
 const char *join_word_parse(const char *text, struct join_word *ret)
@@ -103,7 +103,7 @@ const char *join_word_parse(const char *text, struct join_word *ret)
     if (crc(bytes, BODY_BYTES) != ((unsigned)bytes[BODY_BYTES] << 8 | bytes[BODY_BYTES + 1]))
         return IS_MISTYPED;
     if (bytes[0] != KIND_NODE && bytes[0] != KIND_MOUNT)
-        return "it is of a later version of Holdfast: install that here";
+        return "it was created by a later version of Holdfast: upgrade this host";
     ret->kind = bytes[0] == KIND_NODE ? IDENTITY_NODE : IDENTITY_MOUNT;
     memcpy(ret->fingerprint, bytes + 1, FINGERPRINT_BYTES);
     memcpy(ret->secret, bytes + 1 + FINGERPRINT_BYTES, JOIN_SECRET_BYTES);

@@ -65,8 +65,8 @@ static int find_place(struct cli *cli,
         if (strcmp(m->raft_address, node->raft) != 0)
             return cli_fail(EXIT_REFUSED,
                             "that cluster has another node %" PRIu64
-                            ", at %s: this machine needs a "
-                            "join word and a new id ('holdfast cluster invite' there)",
+                            ", at %s: this host needs a join token and a new id ('holdfast cluster "
+                            "invite' there)",
                             node->id, m->raft_address);
         *ret_is_there = true;
     }
@@ -82,12 +82,11 @@ static int need_no_quorum(struct cli *cli, const struct host_node *node)
     if (code != EXIT_DONE || s == NULL)
         return code;
     if (s->majority)
-        code =
-            cli_fail(EXIT_REFUSED,
-                     "the cluster of this machine's node works.  If it is to end, stop its nodes "
-                     "('systemctl stop holdfastd' on each); if not, take this one out ('holdfast "
-                     "member remove %" PRIu64 "').  Then type the same again",
-                     node->id);
+        code = cli_fail(EXIT_REFUSED,
+                        "this node's current cluster still has a quorum.  To shut it down, stop "
+                        "its nodes ('systemctl stop holdfastd' on each); otherwise remove this "
+                        "node ('holdfast member remove %" PRIu64 "'), then retry",
+                        node->id);
     query_nodes_free(s);
     cli_disconnect(cli);
     return code;
@@ -139,7 +138,7 @@ static int change(struct cli *cli,
     if (code == EXIT_DONE)
         host_mount_set_nodes(clients);
     if (code == EXIT_DONE && !cli->json)
-        (void)printf("What the old cluster knew is in %s: remove it when nobody needs it.\n",
+        (void)printf("The old cluster's data is in %s: remove it when it is no longer needed.\n",
                      aside);
     free(clients);
     free(aside);
@@ -151,12 +150,13 @@ static int check_machine(const struct cli_setup_options *opt, struct host_node *
     if (opt->name != NULL || opt->port != 0)
         return cli_fail(
             EXIT_USAGE,
-            "--name and --port belong to a join word: this machine keeps its addresses");
+            "--name and --port apply only with a join token: this host keeps its addresses");
     int code = host_need_root("cluster join");
     if (code == EXIT_DONE && host_read_node(ret_node) < 0)
-        code = cli_fail(EXIT_REFUSED,
-                        "this machine has no node with certificates in " HOST_NODE_CONF
-                        ".  A new one needs a join word: 'holdfast cluster invite' there makes it");
+        code = cli_fail(
+            EXIT_REFUSED,
+            "this host has no node with certificates in " HOST_NODE_CONF
+            ".  A new node needs a join token: run 'holdfast cluster invite' in that cluster");
     if (code == EXIT_DONE)
         code = host_need_standard_setup(ret_node);
     return code;

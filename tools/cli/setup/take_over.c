@@ -40,14 +40,16 @@ static int compare(const Hf__Status *a, const Hf__Status *b)
 static int fail_voter(const struct survey_node *voter, const Hf__Status *own)
 {
     if (compare(voter->status, own) > 0)
-        return cli_fail(EXIT_REFUSED,
-                        "node %" PRIu64 " at %s still runs, and knows more than this one: type "
-                        "'holdfast cluster take-over' there.  If that is not possible, stop it "
-                        "('systemctl stop holdfastd'), and type the same again here",
-                        voter->id, voter->address);
+        return cli_fail(
+            EXIT_REFUSED,
+            "node %" PRIu64
+            " at %s is still running and has a newer log: run 'holdfast cluster take-over' there.  "
+            "If that is not possible, stop it ('systemctl stop holdfastd') and retry here",
+            voter->id, voter->address);
     return cli_fail(EXIT_REFUSED,
-                    "node %" PRIu64 " at %s still runs: with others that come back it would grant "
-                    "locks again.  Stop it ('systemctl stop holdfastd'), and type the same again",
+                    "node %" PRIu64
+                    " at %s is still running and could form a quorum with voters that come back.  "
+                    "Stop it ('systemctl stop holdfastd') and retry",
                     voter->id, voter->address);
 }
 
@@ -65,24 +67,25 @@ static int check_safe(const struct take_over *t)
     const struct survey_node *own = query_nodes_find(s, t->node.id);
     if (s->majority)
         return cli_fail(EXIT_REFUSED,
-                        "the cluster works: a majority of its voters answers, so nothing needs to "
-                        "be lost.  To move it here, give nodes of this region votes ('holdfast "
-                        "member promote ID'), and then the lead ('holdfast leader transfer ID')");
+                        "the cluster still has a quorum, so no take-over is needed.  To move it "
+                        "here, promote this region's nodes ('holdfast member promote ID') and "
+                        "transfer leadership ('holdfast leader transfer ID')");
     if (own == NULL)
-        return cli_fail(EXIT_UNAVAILABLE, "this machine's node does not answer any more");
+        return cli_fail(EXIT_UNAVAILABLE, "this host's node has stopped responding");
     if (!is_member(own->reply, t->node.id))
-        return cli_fail(EXIT_REFUSED,
-                        "this machine's node was taken out of its cluster, and does not "
-                        "know what happened since");
+        return cli_fail(
+            EXIT_REFUSED,
+            "this host's node was removed from its cluster, so its data is out of date");
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].status != NULL && s->nodes[i].votes && s->nodes[i].id != t->node.id)
             return fail_voter(&s->nodes[i], own->status);
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].status != NULL && compare(s->nodes[i].status, own->status) > 0)
-            return cli_fail(EXIT_REFUSED,
-                            "node %" PRIu64 " at %s knows more than this one: type 'holdfast "
-                            "cluster take-over' there",
-                            s->nodes[i].id, s->nodes[i].address);
+            return cli_fail(
+                EXIT_REFUSED,
+                "node %" PRIu64
+                " at %s has a newer log than this node: run 'holdfast cluster take-over' there",
+                s->nodes[i].id, s->nodes[i].address);
     return EXIT_DONE;
 }
 
@@ -109,38 +112,37 @@ static void print_age(const struct take_over *t)
     uint64_t ms = health_metric(query_nodes_find(t->report, t->node.id)->status, "leader_heard_ms");
     char age[32];
     if (ms != 0) /* 0 means no contact with a leader since startup. */
-        (void)printf("It has heard nothing of a leader for %s.\n",
+        (void)printf("It has had no contact with a leader for %s.\n",
                      text_of_duration(ms / 1000 * 1000, age));
 }
 
 static int confirm(const struct take_over *t)
 {
     char answer[16] = "";
-    (void)print_silent(t, HF__MEMBER__ROLE__VOTER, "These voters don't answer: ");
-    if (print_silent(t, HF__MEMBER__ROLE__STANDBY, "Nor do these standbys: ") > 0)
-        (void)printf("If one of them may know more than this node, start it first.  If one of them "
-                     "has taken over, follow it ('holdfast cluster join').\n");
-    (void)printf("\nA new cluster is to begin here, with what node %" PRIu64 " knows.\n",
+    (void)print_silent(t, HF__MEMBER__ROLE__VOTER, "Unreachable voters: ");
+    if (print_silent(t, HF__MEMBER__ROLE__STANDBY, "Unreachable standbys: ") > 0)
+        (void)printf("If one of them may have a newer log, start it first.  If one of them has "
+                     "taken over, join it instead ('holdfast cluster join').\n");
+    (void)printf("\nA new cluster will start here from the data of node %" PRIu64 ".\n",
                  t->node.id);
     print_age(t);
-    (void)printf(
-        "  - What the old one did in its last moments may be missing here.\n"
-        "  - Locks of flock, fcntl and 'holdfast run' end.  Leases stay.\n"
-        "  - The old cluster ends: its nodes stop for good when they hear of the new one.\n"
-        "\nAs long as a majority of the old voters runs where nobody can tell them, they grant the "
-        "same locks to others.\n");
+    (void)printf("  - The old cluster's most recent changes may be lost.\n"
+                 "  - Locks of flock, fcntl and 'holdfast run' are released.  Leases are kept.\n"
+                 "  - The old cluster's nodes stop permanently when they learn of the new one.\n\n"
+                 "If a quorum of the old voters is still running in a partition, it can grant the "
+                 "same locks to other clients.\n");
     if (t->opt->yes)
         return EXIT_DONE;
-    (void)printf("Are they off, and will they stay off?  Then type '" OFF "': ");
+    (void)printf("If they are off and will stay off, type '" OFF "': ");
     (void)fflush(stdout);
     if (fgets(answer, sizeof answer, stdin) == NULL)
         (void)printf("\n");
     answer[strcspn(answer, "\r\n")] = '\0';
     if (strcmp(answer, OFF) == 0)
         return EXIT_DONE;
-    return cli_fail(EXIT_REFUSED,
-                    "nothing was changed.  Switch them off first, or cut them off from "
-                    "all that uses the locks");
+    return cli_fail(
+        EXIT_REFUSED,
+        "nothing was changed.  First shut down the old voters, or isolate them from all clients");
 }
 
 /* ---- Take-over ------------------------------------------------------------------------------- */
@@ -173,10 +175,11 @@ static int need_standbys(const struct take_over *t, const struct nodes_report *n
         const struct survey_node *before = &t->report->nodes[i];
         if (before->status != NULL && before->id != t->node.id &&
             (now == NULL || query_nodes_find(now, before->id) == NULL))
-            return cli_fail(EXIT_REFUSED,
-                            "node %" PRIu64 " at %s has stopped since it was asked: does somebody "
-                            "take over there?",
-                            before->id, before->address);
+            return cli_fail(
+                EXIT_REFUSED,
+                "node %" PRIu64
+                " at %s has stopped since the first check: another take-over may be running there",
+                before->id, before->address);
     }
     return EXIT_DONE;
 }
@@ -189,7 +192,7 @@ static int need_no_voters(const struct take_over *t)
     int code = EXIT_DONE;
     for (unsigned i = 0; s != NULL && i < s->n && code == EXIT_DONE; i++)
         if (s->nodes[i].status != NULL && s->nodes[i].votes && s->nodes[i].id != t->node.id)
-            code = cli_fail(EXIT_REFUSED, "node %" PRIu64 " at %s answers, and has a vote",
+            code = cli_fail(EXIT_REFUSED, "node %" PRIu64 " at %s is a voter and is responding",
                             s->nodes[i].id, s->nodes[i].address);
     if (code == EXIT_DONE)
         code = need_standbys(t, s);
@@ -246,7 +249,7 @@ static int prepare(struct take_over *t)
     if (code == EXIT_DONE)
         code = t->report != NULL
                    ? check_safe(t)
-                   : cli_fail(EXIT_REFUSED, "this machine's node belongs to no cluster yet");
+                   : cli_fail(EXIT_REFUSED, "this host's node is not a member of any cluster yet");
     if (code == EXIT_DONE)
         code = confirm(t);
     if (code == EXIT_DONE)
@@ -280,21 +283,21 @@ static int resume(struct take_over *t)
     if (code == EXIT_DONE)
         return host_stop_node(&t->node);
     return cli_fail(code,
-                    "an earlier try has changed this machine's data already.  To go on here, "
-                    "stop the old nodes, and type the same again.  To stay with the old "
-                    "cluster, take this node out there ('holdfast member remove %" PRIu64
-                    "'), remove /etc/holdfast and " HOST_NODE_DATA " here, and join anew",
+                    "an earlier attempt has already changed this host's data.  To continue, stop "
+                    "the old nodes and retry.  To stay with the old cluster, remove this node "
+                    "there ('holdfast member remove %" PRIu64
+                    "'), remove /etc/holdfast and " HOST_NODE_DATA " here, and join again",
                     t->node.id);
 }
 
 static void print_next(const struct host_node *node)
 {
-    (void)printf("The cluster goes on: this machine is its node %" PRIu64 ", and locks can be "
-                 "taken.\n"
-                 "\nOn the other machines of this region that have a node, type as root:\n"
-                 "\n    holdfast cluster join %s\n"
-                 "\nOn those of the other region, when they are back:\n"
-                 "\n    holdfast cluster join %s --standby\n",
+    (void)printf("The take-over is complete: this host is node %" PRIu64
+                 ", and locks can be acquired.\n\n"
+                 "On the other hosts of this region that have a node, run as root:\n\n"
+                 "    holdfast cluster join %s\n\n"
+                 "On those of the other region, when they are back:\n\n"
+                 "    holdfast cluster join %s --standby\n",
                  node->id, node->client, node->client);
 }
 
@@ -330,8 +333,8 @@ static int check_machine(struct host_node *ret_node)
         code = host_need_program("holdfastd");
     if (code == EXIT_DONE && host_read_node(ret_node) < 0)
         code = cli_fail(EXIT_REFUSED,
-                        "this machine has no node with certificates in " HOST_NODE_CONF
-                        ".  For one that was set up otherwise, see Regions in the manual");
+                        "this host has no node with certificates in " HOST_NODE_CONF
+                        ".  For a node that was set up manually, see Regions in the manual");
     return code == EXIT_DONE ? host_need_standard_setup(ret_node) : code;
 }
 
@@ -340,7 +343,7 @@ int cli_cluster_take_over(struct cli *cli, const struct cli_options *options, in
     struct take_over t = {.cli = cli, .opt = &options->setup};
     (void)words;
     if (n != 1)
-        return cli_fail(EXIT_USAGE, "cluster take-over takes no further words");
+        return cli_fail(EXIT_USAGE, "cluster take-over takes no arguments");
     int code = check_machine(&t.node);
     if (code == EXIT_DONE) {
         cli->tls_dir = t.node.tls;

@@ -68,8 +68,8 @@ static const struct survey_node *print_responses(const struct cli *cli,
         if (node->status == NULL) {
             (void)fprintf(out, "node %" PRIu64 " (%s): %s\n", node->id, node->address, node->error);
         } else if (!knows_levels(node)) {
-            (void)fprintf(out, "node %" PRIu64 ": runs %s, which knows no levels\n", node->id,
-                          node->status->version);
+            (void)fprintf(out, "node %" PRIu64 ": runs %s, which does not support feature levels\n",
+                          node->id, node->status->version);
             continue;
         } else if (node->admin_status != 0) {
             (void)fprintf(out, "node %" PRIu64 ": %s\n", node->id,
@@ -98,12 +98,13 @@ static int set_hold(struct cli *cli, const struct cli_status_options *opt, struc
                       knows_levels);
     const struct survey_node *failed = print_responses(cli, opt, s, &n_done);
     if (failed == NULL && n_done == 0)
-        return cli_fail(EXIT_REFUSED, "%s: no node knows of levels yet: upgrade one first", what);
+        return cli_fail(EXIT_REFUSED, "%s: no node supports feature levels: upgrade one first",
+                        what);
     if (failed == NULL || (opt->hold && n_done > 0))
         return EXIT_DONE;
     if (failed->status == NULL || failed->admin_status == -ETIMEDOUT)
         return cli_fail(EXIT_UNAVAILABLE, "%s: node %" PRIu64 " does not answer%s", what,
-                        failed->id, opt->hold ? "" : ", and may hold it");
+                        failed->id, opt->hold ? "" : ", and may still hold the feature level");
     return cli_fail_status(cli, failed->admin_status, what, failed->error);
 }
 
@@ -112,9 +113,9 @@ int cli_cluster(struct cli *cli, const struct cli_options *options, int n, char 
     const struct cli_status_options *opt = &options->status;
     struct nodes_report *s;
     if (n != 1 || strcmp(words[0], "level") != 0)
-        return cli_fail(EXIT_USAGE, "cluster level [--hold | --release]");
+        return cli_fail(EXIT_USAGE, "usage: holdfast cluster level [--hold | --release]");
     if (opt->hold && opt->release)
-        return cli_fail(EXIT_USAGE, "--hold and --release exclude each other");
+        return cli_fail(EXIT_USAGE, "--hold and --release are mutually exclusive");
     int code = query_nodes_all(cli, "cluster level", &s);
     if (code != EXIT_DONE)
         return code;

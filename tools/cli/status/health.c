@@ -130,7 +130,7 @@ void health_print_level(const struct nodes_report *s)
         (void)printf(", rises to %" PRIu32 " in %s", newest,
                      text_of_duration((top->status->level_rises_ms + 999) / 1000 * 1000, left));
     } else if (newest > level && top->status->leader_id != 0) {
-        (void)printf(", not %" PRIu32 " yet: the leader has to hear of all nodes first", newest);
+        (void)printf(", not %" PRIu32 " yet: the leader must first reach all nodes", newest);
     }
     (void)printf("\n");
     json_decref(blockers);
@@ -168,10 +168,10 @@ static void check_leader(const struct nodes_report *s, json_t *list)
     for (unsigned i = 0; i < s->n; i++)
         there += s->nodes[i].status != NULL && s->nodes[i].votes;
     if (2 * there <= s->n_voters)
-        add(list, "majority", NULL, "no majority: %u of %u voting nodes answer%s", there,
-            s->n_voters, there == 1 ? "s" : "");
+        add(list, "majority", NULL, "no quorum: %u of %u voting nodes answer%s", there, s->n_voters,
+            there == 1 ? "s" : "");
     else
-        add(list, "leader", NULL, "no node leads: do the nodes reach one another?");
+        add(list, "leader", NULL, "no leader: check that the nodes can reach each other");
 }
 
 static void
@@ -182,13 +182,14 @@ check_presence(const struct nodes_report *s, const struct survey_node *node, jso
     if (node->status == NULL)
         add(list, "away", node, " does not answer: %s", node->error);
     else if (node->status->level_newest < top->status->level)
-        add(list, "old", node, " runs %s, which is too old for the cluster's level %" PRIu32,
+        add(list, "old", node,
+            " runs %s, which is too old for the cluster's feature level %" PRIu32,
             node->status->version, top->status->level);
     else if (node->silent_ms > SILENT_MS)
-        add(list, "silent", node, " is not heard by the leader for %s",
+        add(list, "silent", node, " has not responded to the leader for %s",
             text_of_duration(node->silent_ms, silent));
     else if (top->status->leader_id != 0 && node->status->leader_id == 0)
-        add(list, "leaderless", node, " knows no leader");
+        add(list, "leaderless", node, " has no leader");
     else if (top->status->commit_index > node->status->applied_index + LAG_ENTRIES)
         add(list, "lag", node, " lags %" PRIu64 " log entries behind",
             top->status->commit_index - node->status->applied_index);
@@ -210,9 +211,9 @@ check_certificate(json_t *list, const struct survey_node *node, int64_t now_s, i
     if (expires_s == 0 || expires_s - now_s >= HEALTH_CERT_WARNING_S)
         return;
     if (expires_s <= now_s)
-        add(list, "certificate", node, "%s certificate has ended", whose);
+        add(list, "certificate", node, "%s certificate has expired", whose);
     else
-        add(list, "certificate", node, "%s certificate ends in %s", whose,
+        add(list, "certificate", node, "%s certificate expires in %s", whose,
             text_of_duration((uint64_t)(expires_s - now_s) * 1000, left));
 }
 

@@ -20,8 +20,8 @@ static int check_quorum(const struct nodes_report *s, uint64_t id)
     unsigned n_fit = 0;
     bool votes = false;
     if (!s->majority || top->status->leader_id == 0)
-        return cli_fail(EXIT_UNAVAILABLE, "there is no majority now, with or without node %" PRIu64,
-                        id);
+        return cli_fail(EXIT_UNAVAILABLE,
+                        "the cluster has no quorum, with or without node %" PRIu64, id);
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].id == id)
             votes = s->nodes[i].role == HF__MEMBER__ROLE__VOTER;
@@ -31,7 +31,7 @@ static int check_quorum(const struct nodes_report *s, uint64_t id)
         return EXIT_DONE;
     return cli_fail(EXIT_REFUSED,
                     "node %" PRIu64 " is needed: without it %u of %u voting nodes would be left "
-                    "(holdfast status --check says what is wrong with the others)",
+                    "(holdfast status --check shows the other nodes' problems)",
                     id, n_fit, s->n_voters);
 }
 
@@ -43,7 +43,7 @@ int cli_member_check(struct cli *cli, const struct cli_options *options, int n, 
     if (n != 2)
         return cli_fail(EXIT_USAGE, "member check takes a node's id");
     if (text_number(words[1], &id) < 0 || id == 0)
-        return cli_fail(EXIT_USAGE, "'%s' is no node id: a number above 0", words[1]);
+        return cli_fail(EXIT_USAGE, "invalid node id '%s': expected a positive number", words[1]);
     int code = query_nodes_all(cli, "member check", &s);
     if (code != EXIT_DONE)
         return code;

@@ -154,7 +154,7 @@ static void send_request(struct cli *cli, struct survey_node *node, const Hf__Ad
     config.pinned = true;
     if (node->address[0] == '\0' || client_new(&config, &node->client) < 0) {
         node->client = NULL;
-        (void)snprintf(node->error, sizeof node->error, "no address that can be used");
+        (void)snprintf(node->error, sizeof node->error, "no usable address");
         return;
     }
     node->report->n_clients++;

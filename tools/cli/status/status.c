@@ -221,7 +221,7 @@ static void print_standbys(const struct survey_node *leader)
 static void print_counts(const Hf__Counts *c)
 {
     (void)printf("locks: %" PRIu64 " (%" PRIu64 " holds of at most %" PRIu64 ", %" PRIu64
-                 " waiters), sessions: %" PRIu64 " (%" PRIu64 " run out), directories: %" PRIu64,
+                 " waiters), sessions: %" PRIu64 " (%" PRIu64 " expired), directories: %" PRIu64,
                  c->locks, c->holds, c->holds_max, c->waiters, c->sessions, c->lapsed,
                  c->directories);
     if (c->files > 0)
@@ -275,7 +275,7 @@ int cli_status(struct cli *cli, const struct cli_options *options, int n, char *
     struct nodes_report *s;
     (void)words;
     if (n != 0)
-        return cli_fail(EXIT_USAGE, "status takes no words");
+        return cli_fail(EXIT_USAGE, "status takes no arguments");
     cli->by_mount = true;
     int code = query_nodes_all(cli, "status", &s);
     if (code != EXIT_DONE)

@@ -204,10 +204,9 @@ static void draw_nothing(const struct top_view *v, struct top_frame *p, size_t w
     if (p->n == p->max)
         return;
     if (v->search[0] != '\0')
-        draw_text(&p->lines[p->n++], width, "", "No lock, owner or note has '%s' in it.",
-                  v->search);
+        draw_text(&p->lines[p->n++], width, "", "No lock, owner or note matches '%s'.", v->search);
     else
-        draw_text(&p->lines[p->n++], width, "", "Nobody holds a lock here.");
+        draw_text(&p->lines[p->n++], width, "", "No locks are held.");
 }
 
 static void draw_locks(struct top_view *v, struct top_frame *p, const struct top_news *info)
@@ -229,13 +228,13 @@ static void draw_help(struct top_frame *p, size_t width)
 {
     static const char *const texts[] = {
         "TAKEN  how often the lock was taken in the last minute",
-        "FOR    since when it is held, or waited for",
-        "LEFT   until the lease ends, if nobody renews it; 'session': while its holder answers",
+        "FOR    how long it has been held or waited for",
+        "LEFT   time until the lease expires; 'session': held while the session is alive",
         "",
-        "t w n f l    sort: most often taken, most waiters, name, longest held, first to end",
-        "/            show only locks with a text in name, owner or note; Esc: all again",
-        "Up Down PgUp PgDn Home End    move;  j k Space do, too",
-        "Ctrl-L       draw the screen anew",
+        "t w n f l    sort: most often taken, most waiters, name, longest held, first to expire",
+        "/            filter by lock name, owner or note; Esc clears the filter",
+        "Up Down PgUp PgDn Home End    scroll (also j, k, Space)",
+        "Ctrl-L       redraw the screen",
         "q            quit",
     };
     for (unsigned i = 0; i < sizeof texts / sizeof texts[0] && p->n < p->max; i++)
@@ -247,7 +246,7 @@ static const char *sort_name(enum top_sort sort)
     static const char *const names[] = {
         [TOP_BY_TAKEN] = "most often taken", [TOP_BY_WAITERS] = "most waiters",
         [TOP_BY_NAME] = "by name",           [TOP_BY_AGE] = "longest held",
-        [TOP_BY_LEFT] = "first to end",
+        [TOP_BY_LEFT] = "first to expire",
     };
     return names[sort];
 }
@@ -257,7 +256,7 @@ static void draw_foot(const struct top_view *v, struct buf *out, size_t width)
     if (v->searching)
         draw_text(out, width, "", "Search: %s_", v->search);
     else if (v->helping)
-        draw_text(out, width, REVERSED, "any key goes back");
+        draw_text(out, width, REVERSED, "press any key to return");
     else if (v->search[0] != '\0')
         draw_text(out, width, REVERSED, "%zu with '%s'   Esc all   q quit   h help", v->n,
                   v->search);

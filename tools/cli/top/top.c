@@ -303,7 +303,7 @@ static void watch_health(struct top *t)
         t->health_ms = 0; /* Query the health as soon as contact resumes. */
         top_write_span(now - t->contact_ms, span);
         (void)snprintf(t->health, sizeof t->health,
-                       "NO ANSWER from the cluster for %s: the locks are as they were then", span);
+                       "NO ANSWER from the cluster for %s: showing the last known state", span);
     }
 }
 
@@ -416,7 +416,7 @@ static int show_live(struct top *t)
     t->terminal.arg = t;
     int rc = terminal_open(&t->terminal, &cli->loop);
     if (rc < 0)
-        return cli_fail(EXIT_CANT_WRITE, "top: the terminal can't be used: %s; try --once",
+        return cli_fail(EXIT_CANT_WRITE, "top: cannot use the terminal: %s; try --once",
                         strerror(-rc));
     free(cli_fail_quietly(true));               /* Messages would corrupt the screen. */
     (void)uv_timer_init(&cli->loop, &t->timer); /* These libuv calls cannot fail. */
@@ -472,7 +472,7 @@ int cli_top(struct cli *cli, const struct cli_options *options, int n, char **wo
     if (code == EXIT_DONE) {
         t->model.prefix = bytes_str(t->subscription.prefix);
         t->begun_ms = t->contact_ms = now_ms();
-        (void)snprintf(t->health, sizeof t->health, "asking how the cluster is");
+        (void)snprintf(t->health, sizeof t->health, "querying the cluster's health");
         code = live ? show_live(t) : print_once(t);
     }
     cli_disconnect(cli); /* Also finishes closing the libuv handles. */
