@@ -438,7 +438,7 @@ static void nothing_to_show(void **state)
                       "all is well",
                       "node 1 sleeps",
                       "LOCK              STATE     FOR     LEFT    WHO",
-                      "Nobody holds a lock here.",
+                      "No locks are held.",
                       "most often taken   q quit   h help   / search",
                   });
 }

@@ -239,7 +239,7 @@ static void a_word_lets_in_whom_it_is_for(void **state)
     assert_int_equal(check_admitted(&d, NULL), 0);
 
     (void)invite(dir, IDENTITY_MOUNT, 1, now_s() - 1);
-    check_refused(&d, NULL, "out");
+    check_refused(&d, NULL, "expired");
     struct invitation one = invite(dir, IDENTITY_MOUNT, 1, now_s() + 3600);
     char *sub = admission_invitations(dir);
     invitation_end(sub, &one);
